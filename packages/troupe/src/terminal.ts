@@ -1,6 +1,6 @@
 /** Sanitizes users' text for terminals, so it cannot move the cursor, set a title or reorder a line. */
 
-/** Writes control characters as `\uXXXX`. Compact JSON stays valid and keeps its meaning. */
+/** Escapes control characters as `\uXXXX`. Compact JSON stays valid and keeps its meaning. */
 export function printable(text: string): string {
   return text.replaceAll(
     /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu,

@@ -4,7 +4,6 @@ import { detached, timerTask } from '@troupe/actor/spi'
 /** Clocks and timers for code outside of actors. No timer outlives the system. */
 export class Timers {
   readonly #platform: Platform
-  /** The running timers, each with a callback for system termination. */
   readonly #running = new Map<TimerTask, (() => void) | undefined>()
   #isStopped = false
   /** The current time slice for background work: its start, and a promise for its end. */
@@ -31,12 +30,10 @@ export class Timers {
     return Math.floor(this.#platform.clock.wallMs())
   }
 
-  /** Returns the monotonic time in milliseconds. */
   elapsed(): number {
     return this.#platform.clock.monotonicMs()
   }
 
-  /** Starts a timer, and returns a function that cancels it. */
   after(
     delayMs: number,
     callback: () => void,
@@ -68,8 +65,8 @@ export class Timers {
   }
 
   /**
-   * Ends the time slice. After a full one, I/O gets extra event loop turns, because Node.js accepts one connection per
-   * turn.
+   * Ends the time slice. If it was used up, first gives I/O extra event loop turns, because Node.js accepts one
+   * connection per turn.
    */
   async #endSlice(startedAt: number): Promise<void> {
     await this.sleep(0)
@@ -85,8 +82,8 @@ export class Timers {
   }
 
   /**
-   * Keeps work without I/O, such as repeated reads of a folder store, from starving the event loop. Callers resume one
-   * at a time, while the time slice lasts.
+   * Waits for the caller's turn, so that work without I/O, such as repeated reads of a folder store, cannot starve the
+   * event loop. Callers resume one at a time.
    */
   pace(): Promise<void> {
     const turn = this.#paced.then(async () => {

@@ -1,5 +1,5 @@
 /**
- * Encodes arguments, results and state for the cluster, the store and HTTP. JSON values are unchanged. Others become `{
+ * Encodes arguments, results and state for the cluster, the store and HTTP. Values that JSON lacks are tagged, as in `{
  * "$type": "Date", "value": … }`. Runs in browsers too.
  */
 import { TroupeError } from './errors.ts'
@@ -9,8 +9,8 @@ export const VALUE_BYTES_MAX: number = 1024 * 1024
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
 /**
- * Marks an object without fields as not encodable. The property's value explains what to send instead. The message and
- * CRDT encoders check it too.
+ * A property that marks an otherwise empty object as not encodable. Its value explains what to send instead. The
+ * message and CRDT encoders check it too.
  */
 export const NOT_DATA: unique symbol = Symbol.for('troupe.notData')
 
@@ -43,7 +43,7 @@ export function decode(text: string): unknown {
   return text === '[]' ? [] : revived(JSON.parse(text), text)
 }
 
-/** Converts the tagged values in `json`, the parsed `text`, in place. */
+/** Decodes the tagged values in `json`, in place. `text` is its source. */
 export function revived(json: unknown, text: string): unknown {
   return text.includes('$type') ? fromJson(json, 0) : json
 }
@@ -59,9 +59,8 @@ export function decodeArguments(text: string): unknown {
 interface Walk {
   readonly path: (string | number)[]
   readonly bytesMax: number
-  /** A lower bound of the encoded size so far. It must be tight to limit memory use. */
+  /** A lower bound of the encoded size so far, kept tight so that oversized values fail early. */
   bytes: number
-  /** Whether the walk only validates. */
   readonly isCheck: boolean
 }
 
@@ -152,7 +151,7 @@ function objectToJson(object: Record<string, unknown>, walk: Walk): unknown {
   count(walk, 1)
   const bytesBefore = walk.bytes
   let isTagLike = false
-  // Use `for...in`, in which V8 reads properties without a lookup.
+  // Use `for...in`, because V8 optimizes property reads inside it.
   for (const key in object) {
     if (!Object.prototype.hasOwnProperty.call(object, key)) continue
     if (key === '$type') isTagLike = true
@@ -176,7 +175,7 @@ function objectToJson(object: Record<string, unknown>, walk: Walk): unknown {
 
 function fromJson(json: unknown, depth: number): unknown {
   if (typeof json !== 'object' || json === null) return json
-  // An object escaped with `$type` takes three JSON levels, hence the factor.
+  // Allow three times `DEPTH_MAX`, because an object with its own `$type` key encodes as three JSON levels.
   if (depth > 3 * DEPTH_MAX)
     throw new TroupeError(
       'INVALID_VALUE',
@@ -210,7 +209,7 @@ const REVIVERS = new Map<unknown, (value: never) => unknown>([
   ['undefined', () => undefined],
   ['number', Number],
   ['bigint', BigInt],
-  // `toISOString` throws for an invalid date string.
+  // The `toISOString` call rejects an invalid date string.
   ['Date', (text: string | null) => new Date(text === null ? NaN : new Date(text).toISOString())],
   ['Map', (entries: [unknown, unknown][]) => new Map(entries.values())],
   ['Set', (items: unknown[]) => new Set(items.values())],

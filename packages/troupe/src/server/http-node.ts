@@ -40,7 +40,8 @@ export async function serveNode(
   options: StartOptions & { readonly logger: Logger },
   http: HttpOptions,
 ): Promise<ServedNode> {
-  // Only log unhandled rejections: with retries on other nodes, one missing `await` would crash every node.
+  // Log unhandled rejections instead of crashing: calls are retried on other nodes, so one missing `await` would crash
+  // every node.
   const { logger } = options
   process.on('unhandledRejection', (err) =>
     logger.error({ err }, 'unhandled promise rejection; look for a missing await'),
@@ -80,7 +81,7 @@ export async function serveNode(
   }
 }
 
-/** Creates, for tests, the server that `troupe start` runs without a token. It does not listen. */
+/** Creates, for tests, the HTTP server of `troupe start`, with no token set. It does not listen. */
 export async function unboundServer(
   node: RunningNode,
   onError: (error: unknown) => void,
@@ -145,5 +146,5 @@ const noRoutes: HttpListener = ({ url }, response) => {
   else refuse(response, 404, 'NOT_FOUND', 'this app has no routes; add http(node) to defineApp')
 }
 
-/** Keep-alive exceeds 60 s, for which load balancers commonly reuse idle connections; closing earlier causes 502s. */
+/** Load balancers commonly reuse idle connections for 60 s, so a shorter keep-alive would cause 502s. */
 const TIMEOUTS = { requestTimeout: 60_000, keepAliveTimeout: 75_000 }

@@ -19,7 +19,7 @@ export function intercept<Args extends unknown[]>(
     (own ?? inheritedEmit(server)).call(server, event, ...args)
 }
 
-/** Returns the prototype's `emit`, which tracing agents replace to continue traces. */
+/** Returns the prototype's current `emit`, since tracing agents may replace it. */
 export function inheritedEmit(server: Server): Emitter['emit'] {
   return (Object.getPrototypeOf(server) as Emitter).emit
 }

@@ -7,7 +7,7 @@ import { isGatewayPath } from './gateway/http-gateway.ts'
 import { watchUpgrade } from './websocket-unanswered.ts'
 
 export class AppSockets {
-  /** A separate, non-listening server for the app, because libraries refuse unknown paths. */
+  /** A separate, non-listening server for the app's WebSocket library, which might otherwise refuse Troupe's paths. */
   readonly server: Server = createServer()
   readonly #node: RunningNode
   readonly #open = new Set<Duplex>()
@@ -69,7 +69,7 @@ export class AppSockets {
     const results = this.server.rawListeners('upgrade').map(async (listener) => {
       await listener.call(this.server, request, socket, head)
     })
-    // A new `error` listener suggests that a handler is continuing in callbacks.
+    // A new `error` listener suggests that an app handler has taken the socket and will respond later.
     const isClaimed = socket.listenerCount('error') > errorListeners
     Promise.all(results).then(
       () => isClaimed || this.#node.timers.after(UNCLAIMED_MS, ignored),

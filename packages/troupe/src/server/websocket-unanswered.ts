@@ -22,7 +22,10 @@ export function closeIfUnanswered(request: IncomingMessage, socket: Duplex): voi
   closeUnless(isAnswered, socket, ANSWER_MS)
 }
 
-/** Closes an upgrade that the app is not reading, because a late pipelined reply looks like its response. */
+/**
+ * Closes an upgrade socket unless the app starts reading it. Needed because a late reply to an earlier pipelined
+ * request looks like the upgrade's response.
+ */
 function afterReply(message: unknown): void {
   const socket = upgraded.get((message as { socket: Socket }).socket)
   if (socket !== undefined) closeUnless(() => socket.readableFlowing !== null, socket, READ_MS)
@@ -32,7 +35,6 @@ function closeUnless(isInUse: () => boolean, socket: Duplex, delayMs: number): v
   setTimeout(() => isInUse() || socket.destroy(), delayMs).unref()
 }
 
-/** Upgrade sockets by connection. */
 const upgraded = new WeakMap<Socket, Duplex>()
 let isSubscribed = false
 

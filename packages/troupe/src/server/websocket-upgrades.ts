@@ -12,7 +12,7 @@ import { closeIfUnanswered } from './websocket-unanswered.ts'
 export interface SocketRoute {
   readonly path: string
   readonly frameBytesMax: number
-  /** Handles a new socket, including replying to its pings. */
+  /** Takes over a new socket, and must reply to its pings. */
   accept(socket: WebSocket, request: IncomingMessage): void
   /** Closes the connections at shutdown. Further upgrades get a 503. */
   close(): void
@@ -26,7 +26,8 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   routes.open.add(route.path)
   const sockets = new WebSocketServer(optionsOf(route.frameBytesMax))
   routes.upgrades.set(route.path, (request, socket, head) => {
-    // Reject an upgrade with a pending body: Node.js 26 still parses the connection, which a session reads directly.
+    // Reject an upgrade whose body is incomplete: Node.js 26 would keep parsing the connection while the session reads
+    // it.
     if (socket !== request.socket && !request.complete) return void socket.destroy()
     const { headers } = request
     request.headers = { ...headers, [KEY]: request.headersDistinct[KEY]?.join() }
@@ -48,7 +49,10 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   return true
 }
 
-/** Marks a node's own server: `app` gets upgrades for other paths, and unwanted ones are served as plain requests. */
+/**
+ * Marks `server` as created by the node. Upgrades for non-Troupe paths go to `app` if it wants them, and otherwise
+ * become plain requests.
+ */
 export function markOwnServer(server: Server, app: OtherUpgrades): void {
   ownServers.set(server, app)
   if (!routesOf.has(server)) server.on('upgrade', routesOn(server).listener)
@@ -62,7 +66,7 @@ export function checkServer(server: Server, name: string): void {
 }
 
 /**
- * Applies `exclusive`. Ignores unknown options, because existing programs pass `serveGateway` options or a `forEach`
+ * Applies `exclusive`, and ignores anything else, because existing programs pass `serveGateway` options or a `forEach`
  * index.
  */
 export function applyUpgradeOptions(server: Server, options: UpgradeOptions | undefined): void {
@@ -82,10 +86,10 @@ interface OtherUpgrades {
 
 interface Routes {
   /**
-   * Handlers by path. A stopped node's handler stays, or its clients would send their tokens to the app's WebSocket.
+   * Upgrade handlers by path. They outlive their node, or its clients' tokens would reach the app's WebSocket handler.
    */
   readonly upgrades: Map<string, Upgrade>
-  /** The paths of running nodes. */
+  /** The paths that a running node still serves. */
   readonly open: Set<string>
   readonly listener: Upgrade
 }
@@ -102,13 +106,15 @@ function routesOn(server: Server): Routes {
     const upgrade = upgrades.get(pathOf(request))
     const app = ownServers.get(server)
     if (upgrade !== undefined) upgrade(request, socket, head)
-    // On an app's own server, `claim` has handled all other requests.
+    // On a server that the app created, `claim` has already handled other paths.
     else if (app === undefined) return
     else if (isForApp(request)) app.upgrade(request, socket, head)
     else serveWithoutUpgrade(server, request, socket, head)
   }
   declineUpgrades(server, (request) => upgrades.has(pathOf(request)) || isForApp(request))
-  /** Runs before an app server's listeners. Returns true to hide the request from them. */
+  /**
+   * Runs before the `upgrade` listeners of a server that the app created. Returns true to hide the request from them.
+   */
   const claim: Upgrade<boolean> = (request, socket, head) => {
     const path = pathOf(request)
     if (open.has(path) && !exclusiveServers.has(server)) {
@@ -131,8 +137,8 @@ function routesOn(server: Server): Routes {
 }
 
 /**
- * Lets the app's listeners log or refuse an upgrade, but not accept it. A `ws` server responds to every upgrade, but
- * checks the key first. So without the key it only sends a 400, which is dropped.
+ * Removes `Sec-WebSocket-Key`, so that the app's listeners can log or refuse an upgrade, but not accept it. A `ws`
+ * server then only sends a 400, which this function suppresses.
  */
 function hideHandshake(request: IncomingMessage, socket: Duplex): void {
   // A truly invalid key must still get its 400.
@@ -168,7 +174,7 @@ function hideOffer(server: Server, request: IncomingMessage): void {
   delete headersDistinct['upgrade']
   headers.connection = 'close'
   headersDistinct['connection'] = ['close']
-  // Replace `rawHeaders` late: until it emits the request, Node.js throws if they get shorter.
+  // Replace `rawHeaders` only when the request is emitted, because shortening them earlier makes Node.js throw.
   const replaceRawHeaders = (emitted: IncomingMessage): void => {
     if (emitted !== request) return
     request.rawHeaders = Object.entries(headersDistinct).flatMap(([name, values = []]) =>
@@ -180,8 +186,8 @@ function hideOffer(server: Server, request: IncomingMessage): void {
 }
 
 /**
- * Replays a request without its upgrade offer. Java's HttpClient and `curl --http2` make such offers, which a server
- * with an upgrade listener would not serve.
+ * Replays an upgrade request as a plain request. Java's HttpClient and `curl --http2` add upgrade headers to ordinary
+ * requests, which would otherwise go unserved.
  */
 export function serveWithoutUpgrade(
   server: Server,

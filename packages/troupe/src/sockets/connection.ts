@@ -71,7 +71,10 @@ export class Connection<Failure> {
     )
   }
 
-  /** Resets the reconnect delay. A handshake alone must not: a node may accept connections and fail every request. */
+  /**
+   * Resets the reconnect delay. Do not call it after just a handshake: a node may accept connections yet fail every
+   * request.
+   */
   resetBackoff(): void {
     this.#failures = 0
   }

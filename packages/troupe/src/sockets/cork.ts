@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream'
 
-/** Buffers writes to `stream` until pending microtasks have run, to flush them in one system call. */
+/** Buffers writes to `stream` until `process.nextTick`, to flush them in one system call. */
 export function corkBriefly(stream: Writable): void {
   if (stream.writableCorked > 0) return
   stream.cork()

@@ -1,4 +1,4 @@
-/** Time, randomness and network of a WebSocket client. */
+/** The timers, randomness and network that a WebSocket client uses. */
 export interface SocketPlatform {
   /** Starts a timer, and returns its cancel function. */
   after(delayMs: number, callback: () => void): () => void

@@ -37,15 +37,14 @@ export function secret(): string {
   ).join('')
 }
 
-/** The `ws` class, loaded on the first connection that needs it. */
 let WsSocket: typeof NodeWebSocket | undefined
 
-/** Loads `ws` if needed, so that `connect` throws synchronously for an invalid URL. */
+/** Loads `ws` in advance if needed, so that a later `connect` throws synchronously for an invalid URL. */
 export async function loadSocket(isWeak: boolean): Promise<void> {
   if (needsWs(isWeak)) WsSocket ??= (await import('ws')).default
 }
 
-/** Checks whether `ws` must replace a built-in WebSocket that is missing or lacks `unref`. */
+/** Checks whether to use `ws`, because the built-in WebSocket is missing or lacks `unref`. */
 function needsWs(isWeak: boolean): boolean {
   return host.WebSocket === undefined || (isWeak && host.process?.versions?.node !== undefined)
 }
@@ -53,7 +52,7 @@ function needsWs(isWeak: boolean): boolean {
 function connect(url: string, events: SocketEvents, hint: string, isWeak: boolean): ClientSocket {
   const usesWs = needsWs(isWeak)
   const fail = ({ message }: { readonly message?: string }): void => {
-    // Only `ws` reports the HTTP status of a refused upgrade.
+    // Only `ws` reports a refused upgrade's HTTP status, so otherwise assume that it may be 404.
     const mayBeNotFound = !usesWs || message?.endsWith('response: 404') === true
     events.close(
       1006,

@@ -8,7 +8,7 @@ import { TroupeError } from '../errors.ts'
 import { probeRows } from './row-probe.ts'
 import { isPostgres } from './store-setting.ts'
 
-/** Opens the entity store, so that a wrong setting fails at startup. Loads only the needed driver. */
+/** Opens the entity store now, so that a wrong setting fails at startup. Loads only the needed driver. */
 export async function openStore(
   setting: string | PersistenceStore,
   connectionsMax: number = 10,
@@ -30,7 +30,7 @@ export async function openStore(
     throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
-  // Make a wrapper's `peek` read whole states: it cannot decrypt or decompress partial ones.
+  // Make a store wrapper's `peek` read whole states, because it may be unable to decode partial ones.
   const mayDecode = !!store.peek && store.peek !== Reflect.get(store, 'unwrappedPeek')
   return withMethods(store, {
     ...(mayDecode && { peek: (id) => (store as Required<PersistenceStore>).peek(id) }),

@@ -1,18 +1,18 @@
-/** Checks that a custom store's `rows` and `write` reach the same records, since a wrapper may change only one. */
+/**
+ * Checks that a custom store's `rows` and `write` address the same records, since a wrapper may rewrite ids in only
+ * one.
+ */
 import { nodePlatform, type Platform, type Random, reasonOf } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore, RowStore } from '@troupe/persistence'
 
-/** A store with the result of `probeRows`. */
 export interface ProbedStore extends PersistenceStore {
   readonly rowProbe?:
     | { readonly type: 'Passed' | 'Failed' }
     | { readonly type: 'Inconclusive'; readonly reason: string }
 }
 
-/**
- * Writes a record with one row, reads the row, and removes the record. Returns the properties to override in `store`.
- */
+/** Tests a custom store by writing, reading and removing one row. Returns the properties to override in `store`. */
 export async function probeRows(
   store: ProbedStore,
   platform?: Platform,
@@ -29,7 +29,7 @@ export async function probeRows(
   try {
     return await Promise.race([attempt().catch(attempt).catch(attempt), timeout])
   } catch (error) {
-    // Not a failure: a correct store may reject unknown ids.
+    // An error is inconclusive, because a correct store may reject the probe's id.
     return { rowProbe: { type: 'Inconclusive', reason: reasonOf(error) } }
   } finally {
     timers.cancel(timer)
@@ -62,9 +62,7 @@ async function probe(
   }
 }
 
-/**
- * Returns access to rows written through a wrapper that adds a prefix or suffix to ids, inferred from the expiry index.
- */
+/** Wraps `rows` to add the same id prefix and suffix as the custom store's `write`, inferred from the expiry index. */
 async function existingRows(rows: RowStore, probeId: string): Promise<RowStore> {
   const listed = await rows.expiring({ until: 1, limit: 1_000 })
   const [prefix = '', suffix = ''] =

@@ -5,7 +5,7 @@ import { resolve } from 'node:path'
 import { isPostgres } from './store-setting.ts'
 import type { Records } from './coordination/records.ts'
 
-/** Logs the store, without credentials, and warns about risky settings. Returns its connection limit. */
+/** Logs the store's type and location, and warns about risky settings. Returns its connection limit. */
 export async function reportStore(
   log: Logger,
   setting: string | PersistenceStore,
@@ -47,7 +47,7 @@ async function reportServer(log: Logger, database: PostgresDatabase): Promise<nu
       'PostgreSQL has synchronous standbys, but synchronous_commit = local; a failover can lose confirmed calls. Set it to on for this role',
     )
   }
-  // SQL_ASCII stores UTF-8 bytes unchanged.
+  // SQL_ASCII is acceptable, because it stores UTF-8 bytes unchanged.
   if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII') {
     log.warn(
       { encoding },
@@ -88,5 +88,5 @@ const SERVER = `
       nullif(rolconnlimit, -1), nullif(datconnlimit, -1)) end as connection_limit
   from pg_roles, pg_database where rolname = session_user and datname = current_database()`
 
-/** 10 for entities, 2 for coordination, and 1 for durable keys. */
+/** The default connections: 10 for entities, 2 for coordination, and 1 for durable keys. */
 const CONNECTIONS_PER_NODE = 13

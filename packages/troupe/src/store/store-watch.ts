@@ -7,16 +7,19 @@ import { notOpened, withMethods } from './open-store.ts'
 import { type Records, ROSTER, type StoredRecord, TIMELINE } from './coordination/records.ts'
 
 interface Options {
-  /** Whether the node's arbiter reads the roster through this watch. Otherwise the watch polls its own record. */
+  /**
+   * Whether the node's arbiter reads the roster through this `StoreWatch`. Otherwise the watch polls the `TIMELINE`
+   * record.
+   */
   readonly isArbiter: boolean
   readonly isFolder: boolean
 }
 
 /**
- * Stops the cluster when its store is restored to an earlier state.
+ * Stops the cluster if its store is restored to an earlier state.
  *
- * One record's version rises while the cluster writes, so a lower version proves a restore. A restore also makes calls
- * fail or wait, so after a failure or a gap between reads, loads and writes wait for another read.
+ * It watches one record whose version keeps rising, so a lower version proves a restore. Because a restore interrupts
+ * store calls, loads and writes wait for a fresh read of that record after any failure or long pause.
  */
 export class StoreWatch {
   readonly #records: Records
@@ -27,11 +30,11 @@ export class StoreWatch {
   readonly #timers: Timers
   #version = 0
   #trustedUntil = -Infinity
-  /** Counts failed calls. A read restores trust only if none has failed meanwhile. */
+  /** Counts failed store calls, so that a read can tell whether one failed meanwhile. */
   #failures = 0
-  /** The check that loads and writes are waiting for. */
+  /** The pending restore check, which loads and writes wait for. */
   #checking: Promise<void> | undefined
-  /** Whether data was written since the version last rose. */
+  /** Whether data was written since this node last raised the record's version. */
   #hasWritten = false
   #advancedAt = -Infinity
   #isStopped = false
@@ -45,7 +48,10 @@ export class StoreWatch {
     this.#timers = new Timers(system)
   }
 
-  /** Starts watching; call before the node joins. Nodes with an equal `identity` must share one store. */
+  /**
+   * Starts watching; call before the node joins. Joining nodes with the same `identity` must prove that they use this
+   * store.
+   */
   async start(identity = ''): Promise<void> {
     const { isArbiter, isFolder } = this.#options
     if (!isArbiter) {
@@ -56,11 +62,11 @@ export class StoreWatch {
         uidsOf(await this.read()).includes(uid)
       this.#shared.proof = { identity, hasSeen }
     }
-    // An arbiter in a database needs no polling: its lease renewals raise the version.
+    // A database arbiter needs no polling, because its lease renewals raise the record's version.
     if (!isArbiter || isFolder) this.#pollLater()
   }
 
-  /** Stops watching before the records close. The node's last writes go unchecked. */
+  /** Stops watching, so the node's last writes go unchecked. Call before closing the records. */
   stop(): void {
     this.#isStopped = true
   }
@@ -109,7 +115,7 @@ export class StoreWatch {
 
   #whenTrusted<T>(call: () => Promise<T>): Promise<T> {
     const isTrusted = this.#isStopped || this.#timers.elapsed() < this.#trustedUntil
-    // A call must not overtake calls that await a check.
+    // Wait behind a pending restore check even if trusted, to keep calls in order.
     if (isTrusted && this.#checking === undefined && this.#shared.stopReason === undefined)
       return call()
     return (this.#checking ?? this.#hold(this.#check())).then(call)
@@ -139,11 +145,11 @@ export class StoreWatch {
     if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
     this.#distrust()
     const { id, after, fence } = write
-    // A lower revision suggests a restore only for fenced writes, which build on confirmed revisions. Revision 0 also
-    // follows a removal.
+    // A lower revision suggests a restore only for fenced writes, which build on confirmed revisions. Revision 0 may
+    // just mean that the entity was removed.
     if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
     const examined = store.peek(id).then(({ revision, generation }) => {
-      // A later generation is no restore: the entity was removed and recreated.
+      // A later generation means that the entity was recreated, not restored.
       if (revision > 0 && generation <= fence.generation)
         this.#shared.wentBack(`${id} was at revision ${after}, and is now at ${outcome.revision}`)
     })
@@ -166,7 +172,7 @@ export class StoreWatch {
     if (this.#shared.stopReason !== undefined) throw new Error(this.#shared.stopReason)
   }
 
-  /** Adds this node's uid to the record. Members admit only nodes whose uid is in their own store. */
+  /** Adds this node's uid to the watched record, where members look to confirm that it uses their store. */
   async #announce(): Promise<void> {
     for (let attempt = 0; attempt < ANNOUNCED_MAX; attempt++) {
       const record = await this.read()
@@ -207,7 +213,7 @@ function uidsOf(record: StoredRecord | undefined): readonly string[] {
 const POLL_MS = 500
 const TRUST_MS = 2 * POLL_MS
 const ADVANCE_MS = 1_000
-/** Longer than `ADVANCE_MS`, because each write to a folder costs two flushes. */
+/** How often a folder store's version is raised. Exceeds `ADVANCE_MS`, because each write costs two flushes. */
 const ADVANCE_FOLDER_MS = 5_000
-/** How many started nodes' uids the record keeps. */
+/** The maximum number of node uids in the record. */
 const ANNOUNCED_MAX = 500

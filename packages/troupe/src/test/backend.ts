@@ -12,7 +12,7 @@ import type { TestRecord } from './test-record.ts'
 import type { TestStore } from './test-store.ts'
 import type { TestAppOptions } from './types.ts'
 
-/** A test cluster, on virtual or on real time. */
+/** A test cluster, on virtual or real time. */
 export interface Backend {
   readonly machines: readonly Machine[]
   readonly store: TestStore
@@ -20,9 +20,8 @@ export interface Backend {
   readonly messages: MessageLog
   readonly hasArbiter: boolean
   readonly isVirtual?: true
-  /** Under `exploreApp`, the actor system for the test's probes and asks. It survives crashes. */
+  /** Under `exploreApp`, the actor system for the test's probes and asks. It survives node crashes. */
   readonly outside?: ActorSystem
-  /** Reads the wall clock. */
   now(): number
   /** Randomness for `openEdge` devices. */
   readonly deviceRandom: Random
@@ -31,7 +30,7 @@ export interface Backend {
   sleep(ms: number): Promise<void>
   /** Like `sleep`, but fast for long durations. */
   skip(ms: number): Promise<void>
-  /** Advances time by up to `ms`, possibly stopping once `isDone`. The first `idleMs` may be skipped. */
+  /** Advances time by up to `ms`, possibly stopping early once `isDone`. No work is due in the first `idleMs`. */
   wait(ms: number, idleMs: number, isDone: () => boolean): Promise<void>
   /** How long `settled` waits for work that makes no progress. */
   readonly stallMsMax: number
@@ -48,11 +47,13 @@ export interface Backend {
 /** The app and dependencies that a node runs. */
 export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
   readonly app: App
-  /** Whether an earlier release's settings assigned roles. If so, a node without roles gets none, rather than all. */
+  /**
+   * Whether this or an earlier release's settings assigned roles. If so, a node gets no roles by default, rather than
+   * all.
+   */
   readonly followsRoles?: boolean
 }
 
-/** Returns the named node's cluster settings. */
 export function clusterSettingsOf(
   name: string,
   release: Release | undefined,
@@ -67,7 +68,6 @@ export function clusterSettingsOf(
 /** A test node, across its restarts. */
 export interface Machine {
   readonly name: string
-  /** The node's release, kept across restarts. */
   readonly release: Release
   /** The running node; undefined while down or starting. */
   readonly node: RunningNode | undefined
@@ -80,7 +80,6 @@ export interface Machine {
   replace(release: Release): Promise<void>
 }
 
-/** Finds a machine, or throws INVALID_SETTING. */
 export function machineNamed({ machines }: Backend, node: string | Pick<Machine, 'name'>): Machine {
   const name = typeof node === 'string' ? node : node?.name
   const machine = machines.find((each) => each.name === name)
@@ -89,7 +88,7 @@ export function machineNamed({ machines }: Backend, node: string | Pick<Machine,
   throw new TroupeError('INVALID_SETTING', `there is no node ${name}; the nodes are ${all}`)
 }
 
-/** Returns the nodes' names, or throws INVALID_SETTING naming `method`. */
+/** Returns the nodes' names, or throws INVALID_SETTING. `method` is the API name for messages. */
 export function namesOf(
   backend: Backend,
   nodes: readonly (string | Pick<Machine, 'name'>)[],

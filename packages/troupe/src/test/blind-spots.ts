@@ -3,14 +3,17 @@ import { printable } from '../terminal.ts'
 /** Why a call of a dependency was not delayed. */
 export type BlindSpot = 'Query' | 'Nested' | 'Transaction' | 'Handed' | 'Lock' | 'Chance'
 
-/** Tracks dependency calls that a search's random runs never delayed. */
+/** Tracks the dependency calls that `exploreApp`'s random runs did not delay. */
 export class BlindSpots {
   /** The first undelayed call for each dependency and reason. */
   readonly #calls = new Map<string, Map<BlindSpot, string>>()
   readonly #delayed = new Set<string>()
-  /** Calls whose delay stalled a database. They are not delayed again. */
+  /** The methods whose delay stalled a database, and which are therefore not delayed again. */
   readonly blocking: Set<string> = new Set()
-  /** Whether `delaySockets` has seen a driver's requests, which it delays regardless of the calling API. */
+  /**
+   * Whether `delaySockets` has seen non-HTTP requests. If so, database calls count as covered, and no warning is
+   * emitted.
+   */
   hasDriverSockets = false
 
   /** Whether the app has made a call that may hide a transaction. */
@@ -27,7 +30,7 @@ export class BlindSpots {
     this.#delayed.add(depOf(path))
   }
 
-  /** Emits one warning for each dependency. */
+  /** Emits a warning for each dependency with undelayed calls. */
   warn(app: string): void {
     if (this.hasDriverSockets) return
     for (const [dep, calls] of this.#calls) {

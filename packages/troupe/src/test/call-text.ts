@@ -1,4 +1,4 @@
-/** Formats dependency calls for reports, cutting text at the first mention of a secret and hiding URL passwords. */
+/** Formats dependency calls for reports, hiding URL passwords and any text after a word such as "secret". */
 import { messageText } from '@troupe/actor/spi'
 
 /** Returns a call with its arguments, such as `db.query('select 1')`. */
@@ -8,7 +8,7 @@ export function callText(path: string, args: readonly unknown[]): string {
   return `${path}(${(last < 0 ? texts : texts.slice(0, last + 1)).join(', ')})`
 }
 
-/** Formats an argument or result of `call`, hiding it if the call mentions a secret. */
+/** Formats an argument or result of `call`, hiding it if `call` matches `SECRET`. */
 export function valueText(value: unknown, call: string): string {
   if (SECRET.test(call) || call.endsWith(`${HIDDEN})`)) return HIDDEN
   const text = messageText([value], 10 * TEXT_MAX)

@@ -3,7 +3,7 @@ import { inPlaceCheckOf } from '@troupe/replicator/spi'
 import type { RunningNode } from '../node/running-node.ts'
 import { type Backend, type Machine, waitFor } from './backend.ts'
 
-/** Reports replicated values mutated in place. Skips busy nodes, whose code may still undo the mutation. */
+/** Reports replicated values mutated in place. Skips nodes with running app code, which may still undo the mutation. */
 export function checkReplicas({ machines, record }: Backend): void {
   for (const { name, node } of machines)
     if (node !== undefined && !record.timeline.isRunningOn(name) && !hasBusyActor(node))
@@ -11,8 +11,8 @@ export function checkReplicas({ machines, record }: Backend): void {
 }
 
 /**
- * Like `checkReplicas`, for nodes about to stop, even busy ones. Advances virtual time for up to a minute until
- * mutations are undone, so it applies only under `strict: 'warnings'`. Returns undefined if there is nothing to await.
+ * Like `checkReplicas`, but includes busy nodes, and waits up to a virtual minute for mutations to be undone. Runs only
+ * under `strict: 'warnings'`. Returns undefined if there is nothing to await.
  */
 export function awaitReplicas(
   backend: Backend,

@@ -1,4 +1,6 @@
-/** Recognizes database libraries' objects by shapes that loggers, configurations and caches lack. */
+/**
+ * Recognizes database libraries' objects by duck typing, avoiding shapes that loggers, configurations and caches share.
+ */
 import { types } from 'node:util'
 
 /** Detects an unexecuted or partly built query. */
@@ -6,7 +8,9 @@ export function isQuery(value: unknown): value is object {
   return isBuilder(value) || QUERY_METHODS.some((name) => hasMethod(value, name))
 }
 
-/** Detects a statement builder by class name: unfinished ones, like Drizzle's `db.select()`, have no run method. */
+/**
+ * Detects a query builder by class name, because unfinished ones, like Drizzle's `db.select()`, have no execute method.
+ */
 export function isBuilder(value: unknown): boolean {
   const name: unknown = Object.getPrototypeOf(value ?? {})?.constructor?.name
   return /(Query|Select|Insert|Update)Builder/.test(String(name))
@@ -37,15 +41,15 @@ export function isTransaction(value: unknown): boolean {
   return hasMethod(value, 'rollback') || (hasMethod(value, 'query') && hasMethod(value, 'release'))
 }
 
-/** Whether this call runs its callback in a transaction, or on a connection of its own. */
+/** Guesses from the method name whether a call runs its callback in a transaction or on a dedicated connection. */
 export function runsTransaction(path: string, args: readonly unknown[]): boolean {
   const isNamed = /\..*transaction|transaction$|\.(begin|tx|connection)\b/i.test(path)
   return isNamed && args.some((each) => typeof each === 'function')
 }
 
 /**
- * Detects helpers like `withTenant(id, (tx) => ...)` by name, because intercepting `tx` would change the callback's
- * identity.
+ * Detects helpers like `withTenant(id, (tx) => ...)` by name, because wrapping the callback to inspect `tx` would
+ * change its identity.
  */
 export function lendsObject(path: string, args: readonly unknown[]): boolean {
   const isNamed = /\b(with|in|as|run)[A-Z]\w*$/.test(path)

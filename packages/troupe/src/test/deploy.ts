@@ -5,12 +5,10 @@ import { adviceFor, type Backend, type Machine, machineNamed, waitFor } from './
 import { awaitReplicas } from './check-replicas.ts'
 import type { DeployOptions } from './types.ts'
 
-/** Performs the rolling deploys of one test. */
 export class Deploys {
   /** Every app that the test has run, the latest last. */
   readonly apps: App[]
   readonly #backend: Backend
-  /** The dependency overrides of all deploys so far. */
   #deps: object
   #previous: Promise<unknown> = Promise.resolve()
 
@@ -31,7 +29,7 @@ export class Deploys {
     )
   }
 
-  /** Rolls out a release after the previous deploy has ended. */
+  /** Rolls out a release, waiting for any earlier deploy to end first. */
   async deploy(app: unknown, options: DeployOptions): Promise<void> {
     checkApp(app)
     checkNames(options, { nodes: true, deps: true }, TroupeError)
@@ -71,12 +69,15 @@ export class Deploys {
       await machine.replace({ app, deps, followsRoles, mismatchLog: { warn } })
       await this.#whenReady(machine)
     }
-    // Wait for a rebalance. Otherwise the new nodes host no stored entity, and the test exercises only the old release.
+    // After a partial deploy, wait for a rebalance, or existing entities would all stay on the old release.
     if (machines.some(({ release }) => release.app !== app))
       await waitFor(backend, () => isBalanced(machines), BALANCE_MS)
   }
 
-  /** Returns whether some release lacks `field`. Other fields may be absent by design, as in a union. */
+  /**
+   * Returns whether some release's initial state lacks `field`. A field that all releases have may be absent by design,
+   * as in a union.
+   */
   #isNewField({
     entity = '',
     field,
@@ -90,7 +91,7 @@ export class Deploys {
     )
   }
 
-  /** Waits until the node is ready and Up. The timeout repeats while random faults are active. */
+  /** Waits until the node is ready and Up, extending the timeout while random faults are active. */
   async #whenReady(machine: Machine): Promise<void> {
     const backend = this.#backend
     const isReady = (): boolean =>

@@ -47,7 +47,7 @@ export async function openDevice(backend: Backend, given: TestEdgeOptions = {}):
 class DevicePlatform implements SocketPlatform {
   readonly #backend: Backend
   readonly #headers: Record<string, string>
-  /** The socket events buffered while the device is cut off. `heal` delivers them, as TCP would. */
+  /** The socket events buffered while the simulated client is cut off. `heal` delivers them, as TCP would. */
   #held: (() => void)[] | undefined
 
   constructor(backend: Backend, headers: Record<string, string>) {

@@ -15,8 +15,9 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
   /** The faults to try. Default `['lose', 'delay', 'crash']`. */
   readonly faults?: readonly ExploredFault[]
   /**
-   * The messages that get the faults, as for `intercept`. By default `crash` applies to every message, and the other
-   * faults to the messages between actors that could cross a link. To narrow that, let a predicate require `isDefault`.
+   * Selects the messages that get faults, as for `intercept`. By default, `crash` applies to every message, and `lose`,
+   * `delay` and `duplicate` to messages between actors that could cross the network. A predicate can require
+   * `isDefault` to narrow this default.
    */
   readonly messages?:
     | MessageFilter
@@ -26,7 +27,7 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
   readonly delayMs?: number
   /** Repeats only the run with this id, such as `lose-3`, which a failure prints. */
   readonly only?: string | undefined
-  /** The maximum number of runs. A scenario that needs more is rejected. Default 500. */
+  /** The maximum number of runs. A scenario whose single faults need more is rejected. Default 500. */
   readonly runsMax?: number
 }
 
@@ -42,13 +43,11 @@ export type AnyExploredFault =
 /** Options of `exploreApp`. */
 export interface ExploreOptions<Deps = unknown> extends Omit<ExploreAppOptions<Deps>, 'faults'> {
   /**
-   * The faults to try. `'all'` is every fault but `duplicate`, and starts each type's first actor on another node. Default
-   * `['lose', 'delay', 'crash']`.
+   * The faults to try. `'all'` is every fault but `duplicate`, and also spreads the entity types over different nodes.
+   * Default `['lose', 'delay', 'crash']`.
    */
   readonly faults?: 'all' | readonly AnyExploredFault[]
-  /**
-   * With 2, pairs of faults are tried after single faults, sampled by the seed, up to `runsMax` runs in all. Default 1.
-   */
+  /** With 2, a seeded sample of fault pairs is also tried, up to `runsMax` runs in all. Default 1. */
   readonly depth?: 1 | 2
   /**
    * The number of extra runs, beyond `runsMax`, that delay random messages and `deps` promises by up to 50 ms. Each has

@@ -32,7 +32,7 @@ type Run = readonly PlannedFault[]
 
 interface Outcome {
   readonly error: Error | undefined
-  /** Whether the last fault was an `overtake` whose message was released before enough others overtook it. */
+  /** Whether the last fault was an `overtake` that timed out before enough messages passed the held one. */
   readonly isLate: boolean
   /** The other faults that could be injected before and after the run's last fault. Empty without `findsFaults`. */
   readonly earlier: readonly PlannedFault[]
@@ -54,7 +54,6 @@ export async function explore(
 }
 
 class Search {
-  /** The number of runs with a planned fault so far. */
   runs = 0
   randomRuns = 0
   readonly #app: App
@@ -66,11 +65,9 @@ class Search {
   readonly #coverage: Coverage = new Map()
   readonly #blindSpots = new BlindSpots()
   readonly #showProgress = searchProgress()
-  /** The names of the messages in the run without a fault. */
   readonly #received: string[] = []
   /** The fault-free run's duration, in virtual time. */
   #tookMs = Infinity
-  /** The planned number of runs. */
   #total = 1
 
   constructor(app: App, options: ExploreOptions, scenario: (t: TestHarness) => unknown) {
@@ -170,13 +167,12 @@ class Search {
     throw failed(`${head}. Repeat it with { only: '${id}' }. ${found.advice}`, found.failure, id)
   }
 
-  /** Executes `runs` and the follow-up runs of each `overtake`. Returns how many exceeded `runsMax`. */
+  /** Executes `runs`, plus each `overtake`'s follow-up runs. Returns how many runs `runsMax` prevented. */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()
     /** The ids of `delay` runs to skip, because an `overtake` run was equivalent. */
     const covered = new Set<string>()
-    // A delayed message often fails through a race at another actor. Defer its error, since later `overtake` runs may
-    // name the race.
+    // Defer the error of a timed-out `overtake`: its cause is often a race that a later `overtake` run can identify.
     let lateError: Error | undefined
     while (stack.length > 0 && this.runs + 1 <= this.#runsMax) {
       const run = stack.pop() as Run
@@ -246,7 +242,7 @@ class Search {
 
   #isSelected({ stage, traced, isDefault }: FaultPoint): boolean {
     const { messages } = this.#options
-    // Pass store and replica writes to the `messages` filter only if a selected fault applies.
+    // Do not pass store and replica writes to the `messages` filter unless a selected fault targets writes.
     const isMessage = stage === 'Arriving' || stage === 'Received'
     if (!isMessage && !this.#faults.some((fault) => STAGES[fault].includes(stage))) return false
     if (typeof messages === 'function')
@@ -308,7 +304,9 @@ function failed(head: string, failure: RunResult['failure'], id?: string): Error
   return Object.assign(new TestKitError('EXPECTATION_FAILED', text, failure), { id })
 }
 
-/** Sort ranks of faults (default 0). Reordering precedes loss and crashes, so that a race is reported as a race. */
+/**
+ * The order in which fault kinds are tried (default 0). Reordering comes first, so that a race is reported as a race.
+ */
 const PHASES: Partial<Record<AnyExploredFault, number>> = {
   overtake: -2,
   lag: -1,

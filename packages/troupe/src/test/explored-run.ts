@@ -34,9 +34,8 @@ export interface RunPlan {
   readonly delayMs: number
   /** The virtual time after which the scenario fails as stuck. */
   readonly limitMs: number
-  /** Whether each type's first actor starts on another node. */
+  /** Whether to spread the entity types' first actors over different nodes. */
   readonly isSpread: boolean
-  /** Returns the fault to inject at `point`, if any. */
   choose(point: FaultPoint): Injection | undefined
   /** Intercepts each promise that a dependency returns to a node, and returns its replacement. */
   readonly onCall?: ((call: DepCall) => Promise<unknown>) | undefined
@@ -44,7 +43,7 @@ export interface RunPlan {
   /** Returns how many milliseconds to delay a request on a client socket. */
   readonly onRequest?: ((request: SocketRequest) => number) | undefined
   readonly deepDeps?: boolean
-  /** Whether `clock.advance` also skips idle time within a minute. */
+  /** Whether `clock.advance` skips idle time even for durations under a minute. */
   readonly skipsIdleTime?: boolean
 }
 
@@ -56,7 +55,6 @@ export interface DepCall {
   readonly result: Promise<unknown>
   /** Calls `listener` once, the next time a database request blocks virtual time. */
   readonly stalled: (listener: () => void) => void
-  /** Adds a line to the report of a failure. */
   readonly note: (text: string, isFault: boolean) => void
 }
 
@@ -85,7 +83,7 @@ export async function runScenario(
     const excerpt = new Excerpt(() => messages.now())
     const note: DepCall['note'] = (text, isFault) => excerpt.note(text, isFault)
     const stalled: DepCall['stalled'] = (listener) => void sockets.stallListeners.push(listener)
-    // While virtual time is stopped, the caller is the test itself, which would await a delayed promise forever.
+    // A call made while virtual time is stopped comes from the test itself. Delaying it would hang the test.
     const isAppCalling = (): boolean => messages.faults !== undefined && world.isRunning
     const depViews = (node: RunningNode): LateDeps => {
       const call: OnCall = (path, args, result) =>
@@ -104,11 +102,11 @@ export async function runScenario(
       sockets.delay = (request) => (isAppCalling() ? onRequest({ ...request, note }) : 0)
       sockets.blockedMs = BLOCKED_MS
     }
-    // A scenario may catch its own errors, so a failed restart or the time limit aborts it externally.
+    // A failed restart or the time limit aborts the scenario from outside, because it might catch a thrown error.
     let abort!: (error: unknown) => void
     const aborted = new Promise<never>((_, reject) => (abort = reject))
     let restart: Promise<void> | undefined
-    // The scenario resumes only after the restart, so that it never finds one of `t.nodes` down.
+    // Resume the scenario only after an injected crash's restart, so that it never finds a node down.
     const afterRestart = async <T>(wait: Promise<T>): Promise<T> => {
       try {
         return await wait
@@ -131,7 +129,7 @@ export async function runScenario(
             .finally(() => (restart = undefined))
         },
       },
-      // Skip faults that could crash a second node during a restart.
+      // During a restart, skip faults that could crash a second node.
       (point) => {
         const { stage, traced } = point
         const isAllowed = restart === undefined || stage === 'Arriving' || stage === 'Replicating'
@@ -177,7 +175,7 @@ export async function runScenario(
       // Let delayed requests finish. Otherwise one could reach the database in the next run, or leave a transaction
       // open.
       if (onRequest !== undefined) await backend.sleep(HOLD_MS_MAX).catch(() => {})
-      // The errors that `stop` would throw have been reported, or would hide the scenario's own.
+      // Ignore errors from `stop`: they were already reported, or would hide the scenario's error.
       await t.stop().catch(() => {})
     }
   } catch (cause) {
@@ -191,8 +189,8 @@ export async function runScenario(
 }
 
 /**
- * Allocates like `leastShards`, but each new entity type prefers the next node. The first type avoids the singletons'
- * node.
+ * Allocates shards like `leastShards`, but each new entity type prefers the next node, starting after the one that
+ * hosts singletons.
  */
 function spreadTypes(): AllocationStrategy {
   const types: string[] = []
@@ -211,7 +209,7 @@ function spreadTypes(): AllocationStrategy {
 
 /**
  * Crashes and restarts a node, letting its in-flight messages arrive. With `hasReplied`, only messages to actor refs
- * arrive, because its replicated writes and calls have not left yet.
+ * arrive; its replicated writes and entity calls are lost.
  */
 async function crashAndRestart(
   backend: Backend,

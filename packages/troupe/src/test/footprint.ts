@@ -21,13 +21,12 @@ export type Figures = ReadonlyMap<string, number>
 type Add = (name: string, amount?: number) => void
 
 export class Footprint {
-  /** The ids of all loaded or written records. The store cannot list records without a state. */
+  /** The ids of all loaded or written records, tracked because the store cannot list stateless records. */
   readonly #ids = new Set<string>()
-  /** The ids of records that a load has claimed to fence earlier owners. */
+  /** The ids of records that a load has claimed, which stores a fence even without data. */
   readonly #claimed = new Set<string>()
   #store: PersistenceStore | undefined
 
-  /** Wraps `store` to track the ids that the nodes use. */
   watch(store: PersistenceStore): PersistenceStore {
     this.#store = store
     return withMethods(store, {
@@ -79,7 +78,8 @@ export class Footprint {
 function countReplicated({ data }: RunningNode, add: Add): void {
   const { table } = replicatorOf(data)
   for (const { name, value } of table.entries) {
-    // Skip the runtime's keys: shard keys are bounded, and remembered entities count as running actors.
+    // Skip Troupe's own keys: shard allocations are bounded, and remembered entities are already counted as running
+    // actors.
     if (isRuntimeKey(name)) continue
     const group = patternOf(name)
     add(`replicated keys ${group}`)

@@ -31,7 +31,6 @@ import { TestSubscriptions } from './subscription.ts'
 import { throwDescribed } from './suppressed.ts'
 import type { AppHarness, AppHarnessNode, Harness } from './types.ts'
 
-/** Builds the test's API over a backend. */
 export function harness(
   app: App,
   backend: Backend,
@@ -87,7 +86,7 @@ export function harness(
     async restart() {
       machine.crash()
       await machine.start()
-      // Ignore a timeout: the test may have partitioned the node, or stopped too many others.
+      // Do not fail on timeout: the test may have partitioned the node, or stopped too many others.
       await waitFor(backend, () => machine.node?.isReady === true, 10_000)
     },
   })
@@ -216,7 +215,7 @@ export async function startOrStop(backend: Backend, prepare: () => unknown): Pro
     await whenAllReady(backend)
   } catch (error) {
     await backend.stop()
-    // Wait for the other starts, which keep the virtual globals installed.
+    // Wait for the remaining node starts, because the virtual-time globals stay installed until they end.
     await Promise.allSettled(starts)
     throw error
   }
@@ -264,7 +263,7 @@ class Router implements Transport {
     const { store, hasArbiter } = this.#backend
     const reach = ({ name, node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
-      // An evicted node still sees all members, so rank fenced nodes low, and nodes without the store lower.
+      // An evicted node still sees all members, so override its score: low if fenced, lower if cut off from the store.
       if (store.isCutOff(name)) return 0.25
       if (hasArbiter && node.cluster.isFenced) return 0.5
       const { members, unreachable } = node.cluster.state
@@ -342,7 +341,7 @@ class Router implements Transport {
       const hint = this.#backend.timeoutHint()
       if (hint !== undefined && error instanceof TroupeError && error.code.endsWith('_TIMED_OUT'))
         error.message += `. ${hint}`
-      // Running the cluster broke the async stack trace, so recapture it to show the test.
+      // Recapture the stack trace, because running the cluster dropped the test's async frames.
       if (error instanceof Error && !error.name.startsWith('TestKit'))
         Error.captureStackTrace(error)
       throw error
@@ -391,7 +390,8 @@ function testDirectory(router: Router): Directory {
       const { node } = router.machine
       return node === undefined ? ref : (ref = refOn(node))
     }
-    // A test may send the ref in a message, so the proxy must imitate it. `internal` unwraps `guardianRef`.
+    // A test may send this ref in a message, so the proxy must act like a real ref. The runtime unwraps it through
+    // `guardianRef`.
     const proxy =
       known.get(ref) ??
       new Proxy(ref, {
@@ -412,5 +412,5 @@ function running(machine: Machine): RunningNode {
   if (machine.node === undefined) throw nodeStopped(machine)
   return machine.node
 }
-/** The shortest injected delay that excuses a failed ask. */
+/** The shortest injected delay that can explain a failed ask. */
 const SLOW_MS = 100

@@ -6,12 +6,12 @@ import { HeapSnapshot } from './heap-snapshot.ts'
 
 export const HEAP_FIGURE = 'heap bytes'
 
-/** A variable or a field, and its value. */
+/** A variable's or field's label, and the heap node of its value. */
 type Holder = readonly [label: string, node: number]
 
 /**
- * Measures the heap bytes reachable from each app variable or field. Paths through the runtime or library scopes are
- * skipped, which excludes runtime caches and recorded mock calls. A shared object counts for the holder nearest the
+ * Measures the heap bytes reachable from each app variable or field. Skips paths through the runtime or library scopes,
+ * to exclude runtime caches and recorded mock calls. A shared object is charged to the variable or field nearest the
  * root.
  */
 export async function heapFigures(): Promise<Figures> {
@@ -36,8 +36,8 @@ export async function heapFigures(): Promise<Figures> {
     return fieldsOf(heap, node, 'property', (each) => `${name}.${each} (${basename(script)})`)
   }
   /**
-   * Adds the bytes reachable from a holder to its figure. Outside collections, the app's objects and scopes are counted
-   * separately.
+   * Adds the bytes reachable from a variable or field to its total. App objects and scopes get their own totals, unless
+   * they are inside a collection.
    */
   const charge = ([label, start]: Holder): void => {
     let bytes = 0
@@ -55,7 +55,7 @@ export async function heapFigures(): Promise<Figures> {
       heap.forEachEdge(node, (to, type, field) => {
         if (type === 'weak' || field === '__proto__' || (type === 'internal' && SHARED.test(field)))
           return
-        // Count only the properties of a library function, such as a memoization cache.
+        // For a library function, follow only its properties, such as a memoization cache.
         if (isFunction && (field === 'prototype' || (type !== 'property' && !isApp(script)))) return
         if (namesItsFields) {
           // The items of a collection subclass belong to no field, so count them here.
@@ -80,7 +80,7 @@ export async function heapFigures(): Promise<Figures> {
   return figures
 }
 
-/** Lists the reachable heap nodes breadth-first, except those that only test kit records retain. */
+/** Lists the reachable heap nodes breadth-first, except those retained only by the test kit's logs. */
 function liveNodes(heap: HeapSnapshot): readonly number[] {
   const nodes = [0]
   const isSeen = new Uint8Array(heap.size)
@@ -124,8 +124,8 @@ function fieldsOf(
 }
 
 /**
- * Returns a block scope's variables (Vitest runs each module in a block). V8 numbers their values without names and
- * skips small integers, so an ambiguous value gets every possible name.
+ * Returns a block scope's variables (Vitest runs each module in a block). V8 lists their values without names and omits
+ * small integers, so a value's label lists every possible name.
  */
 function blockVariablesOf(heap: HeapSnapshot, scope: number): readonly Holder[] {
   const values: (readonly [index: number, node: number])[] = []
@@ -160,16 +160,13 @@ function exportsOf(heap: HeapSnapshot, scope: number): readonly Holder[] {
     )
 }
 
-/**
- * Estimates a node's bytes without spare capacity, which changes in steps: tables of references count 8 bytes per
- * reference.
- */
+/** Estimates a heap node's bytes, excluding spare capacity: an array counts 8 bytes per reference. */
 function usedBytes(heap: HeapSnapshot, node: number): number {
   const references = heap.typeOf(node) === 'array' ? heap.edgeCountOf(node) : 0
   return references > 2 ? 8 * references : heap.bytesOf(node)
 }
 
-/** Returns whether a node counts as data. Code, built-in and mock functions, and process-wide roots do not. */
+/** Returns whether a heap node counts as data. Code, built-in and mock functions, and process-wide roots do not. */
 function isData(heap: HeapSnapshot, node: number): boolean {
   const type = heap.typeOf(node)
   if (type === 'closure') return !NOT_DATA.test(heap.scriptOf(node) ?? '')
@@ -185,7 +182,10 @@ export function isApp(script: string | undefined): script is string {
   return !!script && !isRuntime(script) && !/^node:|[/\\]node_modules[/\\]/.test(script)
 }
 
-/** Returns whether `script` belongs to Troupe or Node.js, except emitters and Buffers, which hold app data. */
+/**
+ * Returns whether `script` belongs to Troupe or Node.js. Excludes `node:events` and `node:buffer`, whose objects hold
+ * app data.
+ */
 export function isRuntime(script: string = ''): boolean {
   if (script.startsWith('node:')) return !/^node:(events|(internal\/)?buffer)$/.test(script)
   if (/[/\\]node_modules[/\\]/.test(script)) return /node_modules[/\\]@?troupe[/\\]/.test(script)
@@ -202,5 +202,5 @@ const ITEMS = /^(table|elements|buffer)$/
 /** Matches V8's internal references to structures that objects share. */
 const SHARED = /^(prototype|map|previous|extension|scope_info)$|WeakMap/
 const COLLECTION = /^(Map|Set|Array)$/
-/** An object with more references counts as one dictionary, not field by field. */
+/** An object with more references than this is measured as a whole, not field by field. */
 const FIELDS_MAX = 16

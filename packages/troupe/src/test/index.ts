@@ -60,20 +60,21 @@ export type {
 } from './types.ts'
 
 /**
- * `WithWarnings`, with `'warnings'` inferred for each call, so that `Parameters<typeof testApp>[1]` is a `TestAppOptions`.
+ * Like `WithWarnings`, but infers `'warnings'` per call, so that `Parameters<typeof testApp>[1]` stays a
+ * `TestAppOptions`.
  *
  * @inline
  */
 type WithStrict<Options, Strict> = Omit<Options, 'strict'> & {
   /**
    * Makes `stop` reject if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default:
-   * `'warnings'` with `defaults`, else false.
+   * `'warnings'` if the app has `defaults`, else false.
    */
   readonly strict?: boolean | 'all' | (Strict extends 'warnings' ? Strict : never)
 }
 
 /**
- * Starts `app` on three nodes, on virtual time unless `real` is set. Resolves when it serves calls.
+ * Starts `app` on three nodes by default, on virtual time unless `real` is set. Resolves when it serves calls.
  * {@link Harness} lists what a test can do. To search for failures, use {@link exploreApp} or {@link simulateApp}.
  *
  * @example
@@ -118,7 +119,10 @@ async function start(
   return backend
 }
 
-/** Creates the cluster. If `store` was used before, continues that cluster's clock and reseeds, so call ids differ. */
+/**
+ * Creates the cluster. If an earlier cluster used `store`, continues its clock and derives a new seed, so call ids
+ * differ.
+ */
 async function clusterOn(
   app: App,
   store: PersistenceStore,
@@ -204,7 +208,7 @@ export async function simulateApp<E, Deps, const Strict = never>(
           },
         }),
       )
-      // Faults may last until the scenario ends. Allow time for retries, which show whether an actor ever replies.
+      // An error was blamed on a fault, so allow time for retries to reveal whether it persists.
       if (record.hasExcused) await backend.skip(RETRIES_MS)
       const replicas = awaitReplicas(backend)
       if (replicas !== undefined) await replicas
@@ -233,11 +237,13 @@ export async function simulateApp<E, Deps, const Strict = never>(
 }
 
 /**
- * Runs `scenario` without a fault, and then again for each of its messages and each fault: the message is lost or
- * delayed, or its recipient's node crashes. `faults: 'all'` adds races, stale replicas and crashes around store writes,
- * `depth: 2` adds pairs, and `randomRuns` races on dependencies. Resolves with the number of runs with a fault, and with `depth` also of `untried` pairs.
- * Rejects at the first failing run, with its `id` on the error. Assert only what must hold even when a request fails.
- * The scenario gets the same {@link Harness} as from {@link testApp}. For long workloads, use {@link simulateApp}.
+ * Runs `scenario` without a fault, then once per message and fault: the message is lost or delayed, or its recipient's
+ * node crashes. `faults: 'all'` adds races, stale replicas and crashes around store writes. `depth: 2` adds fault
+ * pairs, and `randomRuns` adds races on dependencies.
+ *
+ * Resolves with the number of runs with a fault and, if `depth` is set, the number of `untried` pairs. Rejects at the
+ * first failing run, with its `id` on the error. Assert only what must hold even when a request fails. The scenario
+ * gets the same {@link Harness} as from {@link testApp}. For long workloads, use {@link simulateApp}.
  *
  * @example
  * ```ts
@@ -278,7 +284,7 @@ export async function exploreApp<E, Deps, const Strict = never>(
 
 /**
  * Repeats `round` over simulated days, and rejects if the resource use of the nodes or the store keeps growing. A round
- * must leave no more live data than it found. Uses the arbiter by default. Resolves with the last day's figures.
+ * must not add live data overall. `arbiter` defaults to true. Resolves with the last day's measurements.
  *
  * @example
  * ```ts
@@ -317,7 +323,6 @@ export async function expectSteady<E, Deps, const Strict = never>(
   return Object.fromEntries(figures)
 }
 
-/** Inserts the timeline `lines` before the runtime's trace in `report`. */
 function addTimeline(report: Error, lines: readonly string[]): void {
   const { message, stack } = report
   const at = [...message.matchAll(/^.*the last of \d+ events:$/gm)].at(-1)?.index
@@ -326,7 +331,7 @@ function addTimeline(report: Error, lines: readonly string[]): void {
   if (stack !== undefined) report.stack = stack.replace(message, () => report.message)
 }
 
-/** Adds the first app's logger and test defaults. Each node applies the other settings of its own release. */
+/** Fills in the logger and test defaults from the initial app. Other app settings come from each node's own release. */
 function withDefaults<Options extends TestAppOptions>(
   { settings, defaults }: App,
   options: Options,

@@ -52,7 +52,7 @@ export async function injectFaults(
     await waitFor(backend, () => backend.machines.every(trustsStore), 60_000)
 }
 
-/** Returns whether a node's store circuit breaker has closed again, or the app's `defaults` skip that wait. */
+/** Returns whether the node considers its store healthy. Always true without the `expectsFaultErrors` switch. */
 function trustsStore({ node, release }: Machine): boolean {
   const isHealthy = node?.persistence.health.isHealthy !== false
   return isHealthy || !switchesOf(release.app.defaults).expectsFaultErrors
@@ -64,7 +64,7 @@ interface StoreCut {
   readonly nodes: readonly string[]
 }
 
-/** Draws store outages: one for a random node, and one for one side of about half the partitions. */
+/** Picks nodes to cut off from the store: one random node, plus one side of about half the partitions. */
 function drawStoreCuts(simulation: Simulation, plan: FaultPlan, round: number): StoreCut[] {
   const random = simulation.random(`store cuts ${round}`)
   const pick = <T>(items: readonly T[]): T => items[random.below(items.length)] as T
@@ -76,5 +76,5 @@ function drawStoreCuts(simulation: Simulation, plan: FaultPlan, round: number): 
   return cuts
 }
 
-/** Maximum store stalls to choose from: none, within the 10 s store timeout, and beyond it. */
+/** The choices for the longest store stall: none, below the 10 s store timeout, and above it. */
 const STALL_MS_MAX = [0, 1_000, 20_000]

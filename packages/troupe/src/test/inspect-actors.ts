@@ -24,7 +24,10 @@ export async function inspectActors(
   return result.map((each) => (typeof each === 'string' ? each : comparable(each)))
 }
 
-/** Makes the child fields non-enumerable, so that `toEqual` and snapshots written for 0.7 still match. */
+/**
+ * Hides `children` and `childCount` from enumeration, so that `toEqual` assertions and snapshots written for release
+ * 0.7 still match.
+ */
 function comparable(actor: ActorInspection): ActorInspection {
   const hidden = { enumerable: false }
   return Object.defineProperties(actor, { children: hidden, childCount: hidden })

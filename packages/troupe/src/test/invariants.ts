@@ -25,7 +25,7 @@ export class Invariants {
   #isChecking = false
   #hasThrown = false
 
-  /** A multi-run search passes a shared `coverage`, and checks it after its last run. */
+  /** `exploreApp` and `simulateApp` pass a shared `coverage`, and check it after their last run. */
   constructor(messages: MessageLog, coverage?: Coverage) {
     this.#messages = messages
     this.#coverage = coverage ?? new Map()
@@ -42,14 +42,16 @@ export class Invariants {
     this.#messages.onStep = (step) => this.#run(step)
   }
 
-  /** Runs the checks a last time and removes them, because the scenario may have changed state after the last step. */
+  /**
+   * Runs the checks once more, since the scenario may have changed state after the last step, and then removes them.
+   */
   close(): void {
     this.#messages.endTest()
     this.#run('the last step')
     this.#checks.clear()
   }
 
-  /** Runs `scenario`, and throws any violation, even one that the scenario caught, in preference to other errors. */
+  /** Runs `scenario`. A failed check is thrown in preference to other errors, even if the scenario caught it. */
   async during(scenario: () => unknown): Promise<void> {
     try {
       await scenario()
@@ -68,7 +70,7 @@ export class Invariants {
     throw this.violation
   }
 
-  /** Throws any violation at `stop`. Outside a search, a `t.sometimes` that was never true is one. */
+  /** Throws any violation when the test stops. In a single run, a `t.sometimes` that never held is a violation too. */
   checkAtStop(): void {
     if (!this.#isSearch) this.violation ??= neverHeld(this.#coverage, 'this test')
     this.check()
@@ -105,7 +107,7 @@ export class Invariants {
         this.#checks.delete(check)
       }
     } catch (cause) {
-      // A check that reads a stopped node cannot be evaluated, which is no failure.
+      // A check that reads a stopped node is skipped rather than failed.
       if (!(cause instanceof TroupeError && cause.code === 'NODE_STOPPED'))
         fail(reasonOf(cause), { cause })
       else if (kind === 'always' && this.#messages.hasTestEnded)

@@ -24,7 +24,7 @@ export type OnCall = (
 /** Reports a dependency call that cannot be delayed. */
 export type OnMissed = (path: string, kind: BlindSpot) => void
 
-/** Tracks whether the running code is inside a transaction or statement, which is delayed only as a whole. */
+/** Tracks whether the running code is inside a transaction or statement, whose inner calls must not be delayed. */
 const enclosing = new AsyncLocalStorage<{ isOpen: boolean }>()
 
 /**
@@ -36,7 +36,7 @@ export class LateDeps {
   readonly #originals = new WeakMap<object, object>()
   readonly #onMissed: OnMissed
   readonly #isDeep: boolean
-  /** Pairs of a dependency and a database driver that its factory received unproxied. */
+  /** Pairs of dependency names: one whose factory used an unproxied database driver, and that driver. */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
   /** Dependencies with an async factory, which may have used a driver only to load data. */
   readonly #loaded = new Set<string>()
@@ -49,7 +49,7 @@ export class LateDeps {
     this.#isDeep = isDeep
   }
 
-  /** Runs the factory of the dependency `user`. The factory sees proxied `deps` only with `isDeep`. */
+  /** Runs `factory` to create the dependency named `user`. It sees proxied `deps` only with `isDeep`. */
   async create(user: string, deps: object, factory: () => unknown): Promise<unknown> {
     const before = Object.getOwnPropertyDescriptors(deps)
     for (const [name, own] of Object.entries(before)) {
@@ -81,7 +81,7 @@ export class LateDeps {
   #proxyOf(path: string, value: object): object {
     if (this.#originals.has(value)) return value
     const isLazy = this.#isDeep && hasMethod(value, 'then')
-    // All instances of a class share its methods, so a function needs one proxy per path.
+    // A function can be reached by several paths, so cache one proxy per path.
     const key = typeof value === 'function' || isLazy ? path : ''
     const known = this.#views.get(value)?.get(key)
     if (known !== undefined) return known
@@ -120,7 +120,7 @@ export class LateDeps {
 
   #call(path: string, method: Callable, self: unknown, args: readonly unknown[]): unknown {
     const run = (): unknown => Reflect.apply(method, self, args)
-    // Never delay inside a transaction: its row locks can block other statements, which stop virtual time.
+    // Never delay inside a transaction: statements blocked by its row locks would stop virtual time.
     if (this.#isDeep && (enclosing.getStore()?.isOpen || this.#isTransacting(path, self, args)))
       return run()
     const isOuter = runsTransaction(path, args)
@@ -135,8 +135,8 @@ export class LateDeps {
     const isAwaitable = hasMethod(result, 'then')
     if (isOuter && isAwaitable) this.#onMissed(path, 'Transaction')
     else if (isAwaitable && lendsObject(path, args)) this.#onMissed(path, 'Handed')
-    // Knex and postgres.js transactions are custom promises that are already running. Awaiting another thenable here
-    // would start it.
+    // Knex and postgres.js transactions are thenables that have already started, so they are safe to await. Awaiting
+    // other thenables would start them.
     const hasStarted = isAwaitable && (isTransaction(result) || result?.constructor === Promise)
     if (isNativePromise(result) || (scope.isOpen && hasStarted))
       Promise.resolve(result)
@@ -154,7 +154,7 @@ export class LateDeps {
     return this.#onCall(path, args, result)
   }
 
-  /** Returns whether a call is inside a transaction that has no callback, such as after `BEGIN`. */
+  /** Returns whether a call is inside a manually managed transaction, such as after `BEGIN`. */
   #isTransacting(path: string, self: unknown, args: readonly unknown[]): boolean {
     const sql = typeof args[0] === 'string' && hasMethod(self, 'query') ? args[0] : ''
     if (/^\s*(commit|end|rollback(?!\s+to))\b/i.test(sql)) this.#transacting.delete(self)

@@ -24,7 +24,7 @@ export class MemorySocket extends Duplex {
 
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
     const peer = this.#peer
-    // As on a network, the peer's listeners do not run inside the write.
+    // Deliver on the next tick, so that the peer's listeners never run inside the write.
     process.nextTick(() => {
       if (peer.destroyed || peer.readableEnded || chunk.length === 0) return done()
       peer.#resume = done

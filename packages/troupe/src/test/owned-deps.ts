@@ -4,8 +4,8 @@ import { isDoneWithin } from '@troupe/testkit/spi'
 import { type CreatedDep, disposerOf } from '../node/disposer.ts'
 
 /**
- * Implements `disposeDeps`. A test ends by crashing its nodes, which leaves real connections open. This disposes the
- * remaining dependencies, unless other tests may share them.
+ * Implements `disposeDeps`. A test ends by crashing its nodes, which leaves their dependencies' connections open. This
+ * class disposes those dependencies, unless other tests may share them.
  */
 export class OwnedDeps {
   readonly #open = new Map<object, CreatedDep>()
@@ -26,7 +26,7 @@ export class OwnedDeps {
 
   /** Disposes the remaining dependencies on real time, after the nodes have stopped. Failures only warn. */
   async disposeAll(): Promise<void> {
-    // Queues are disposed concurrently, each in reverse order of creation.
+    // Dispose each queue in reverse order of creation, and all queues concurrently.
     const queues = new Map<object, CreatedDep[]>()
     for (const created of this.#open.values()) {
       const key = (created.node.system as SystemCore).switches.disposesInReverse
@@ -67,7 +67,7 @@ export class OwnedDeps {
   }
 }
 
-/** Returns whether `dep` is shared, by calling its factory again and comparing. A throw or hang means no. */
+/** Returns whether `dep` is shared, meaning that its factory returns it again. False if the factory throws or hangs. */
 async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
   let second: unknown
   const again = async (): Promise<void> => {
@@ -91,7 +91,7 @@ async function finishes(factory: object, work: Promise<unknown>): Promise<boolea
   return isDone
 }
 
-/** Prints a warning once, directly, because the test's record is silent in runs with faults. */
+/** Prints a warning once. Bypasses `TestRecord`, which prints nothing in runs with faults. */
 function warn(problem: string, advice: string): void {
   if (!printed.has(problem))
     globalThis.console.error(`Warning at the end of the test: ${problem}. ${advice}`)

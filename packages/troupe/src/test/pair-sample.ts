@@ -2,11 +2,10 @@ import { KeyedRandom } from '@troupe/testkit'
 import type { PlannedFault } from './planned-faults.ts'
 
 /**
- * A weighted sample of fault pairs, in bounded memory. It favors pairs whose second fault hits the same actors, or a
- * message that the first caused, such as a retry.
+ * A weighted sample of fault pairs, in bounded memory. It favors pairs whose second fault hits the first fault's
+ * actors, or a message that the first fault caused, such as a retry.
  */
 export class PairSample {
-  /** How many pairs were offered. */
   count = 0
   readonly #random: KeyedRandom
   readonly #size: number
@@ -20,7 +19,7 @@ export class PairSample {
     for (const each of singles) countIn(this.#usual, each)
   }
 
-  /** Offers a pair of `first` with each `later` fault. `earlier` lists the faults possible before `first`. */
+  /** Adds candidate pairs of `first` with each `later` fault. `earlier` lists the faults possible before `first`. */
   offer(
     first: PlannedFault,
     earlier: readonly PlannedFault[],
@@ -53,7 +52,6 @@ function kindOf({ fault, type, actors, node }: PlannedFault): string {
   return JSON.stringify([fault, type, actors, node])
 }
 
-/** Increments and returns the count for the kind of `planned`. */
 function countIn(counts: Map<string, number>, planned: PlannedFault): number {
   const kind = kindOf(planned)
   const count = (counts.get(kind) ?? 0) + 1

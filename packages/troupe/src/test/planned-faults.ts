@@ -46,14 +46,15 @@ export function faultsAt(
     }
   }
   if (fault !== 'lag-one') return [planned()]
-  // Choose the lagging node: the writer for a local write, otherwise another node. The rest must form a majority.
+  // The lagging node is the writer of a local write, otherwise any other node. The remaining nodes must form a
+  // majority.
   const isLocal = traced.type === 'WriteLocal'
   return nodes
     .filter((node) => nodes.length > 2 && (node === traced.node) === isLocal)
     .map((node) => planned(node))
 }
 
-/** Returns the `overtake` that lets one more message pass, if there is one. */
+/** Returns the same `overtake` fault with one more message passing, up to `PASSES_MAX`. */
 export function further(planned: PlannedFault): PlannedFault | undefined {
   const { fault, number, passes = 1 } = planned
   if (fault !== 'overtake' || passes === PASSES_MAX) return undefined

@@ -7,7 +7,7 @@ import { callText, valueText } from './call-text.ts'
 import { type DepCall, HOLD_MS_MAX, type RunPlan, type SocketRequest } from './explored-run.ts'
 
 interface Hold {
-  /** Identifies the delay across reruns with fewer delays. */
+  /** Identifies this delay across the reruns that shrink a failure. */
   readonly key: string
   /** Describes the delay's effect. Call after the run. */
   event(): string
@@ -15,21 +15,17 @@ interface Hold {
 
 interface Call {
   readonly path: string
-  /** The call's text, including its arguments. */
   readonly text: string
   readonly caller: string
 }
 
 export class RandomHolds {
-  /** The delays injected so far, in order. */
   readonly holds: Hold[] = []
   readonly #seed: number
   readonly #kept: ReadonlySet<string> | undefined
   readonly #chance: number
   readonly #counts = new Map<string, number>()
-  /** The dependency calls so far. */
   readonly #calls: Call[] = []
-  /** Numbers the sockets for the report. */
   readonly #sockets = new Map<object, number>()
 
   /** `kept` restricts the delays to those keys, for shrinking. */
@@ -70,7 +66,7 @@ export class RandomHolds {
     else spots.missed(path, 'Chance')
     note(`${caller} calls ${text}`, holdMs > 0)
     const settle = async (outcome: string): Promise<void> => {
-      // End the delay if the database stalls: the caller may hold a lock that blocks virtual time.
+      // End the delay early if the database stalls: it may be waiting for the caller's lock.
       if (holdMs > 0 && (await sleepOn(node, holdMs, spots.mayLock ? stalled : undefined))) {
         spots.blocking.add(path)
         spots.missed(path, 'Lock')
@@ -85,7 +81,8 @@ export class RandomHolds {
       (value) => settle(valueText(value, text)).then(() => value),
       (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
     )
-    // The dependency may have handled the original rejection. Truly unhandled rejections show in the other runs.
+    // Mark `late` as handled, because the dependency may have handled `result`'s rejection. Truly unhandled rejections
+    // still surface in `exploreApp`'s non-random runs.
     late.catch(() => {})
     return late
   }
@@ -101,7 +98,7 @@ export class RandomHolds {
     return holdMs
   }
 
-  /** Draws the delay in milliseconds for the next occurrence of `name`, or 0 for none. */
+  /** Picks a random delay for the next occurrence of the event `name`: milliseconds, or 0 for none. */
   #hold(name: string, event: (ms: number) => string): number {
     const count = (this.#counts.get(name) ?? 0) + 1
     this.#counts.set(name, count)

@@ -38,7 +38,7 @@ export async function randomRun(
     return { failure, holds: random.holds }
   }
   if ((await run(true)).failure === undefined) return undefined
-  // Confirm the failure without skipping idle time, which postpones periodic work, unlike production.
+  // Rerun without skipping idle time: skipping postpones periodic work, which can cause false failures.
   let failed = await run(false)
   if (failed.failure === undefined) return undefined
   const [keys, kind] = [failed.holds.map(({ key }) => key), kindOfFailure(failed.failure.cause)]

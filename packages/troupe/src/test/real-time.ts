@@ -36,13 +36,15 @@ export class RealBackend implements Backend {
   readonly hasArbiter: boolean
   readonly roster: MemoryRoster = new MemoryRoster()
   readonly slots: SlotKeys = new SlotKeys()
-  /** Keeps shared dependencies from being disposed. On real time, even crashed nodes dispose the rest themselves. */
+  /**
+   * Keeps shared dependencies from being disposed. On real time, nodes dispose their other dependencies themselves,
+   * even after `crash`.
+   */
   readonly owned: OwnedDeps | undefined
   #delays: ReadonlyMap<string, number> = new Map()
   #offsetMs = 0
   readonly #platform = nodePlatform()
   readonly deviceRandom: Random = this.#platform.random
-  /** The timers of edge devices and store request timeouts. */
   readonly #timers = new Set<NodeJS.Timeout>()
   #partitions: (readonly (readonly string[])[])[] = []
 
@@ -60,7 +62,10 @@ export class RealBackend implements Backend {
     )
   }
 
-  /** Returns the wall time plus skipped time. Uses the platform's clock, which later simulations permit. */
+  /**
+   * Returns the wall time plus skipped time. Uses the platform's clock, which stays usable once a simulation has run in
+   * this process.
+   */
   now(): number {
     return this.#platform.clock.wallMs() + this.#offsetMs
   }
@@ -138,7 +143,7 @@ class RealMachine implements Machine {
   node: RunningNode | undefined
   release: Release
   port = 0
-  /** Resolves when the last incarnation has released its sockets and timers. */
+  /** Resolves when the node's latest actor system has released its sockets and timers. */
   ended: Promise<void> = Promise.resolve()
   readonly #backend: RealBackend
   readonly #keyStore = new MemoryStore()
@@ -206,7 +211,7 @@ class RealMachine implements Machine {
     const { app } = release
     const { logger = SILENT, sharding } = backend.options
     const observer = app.settings?.observer ?? {}
-    // A node downed during its deploy may already have restarted itself.
+    // Do not start a node twice: one that was downed during a deploy may have restarted itself.
     if (this.node !== undefined && this.node.system.coordinatedShutdown.reason === undefined) return
     await this.ended
     if (backend.isStopped) return

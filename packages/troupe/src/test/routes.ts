@@ -81,7 +81,6 @@ export class Routes {
     void closed.then(() => signal?.removeEventListener('abort', abort))
     machine.whileRunning(closed).catch(() => accepted.destroy())
 
-    /** Runs the cluster until `work` settles, with a timeout. */
     const step = async <T>(what: string, work: Promise<T>): Promise<T> => {
       let cancel = (): void => {}
       const late = new Promise<never>((_, reject) => {

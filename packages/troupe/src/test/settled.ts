@@ -6,12 +6,13 @@ import type { WorkItem } from '../client/repair-reports.ts'
 import { type StoredWork, storedWork, whyNotLoaded } from '../node/work-reader.ts'
 import type { Backend } from './backend.ts'
 
-/** Waits until stored tasks, sends and reminders are done. It reads the store directly, without nodes or entities. */
+/**
+ * Waits until the entities' stored tasks, sends and reminders are done. Reads the store directly, so it starts no
+ * entity.
+ */
 export class Settler {
   readonly #backend: Backend
-  /** The pending work, by entity id. */
   readonly #work = new Map<string, StoredWork>()
-  /** Why the last read of the store failed. */
   #storeError: string | undefined
   #reading: Promise<void> = Promise.resolve()
 
@@ -59,7 +60,10 @@ export class Settler {
     }
   }
 
-  /** Reads the work of changed entities until none is left, since work moves between entities. */
+  /**
+   * Reads the pending work of changed entities, including those that change meanwhile, since one entity can create work
+   * for another.
+   */
   async #readChanges(): Promise<void> {
     const { store } = this.#backend
     this.#storeError = undefined
@@ -79,8 +83,8 @@ export class Settler {
   }
 
   /**
-   * Returns the outstanding work. Reminders count if failing or due, and repeating ones must have been due at
-   * `startedAt`.
+   * Returns the outstanding work. A reminder counts only if it is failing or due; a repeating one is due only if it was
+   * due at `startedAt`.
    */
   #left(startedAt: number): WorkItem[] {
     const now = this.#backend.now()

@@ -2,7 +2,10 @@ import type { Cluster } from '@troupe/cluster'
 import type { DurableStore } from '@troupe/replicator'
 import { MemoryStore } from '@troupe/testkit'
 
-/** The durable keys of a test cluster with an arbiter. As in a database, they belong to a node slot, not to a machine. */
+/**
+ * Stores durable keys for a test cluster with an arbiter. As in production, keys belong to a node slot, which a
+ * replacement node can inherit.
+ */
 export class SlotKeys {
   readonly #slots = new Map<string | undefined, { keys: MemoryStore; owner: Cluster }>()
 

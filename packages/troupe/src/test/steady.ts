@@ -16,9 +16,9 @@ export interface SteadyOptions<Deps = unknown> extends Omit<TestAppOptions<Deps>
   readonly roundsPerDay?: number
   /** The simulated days before the comparison begins. Should exceed the app's data retention. Default 1. */
   readonly warmUpDays?: number
-  /** Whether to compare days that begin with a rolling deploy, and then days without. Default false. */
+  /** Whether to check for growth with a daily rolling deploy, and then again without deploys. Default false. */
   readonly deploy?: boolean
-  /** The figures that may grow. A string matches a name's prefix. `'heap'` skips the heap comparison. */
+  /** The measurements that may grow, by name. A string matches a prefix. `'heap'` skips the heap comparison. */
   readonly allow?: readonly (string | RegExp)[]
 }
 
@@ -27,7 +27,6 @@ interface Growth {
   readonly values: readonly number[]
 }
 
-/** One run of `expectSteady`. */
 export class SteadyCheck {
   readonly #roundsPerDay: number
   readonly #warmUpDays: number
@@ -37,7 +36,6 @@ export class SteadyCheck {
   #day = 0
   #daysNote = ''
 
-  /** Validates the options, and throws INVALID_SETTING. */
   constructor(options: SteadyOptions, play: (t: ClusterHarness, round: number) => unknown) {
     check(
       typeof options === 'object' && options !== null,
@@ -62,7 +60,10 @@ export class SteadyCheck {
     this.#play = play
   }
 
-  /** Runs the days, and rejects on growth. Resolves with the first comparison's final figures. */
+  /**
+   * Runs the simulated days, and rejects if resource use keeps growing. Resolves with the last measurements of the
+   * first comparison.
+   */
   async run(
     t: ClusterHarness,
     app: App,
@@ -81,7 +82,7 @@ export class SteadyCheck {
         timerDays = Math.max(timerDays, longestTimerDays(nodes()))
       }
     }
-    // Drop suspects that long timers clean up. Idle days reveal that faster than more rounds.
+    // Drop suspected leaks that long timers eventually clean up. Idle days reveal this faster than more rounds.
     const withoutExpiring = async (suspects: readonly Growth[]): Promise<readonly Growth[]> => {
       for (
         let i = 0;
@@ -98,7 +99,7 @@ export class SteadyCheck {
     }
     const compare = async (daysMax: number, deployed?: App): Promise<void> => {
       const growing = (): readonly Growth[] => this.#reported(readings).filter(risesEachDay)
-      // Noise and data with a week's retention also grow for days, so let growing figures level off.
+      // Give growing measurements more days to level off: noise, or data kept for a week, also grows for a while.
       while (readings.length < (growing().length > 0 ? daysMax : DAYS_MIN)) await count(1, deployed)
       const days = [this.#day - 2, this.#day - 1, this.#day]
       const leaks = this.#deploys && !deployed ? await withoutExpiring(growing()) : growing()
@@ -111,7 +112,7 @@ export class SteadyCheck {
     await live(this.#warmUpDays, deployed)
     await compare(DAYS_MAX, deployed)
     const figures = readings.at(-1) as Figures
-    // Deploys hide leaked actors and timers, so also compare days without deploys, which need their own warm-up.
+    // Deploys clear leaked actors and timers, so compare again without deploys, starting from fresh readings.
     readings = []
     if (this.#deploys) this.#daysNote = ', which had no deploys'
     const [growing, days] = await this.#compareHeap(this.#deploys ? count : live)
@@ -121,7 +122,7 @@ export class SteadyCheck {
   }
 
   /**
-   * Finds heap growth from at most three snapshots, which are slow. Long intervals smooth out stepwise array growth.
+   * Finds heap growth from at most three snapshots, because they are slow. Long intervals smooth out array resizing.
    */
   async #compareHeap(
     live: (days: number) => Promise<void>,
@@ -206,7 +207,7 @@ function risesEachDay({ name, values }: Growth): boolean {
   return values.slice(1).every((value, i) => value - (values[i] as number) >= least)
 }
 
-/** Returns whether growth continues over the second, doubled interval, unlike a cache that fills up. */
+/** Returns whether heap growth continues in the second, twice as long interval, unlike a cache that fills up. */
 function keepsItsPace({ values: [a = 0, b = 0, c = Infinity] }: Growth): boolean {
   return b - a >= HEAP_BYTES_MIN && c - b >= 1.4 * (b - a)
 }
@@ -217,16 +218,19 @@ function check(isValid: boolean, name: string, expected: string, got: unknown): 
 }
 
 const DAY_MS = 86_400_000
-/** The range of the number of days compared. */
+/** The minimum number of days compared, and the maximum for the first comparison. */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
-/** The most days compared without deploys. Lets data with a month's retention level off. */
+/** The maximum days compared after deploys stop. Long enough for data kept for a month to level off. */
 const UNDEPLOYED_DAYS_MAX = 33
 /**
- * The range of timer lengths worth waiting for. Shorter timers fire during the comparison; longer ones count as
- * endless.
+ * The range of timer durations, in days, worth waiting for. Shorter timers fire during the comparison; longer ones
+ * count as never firing.
  */
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
-/** The timer periods to wait. Idle passivation takes up to five, and the period is measured up to a day late. */
+/**
+ * How many timer periods to wait for cleanup. Idle passivation takes up to five, and the measured period may be a day
+ * short.
+ */
 const TIMER_PERIODS = 6
 /** The smallest daily byte growth that counts. Less may just be numbers gaining digits. */
 const DAILY_BYTES_MIN = 10

@@ -2,12 +2,12 @@ import type { LiveEvent, SubscribeRequest, Subscription } from '../client/live-c
 import type { Backend, Machine } from './backend.ts'
 
 /**
- * The subscriptions of one test. A waiting reader advances virtual time by at most a minute, since it may wait
- * throughout the test. Readers end cleanly when the test stops.
+ * The subscriptions of one test. A pending read advances virtual time by at most a minute, because its event may never
+ * come. Reads end cleanly when the test stops.
  */
 export class TestSubscriptions {
   readonly #backend: Backend
-  /** The pending reads: each one's abort controller, and its run of virtual time. */
+  /** The pending reads: each one's abort controller, and the promise that advances virtual time for it. */
   readonly #waits = new Map<AbortController, Promise<unknown>>()
   #isStopped = false
 
@@ -15,7 +15,6 @@ export class TestSubscriptions {
     this.#backend = backend
   }
 
-  /** Opens a subscription on the running node that `choose` returns. */
   open(choose: () => Promise<Machine>, request: SubscribeRequest): Subscription {
     let open: Open | undefined
     let isClosed = false

@@ -24,14 +24,14 @@ export class TestRecord implements TimelineSink {
   readonly timeline: Timeline = new Timeline()
   /** The unexpected errors. The test may remove those that it expects. */
   readonly errors: Error[] = []
-  /** Whether an error of stored work was ignored because a fault explains it. */
+  /** Whether an error of a reminder, send or task was ignored because a fault explains it. */
   hasExcused = false
   /** The number of running `faults()` calls. */
   faultRounds = 0
   /** Runs once at the end of the test, while its nodes still run. */
   lastCheck: (() => void) | undefined
   readonly #reports = new WeakMap<Error, string>()
-  /** The keys of listed errors, so that retries are not listed again. */
+  /** The keys of the errors added to `errors`, to avoid adding duplicates on retries. */
   readonly #seen = new Set<string>()
   readonly #downings: { readonly at: number; readonly text: string }[] = []
   readonly #started = new Set<string>()
@@ -39,7 +39,6 @@ export class TestRecord implements TimelineSink {
   readonly #logger: TestAppOptions['logger']
   readonly #strict: TestAppOptions['strict'] | 'warnings'
   readonly #listedWarnings = new Set<string>()
-  /** The faults that have not been healed. */
   readonly #lasting = new Set<`${Part}.${string}`>()
   #messages: MessageLog | undefined
   #expectsFaultErrors = false
@@ -65,7 +64,7 @@ export class TestRecord implements TimelineSink {
     if (!this.#isClosed) this.timeline.add(event)
   }
 
-  /** Records an injected fault. A named fault stays active until healed, or recorded again with `hasEffect` false. */
+  /** Records an injected fault. With `name`, it stays active until healed, or until a call with `hasEffect` false. */
   fault(name?: `${Part}.${string}`, hasEffect = true): void {
     this.#hasFaults = true
     if (name !== undefined) this.#lasting[hasEffect ? 'add' : 'delete'](name)
@@ -81,8 +80,8 @@ export class TestRecord implements TimelineSink {
   }
 
   /**
-   * Returns whether a current or recent fault explains a failed attempt. An actor that never replies still fails later
-   * attempts.
+   * Returns whether a current or recent fault explains `error` as a lost request. An actor that never replies is still
+   * reported, because retries after the recovery time fail too.
    */
   #followsFault(error: Error, beganAt: number): boolean {
     if (!this.#expectsFaultErrors || ![error, error.cause].some(isLostRequest)) return false
@@ -107,7 +106,7 @@ export class TestRecord implements TimelineSink {
     this.#print([type, name, ...stack.split('\n', 2)].join('\0'), report)
   }
 
-  /** Prints the errors of actors. Under `strict: 'all'` or `'warnings'`, also lists each distinct one in `errors`. */
+  /** Prints the errors of actors. Under `strict: 'all'` or `'warnings'`, also adds each distinct one to `errors`. */
   watch(messages: MessageLog, app: App): void {
     const { expectsFaultErrors, failsEmptyChecks } = switchesOf(app.defaults)
     this.#expectsFaultErrors = expectsFaultErrors
@@ -136,7 +135,7 @@ export class TestRecord implements TimelineSink {
         each.message === error.message &&
         this.#reports.get(each)?.startsWith(`actor ${actor}: `) === true
       if (!listsMistakes || this.errors.length >= ERRORS_MAX || this.errors.some(isListed)) return
-      // Do not list a retried start's error again, even if the test removed it.
+      // When an actor's start is retried, do not add its error to `errors` again, even if the test removed it.
       const key = [actor, error.message].join('\0')
       if (isRetry === true && this.#seen.has(key)) return
       if (this.#seen.size >= 10 * ERRORS_MAX) this.#seen.clear()
@@ -151,8 +150,8 @@ export class TestRecord implements TimelineSink {
   }
 
   /**
-   * Prints a warning once. `strict: 'warnings'` also lists it in `errors`, unless it is advice or a fault may explain
-   * it.
+   * Prints a warning once. `strict: 'warnings'` also adds it to `errors`, unless it is only advice or a fault may
+   * explain it.
    */
   #warn(
     { fields, phrase, subject, mayFollowFault, isSuspicion, isAdvice }: Mistake,
@@ -184,13 +183,13 @@ export class TestRecord implements TimelineSink {
     this.#reports.set(error, report)
   }
 
-  /** Prints a route's error without listing it, since the test already gets a 500. */
+  /** Prints a route's error without adding it to `errors`, because the test already gets a 500. */
   routeFailed(thrown: unknown): void {
     const stack = stackOf(thrown)
     if (!this.#isClosed) this.#print(stack, printableLines(`a route failed: ${stack}`))
   }
 
-  /** Reports a deployed release's warning about mismatched stored data. */
+  /** Reports a warning that stored data does not match the deployed release. */
   mismatch(fields: object, message: string, isFault: boolean): void {
     const report = printable(`${message}: ${JSON.stringify(fields)}`)
     const key = JSON.stringify({ ...fields, id: undefined })
@@ -224,7 +223,6 @@ export class TestRecord implements TimelineSink {
     })
   }
 
-  /** Formats the end of the timeline for a failure report. */
   lines(origin: number): string[] {
     const { entries, count } = this.timeline.select({ last: ENTRIES_SHOWN })
     const downings = this.#downings

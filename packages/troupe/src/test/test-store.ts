@@ -24,17 +24,16 @@ export class TestStore {
   readonly #stalled = new Set<Promise<unknown>>()
   /** When each entity's next work is due. */
   readonly dueTimes: Map<string, number> = new Map()
-  /** The entities whose work `settled` has not read since their last write. */
+  /** The entities written since `settled` last read their pending work. */
   readonly changed: Set<string> = new Set()
   /** The last state of each entity, if the store cannot `peek`. */
   readonly #states = new Map<string, Stored | undefined>()
   readonly #cuts = new Set<Cut>()
-  /** Callbacks that wake the delayed requests. */
   readonly #delayed = new Set<() => void>()
   delayMs = 0
   writes = 0
   failingShare = 0
-  /** If set, half of the failing calls first await this function. It must survive a crash of the calling node. */
+  /** If set, half of the failing store calls first await this function, which must survive the calling node's crash. */
   stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined
   /** Called when a node begins a write, before any latency. */
@@ -58,7 +57,9 @@ export class TestStore {
     this.onFault?.()
   }
 
-  /** Blocks the requests of these nodes until they time out, or `heal` or the returned function is called. */
+  /**
+   * Blocks these nodes' store requests until they time out, or the outage is ended by `heal` or the returned function.
+   */
   cutOff(nodes: readonly string[]): () => void {
     const cut: Cut = { nodes, waiting: new Set() }
     this.#cuts.add(cut)
@@ -66,7 +67,6 @@ export class TestStore {
     return () => this.#end(cut)
   }
 
-  /** Delays each request by `ms`, or until `heal` is called. */
   delay(ms: number): void {
     this.delayMs = ms
     this.onFault?.()
@@ -87,7 +87,7 @@ export class TestStore {
     for (const wake of cut.waiting) wake()
   }
 
-  /** Finds the work that was pending before the test. */
+  /** Loads the due times of work that was stored before the test. */
   async readDueTimes(): Promise<void> {
     const due = await this.#store.due?.({ until: Number.MAX_SAFE_INTEGER, limit: 1_000_000 })
     for (const { id, dueAt } of due ?? []) {
@@ -167,7 +167,7 @@ export class TestStore {
     }
   }
 
-  /** Resolves when the calls that are stalled now have ended. */
+  /** Resolves when the currently stalled calls have ended. */
   async drained(): Promise<void> {
     await Promise.allSettled(this.#stalled)
   }
@@ -188,7 +188,6 @@ export class TestStore {
       )
   }
 
-  /** Resolves after `ms`, or when its entry in `waiting` is called. */
   #wait(waiting: Set<() => void>, ms: number): Promise<void> {
     return new Promise((wake) => {
       waiting.add(wake)
@@ -234,7 +233,7 @@ export class TestStore {
         this.#states.set(id, state === null ? undefined : { ...state, revision: after + 1 })
       return outcome
     } finally {
-      // Even a failed write may have been stored.
+      // Mark the entity as changed even on failure, because the write may have been stored.
       this.changed.add(id)
       this.writes++
     }
@@ -245,7 +244,9 @@ export class TestStore {
     throw injected()
   }
 
-  /** Randomly stalls and then runs `act`. Returns undefined, without running it, if no stall is chosen. */
+  /**
+   * If `stall` is set, half of the time awaits it and runs `act`. Otherwise returns undefined without running `act`.
+   */
   #stalling(act: () => Promise<unknown>): Promise<unknown> | undefined {
     if (this.stall === undefined || this.#random.below(2) === 0) return undefined
     const stalled = this.stall().then(act)
@@ -279,5 +280,4 @@ function injected(): Error {
   return new StoreFault('store failure injected by the test')
 }
 
-/** A store failure injected by the test. */
 export class StoreFault extends Error {}

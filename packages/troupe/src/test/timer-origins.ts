@@ -1,13 +1,13 @@
 import type { TimerService, TimerTask } from '@troupe/actor'
 import { isApp, isRuntime } from './heap-figures.ts'
 
-/** Counts, by the line that started them, the timers that start during `work` and still run after it. */
+/** Counts the timers that start during `work` and outlive it, grouped by the source line that started them. */
 export async function timerOrigins(
   services: readonly TimerService[],
   work: () => Promise<void>,
 ): Promise<readonly (readonly [line: string, count: number])[]> {
   const origins = new WeakMap<TimerTask, Error>()
-  // `start` need not be restored: the leak check has already failed, so these nodes stop next.
+  // The patched `timers.start` is never restored, because the leak check has failed and these nodes are about to stop.
   for (const timers of services) {
     const start = timers.start.bind(timers)
     timers.start = (task, delayMs): void => {

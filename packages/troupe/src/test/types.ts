@@ -29,26 +29,26 @@ export interface TestAppOptions<Deps = unknown> {
   readonly real?: boolean
   /**
    * Whether the store decides which side survives a partition, as under `troupe start`. Store faults then also affect
-   * the roster. With false, the downing strategy decides. Default: true if the app has `defaults` and sets neither
-   * `seeds` nor `downing`.
+   * membership. With false, the downing strategy decides. Default: true if the app has `defaults` and its cluster
+   * settings allow it (for example, no `seeds` or `downing`).
    */
   readonly arbiter?: boolean
   /** Dependencies to use in place of the app's factories. All nodes share them. */
   readonly deps?: Partial<Deps>
   /**
-   * Whether to dispose the app's dependencies after each test or run, even on crashed nodes. Skips those in `deps`, and
-   * objects that a factory returns twice. Default: true if the app has `defaults`.
+   * Whether to dispose the app's dependencies after each test or run, even on crashed nodes. Skips those passed in
+   * `deps`, and shared objects that a factory returns more than once. Default: true if the app has `defaults`.
    */
   readonly disposeDeps?: boolean
-  /** A store object, or with `real` also a folder or PostgreSQL URL. Default: a new store in memory. */
+  /** A store object, or, if `real` is set, also a folder or PostgreSQL URL. Default: a new store in memory. */
   readonly store?: string | PersistenceStore
   /**
    * Makes `stop` reject if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of
-   * actors, and the messages to sharded actors and singletons that could not cross a link. For `'warnings'`, see
-   * `WithWarnings`. Default: `'warnings'` for an app with `defaults`, and otherwise false.
+   * actors, and unserializable messages to sharded actors and singletons. For `'warnings'`, see `WithWarnings`.
+   * Default: `'warnings'` for an app with `defaults`, and otherwise false.
    */
   readonly strict?: boolean | 'all'
-  /** Receives the logs of all nodes. Default: only `errors` are printed. */
+  /** Receives the logs of all nodes. Default: only the app's errors and warnings are printed. */
   readonly logger?: Logger
   /** Cluster settings for all nodes. */
   readonly cluster?: Partial<ClusterSettings>
@@ -85,7 +85,7 @@ export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
   readonly client: Client<E>
   /** This node's dependencies. */
   readonly deps: Deps
-  /** Stops the node at once, without notifying other nodes. */
+  /** Stops the node at once, without a graceful shutdown. */
   crash(): void
   /** Crashes the node if it runs, and starts it again. */
   restart(): Promise<void>
@@ -133,7 +133,7 @@ export type StateOf<Type> =
 export type TypedState<State> = unknown extends State ? unknown : { readonly state: State }
 
 /**
- * Part of the result of `testApp`. Frozen, so that existing implementations stay valid.
+ * Part of the result of `testApp`. It gets no new members, so existing implementations stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
@@ -145,8 +145,8 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   /** Network faults. */
   readonly network: {
     /**
-     * Cuts the links between groups of nodes or node names, until `heal`. A single group is cut from the rest. If
-     * the partition lasts, one side ends, normally the smaller one.
+     * Cuts the links between groups of nodes or node names, until `heal`. A single group is cut from the rest. If the
+     * partition lasts, one side is downed, normally the smaller one.
      *
      * @example
      * ```ts
@@ -172,8 +172,8 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
     /** Returns the milliseconds since 1970. */
     now(): number
     /**
-     * Advances virtual time, and runs the timers, messages and reminders that fall due. With `real` it waits for
-     * up to a second, and moves only `self.now()` and reminders by the rest.
+     * Advances virtual time, and runs the timers, messages and reminders that fall due. With `real`, it waits up to a
+     * second, and skips the remaining time for `self.now()` and reminders only.
      *
      * @example
      * ```ts
@@ -184,7 +184,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   }
   /** Returns an entity's node, state, reminders and outbox. */
   inspect(type: keyof E & string, id: string): Promise<Inspection>
-  /** Runs virtual time until `promise` settles. Needed for promises of `system` and `data`. */
+  /** Runs virtual time until `promise` settles. Needed for promises from a node's `system` or `data`. */
   run<T>(promise: Promise<T>): Promise<T>
   /** Crashes all nodes, starts them again, and waits until they serve calls. */
   restart(): Promise<void>
@@ -193,7 +193,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
 }
 
 /**
- * Part of the result of `testApp`. Frozen, so that existing implementations stay valid.
+ * Part of the result of `testApp`. It gets no new members, so existing implementations stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
@@ -208,8 +208,8 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
     id: string,
   ): Promise<Inspection & TypedState<StateOf<WithoutRole<E[Type]>>>>
   /**
-   * Advances time, including retry backoff, until no send, task or due reminder is left. Rejects, listing the stuck
-   * work, after an hour, or with `real` after a minute without progress.
+   * Advances time until no send, task or due reminder is left, including retries. Rejects with a list of the stuck work
+   * if a task runs out of attempts, after an hour, or, with `real`, after a minute without progress.
    */
   settled(): Promise<void>
   /**
@@ -227,12 +227,15 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   fetch(path: string | URL, init?: RequestInit): Promise<Response>
   /** Returns the recent calls, sends, reminders and tasks, oldest first, optionally for one type or entity. */
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
-  /** The errors thrown by reminders, sends and tasks, except `UserError`s. Remove those that the test expects. */
+  /**
+   * The errors thrown by reminders, sends and tasks, except `UserError`s. `strict` can add others. Remove those that
+   * the test expects.
+   */
   readonly errors: Error[]
 }
 
 /**
- * Part of the result of `testApp`. Frozen, so that existing implementations stay valid.
+ * Part of the result of `testApp`. It gets no new members, so existing implementations stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
@@ -246,7 +249,8 @@ export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, 
   /** Inspects a top-level actor or singleton on each node that runs it. */
   inspect(name: string): Promise<ActorInspection[]>
   /**
-   * Returns an entity's node, state and stored work, or a behavior's node, mailbox size and timers. Starts no behavior.
+   * Returns an entity's node, state and stored work, or a sharded actor's node, mailbox size and timers. Does not start
+   * a sharded actor.
    */
   inspect<Type extends keyof E & string>(
     type: Type,
@@ -285,12 +289,12 @@ export interface TestEdge extends Edge {
 }
 
 /**
- * Part of the result of `testApp`. Frozen, so that existing implementations stay valid.
+ * Part of the result of `testApp`. It gets no new members, so existing implementations stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
 export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<E, Deps> {
-  /** Opens a device: a `troupe/edge` client of the app, which uses no network. */
+  /** Opens a `troupe/edge` client of the app, over a simulated connection. */
   openEdge(options?: TestEdgeOptions): Promise<TestEdge>
   /** Network faults. */
   readonly network: TestApp['network'] & {
@@ -310,8 +314,9 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
     cutOff(nodes: readonly (string | TestNode)[]): void
   }
   /**
-   * Runs the synchronous `check` after each message that an actor of the app handles, and after each change of a replica.
-   * If it throws or returns `false`, the next `clock.advance` or `stop` rejects, and names that step. Not with `real`.
+   * Runs the synchronous `check` after each message that an actor of the app handles, and after each change of a
+   * replica. If it throws or returns `false`, the next `clock.advance` or `stop` rejects, naming that step. Requires
+   * virtual time.
    *
    * @example
    * ```ts
@@ -343,7 +348,7 @@ export interface Harness<E = unknown, Deps = unknown> extends ClusterHarness<E, 
   }
 }
 
-/** An app in one seed of `simulateApp`. */
+/** The app during one run of `simulateApp`. */
 export interface SimulatedApp<E = unknown, Deps = unknown> extends TestApp<E, Deps> {
   /** The seed of this run. */
   readonly seed: number
@@ -370,8 +375,8 @@ export interface AppFaultOptions extends Omit<FaultOptions, 'nodes' | 'healsCore
 export type WithWarnings<Options> = Omit<Options, 'strict'> & {
   /**
    * Makes `stop` reject if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of
-   * actors, and messages that could not cross a link. `'warnings'` adds the runtime's warnings about mistakes, such as
-   * mutating a replicated value. Default: `'warnings'` for an app with `defaults`, and otherwise false.
+   * actors, and unserializable messages. `'warnings'` adds the runtime's warnings about mistakes, such as mutating a
+   * replicated value. Default: `'warnings'` for an app with `defaults`, and otherwise false.
    */
   readonly strict?: boolean | 'all' | 'warnings'
 }

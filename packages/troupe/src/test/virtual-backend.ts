@@ -18,8 +18,8 @@ import type { TestAppOptions } from './types.ts'
 export const STORE_TRAVEL_MS = 0.5
 
 /**
- * The wait before a database request counts as blocked by a lock. Long, because misjudging a slow statement makes runs
- * nondeterministic.
+ * How long a database request may take before it counts as blocked by a lock. Long, because misjudging a slow statement
+ * makes runs nondeterministic.
  */
 const BLOCKED_MS = 500
 
@@ -63,7 +63,7 @@ export async function virtualBackend(
   const store = new TestStore(opened, random, roster)
   store.after = (ms, happen) => world.after(ms, happen)
   const slots = roster && new SlotKeys()
-  // Skipped time does not expire node leases, so forbid skipping until a store fault has taken effect.
+  // Fast-forwarded time does not expire node leases, so forbid fast-forwarding until a store fault has taken effect.
   if (roster !== undefined)
     store.onFault = () => {
       for (const node of cluster.nodes.filter(({ isStarted }) => isStarted))
@@ -76,8 +76,8 @@ export async function virtualBackend(
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
   record?.watch(world.messages, app)
-  // Empty timers keep `fastForward` from skipping past due work. They are suspended while all nodes are down, so long
-  // outages cost no steps.
+  // No-op timers keep `fastForward` from skipping past due work. While all nodes are down they are parked in `resting`,
+  // so long outages simulate quickly.
   const resting = new Map<string, number>()
   const hold = (id: string, dueAt: number): void =>
     world.after(dueAt > now() ? dueAt - now() + 1 : POLL_MS, () => {
@@ -177,7 +177,7 @@ export async function virtualBackend(
   }
 }
 
-/** Rethrows `error` unless the node crashed. The fault that crashed it also restarts it. */
+/** Rethrows `error` unless it means that the node crashed, since an injected crash also restarts the node. */
 export function unlessCrashed(error: unknown): void {
   if (!(error instanceof TestKitError && error.code === 'NODE_IS_DOWN')) throw error
 }

@@ -1,4 +1,4 @@
-/** A token bucket that holds two seconds of its rate, and can go into debt. Pure. */
+/** A token bucket whose capacity is two seconds' worth of tokens, and which can go into debt. Pure. */
 export class Allowance {
   /** Tokens per second. */
   readonly #rate: number

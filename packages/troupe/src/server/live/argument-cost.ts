@@ -1,4 +1,4 @@
-/** Bounds the time to decode a user's arguments, which a size limit cannot. Pure. */
+/** Limits the cost of decoding a user's arguments, which a size limit alone cannot. Pure. */
 import { TroupeError } from '../../errors.ts'
 
 /** Estimates the number of values in JSON, much faster than parsing. */
@@ -23,7 +23,7 @@ export function checkCost(text: string): void {
     const { $type, value } = json ?? {}
     if ($type === 'bigint' && (typeof value !== 'string' || value.length > DIGITS_MAX))
       throw tooCostly()
-    // Limit keys: numbers and bigints chosen to collide make insertion quadratic.
+    // Limit the number of keys, because keys with colliding hashes make insertion quadratic.
     if (($type === 'Map' || $type === 'Set') && Array.isArray(value)) keys += value.length
     if (keys > KEYS_MAX) throw tooCostly()
     return json

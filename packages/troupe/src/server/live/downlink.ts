@@ -1,10 +1,8 @@
 import { CONFIRM_LENGTH, frameOf } from '../../client/live-protocol.ts'
 
-/** The connection that a `Downlink` writes to. */
 export interface Outlet {
   now(): number
   write(frame: string): void
-  /** Whether too much output is still buffered. */
   isFull(): boolean
   /** Adds to the bytes held by waiting events; negative values release them. */
   hold(bytes: number): void
@@ -12,7 +10,6 @@ export interface Outlet {
 
 interface Waiting {
   readonly frame: string
-  /** How much of the frame has been written. */
   offset: number
   readonly resolve: () => void
 }
@@ -20,20 +17,20 @@ interface Waiting {
 /**
  * Schedules the frames for one client.
  *
- * Replies go immediately. Subscription events wait while about a second of traffic is unconfirmed, which keeps kernel
- * and proxy buffers short: a watch skips results, and replies overtake events. Large frames go in parts, so that a slow
- * link does not look dead.
+ * Replies are sent immediately. Subscription events wait while about a second of traffic is unacknowledged. This keeps
+ * kernel and proxy buffers short, so watches skip stale results and replies overtake events. Large frames are split, so
+ * that a slow link does not look dead.
  */
 export class Downlink {
-  /** Whether the client confirms frames and reassembles parts. Clients up to 0.3.0 do not. */
+  /** Whether the client acknowledges frames and reassembles split ones. Clients up to release 0.3.0 do not. */
   isConfirmed = false
   readonly #outlet: Outlet
   /** Waiting events by subscription ref, sent round-robin, one part each. */
   readonly #ready = new Map<number, Waiting>()
-  /** Multipart events, oldest first. Only the first is in `#ready`, so that it finishes soon. */
+  /** Waiting multipart events, oldest first. Only the oldest is in `#ready`, so they do not slow each other. */
   readonly #large = new Map<number, Waiting>()
   #unconfirmed = 0
-  /** The characters confirmed during `#second` and the second before. */
+  /** The characters that the client acknowledged in the current and the previous second. */
   #recent: [current: number, previous: number] = [0, 0]
   #second = 0
 
@@ -41,14 +38,12 @@ export class Downlink {
     this.#outlet = outlet
   }
 
-  /** Whether an event has to wait. */
   get isFull(): boolean {
     if (this.#outlet.isFull()) return true
     if (!this.isConfirmed || this.#unconfirmed < WINDOW_MIN) return false
     return this.#unconfirmed >= WINDOW_MIN + Math.max(...this.#recentLengths())
   }
 
-  /** Writes a short frame. */
   send(frame: string): void {
     this.#unconfirmed += frame.length
     this.#outlet.write(frame)
@@ -74,7 +69,6 @@ export class Downlink {
     })
   }
 
-  /** Drops the rest of a subscription's waiting event. */
   remove(ref: number): void {
     const waiting = this.#ready.get(ref) ?? this.#large.get(ref)
     if (waiting === undefined) return
@@ -94,7 +88,6 @@ export class Downlink {
     this.resume()
   }
 
-  /** Writes waiting events while there is room. */
   resume(): void {
     for (const [ref, waiting] of this.#ready) {
       if (this.isFull) return
@@ -130,7 +123,10 @@ export class Downlink {
   }
 }
 
-/** A part's length. It crosses a 12 kB/s link within the client's heartbeat, even at three bytes per character. */
+/**
+ * Characters per part of a split frame. Even at three bytes each, a part crosses a 12 kB/s link within the client's
+ * heartbeat interval.
+ */
 const PART_LENGTH = 16 * 1024
-/** The minimum send window; exceeds what a client leaves unconfirmed. */
+/** The minimum send window. It must exceed the length that a client receives before acknowledging. */
 const WINDOW_MIN = 2 * CONFIRM_LENGTH

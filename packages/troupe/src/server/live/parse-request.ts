@@ -7,7 +7,7 @@ export interface Parsed {
   readonly value: string
 }
 
-/** Parses a frame, or returns an error message that quotes none of it. */
+/** Parses a frame, or returns an error message that does not quote the frame. */
 export function parseRequest(frame: string): Parsed | string {
   const newline = frame.indexOf('\n')
   const end = newline < 0 ? frame.length : newline
@@ -21,7 +21,6 @@ export function parseRequest(frame: string): Parsed | string {
   }
   const fields = FIELDS.get(json?.['t'])
   if (json === null || fields === undefined) return 'a frame has an unknown type'
-  // Only known fields are passed on.
   const head: Record<string, unknown> = { t: json['t'] }
   for (const [name, isValid] of fields) {
     if (!isValid((head[name] = json[name])))

@@ -13,8 +13,8 @@ export interface Refusal {
 }
 
 /**
- * Converts an error for a client; undefined if it is unexpected and should be logged. `name` is the requested method,
- * query or stream.
+ * Converts an error to what the client may see, or returns undefined if it should be logged instead. `name` is the
+ * requested method, query or stream.
  */
 export function refusalOf(error: unknown, audience: Audience, name: string): Refusal | undefined {
   if (error instanceof UserError) {

@@ -14,7 +14,6 @@ import type { Downlink } from './downlink.ts'
 import { type Audience, refusalOf } from './refusals.ts'
 import type { Sessions } from './sessions.ts'
 
-/** The connection on which requests are served. */
 export interface Channel {
   /** Whether the client retries after OVERLOADED. */
   readonly isRefusable: boolean
@@ -23,7 +22,7 @@ export interface Channel {
 
 export interface Limits {
   readonly calls: number
-  /** Limits the total argument length of open calls. */
+  /** The maximum total argument length of open calls. */
   readonly characters: number
   readonly subscriptions: number
 }
@@ -34,7 +33,7 @@ interface Open {
   readonly subscription: Subscription
   /** The argument length counted toward the user's usage. */
   readonly characters: number
-  /** How many more events may be sent without confirmation. */
+  /** How many more batches of stream entries may be sent before the client requests more. */
   credit: number
   resume?: (() => void) | undefined
 }
@@ -70,7 +69,7 @@ export class Requests {
     open.resume?.()
   }
 
-  /** Makes later requests run as `user`, which has the same id. */
+  /** Runs later requests as `user`, an updated version of the current user. */
   actAs(user: User): void {
     this.#user = user
   }
@@ -96,7 +95,7 @@ export class Requests {
     this.#count(-1, -characters)
   }
 
-  /** Counts a call's start or end. Throws, after counting, if a start exceeds a limit. */
+  /** Counts a call's start (1) or end (-1). A start that exceeds a limit is counted, then throws. */
   #count(calls: 1 | -1, characters: number): void {
     const { limits } = this
     const sessions = this.#sessions
@@ -173,15 +172,15 @@ export class Requests {
   }
 
   /**
-   * Delivers one event; returns false once the subscription ends. Separate from the loop, which would retain each event
-   * until the next.
+   * Delivers one event; returns false once the subscription ends. Inlined in the loop, it would keep each event in
+   * memory until the next.
    */
   async #deliverNext(ref: number, open: Open): Promise<boolean> {
     const event = await open.subscription.next()
     if (event === undefined) return false
     if (event.type === 'Lost') throw new TroupeError('NODE_STOPPED', 'the node has stopped')
     if (this.#open.get(ref) !== open) return false
-    // Until the event has been written, a watch skips results and a follower falls behind.
+    // During this wait, a watch skips results and a stream subscription falls behind.
     await this.#channel.downlink.event(ref, eventFrame(ref, event))
     if (this.#open.get(ref) !== open) return false
     if (event.type === 'Entries' && --open.credit === 0)
@@ -207,7 +206,7 @@ export class Requests {
     const characters = args.length > 1_024 ? args.length : 0
     const sessions = this.#sessions
     if (characters > 0 && this.#user !== undefined) {
-      // Reserve half of the user's limit for calls.
+      // Refuse the watch once half of the user's argument limit is used, to leave room for calls.
       const isOver =
         sessions.use(this.#user.id, {}).characters > (USER_FACTOR / 2) * this.limits.characters
       if (isOver || !sessions.hasRoom)
@@ -234,7 +233,10 @@ export class Requests {
     open.resume?.()
   }
 
-  /** Rejects a user's request for an internal name, or a name of the wrong kind, like any unlisted name. */
+  /**
+   * Throws FORBIDDEN if a user requests a name that is not defined for this kind of request, which keeps internal names
+   * unreachable.
+   */
   #checkName({ t, type, name }: Request<'call' | 'page' | 'watch' | 'follow'>): void {
     if (this.#user === undefined) return
     const definition = this.#sessions.node.caller.types.get(type)?.definition

@@ -16,12 +16,10 @@ import {
 import { type Channel, Requests } from './requests.ts'
 import type { Entrance, Member, Sessions } from './sessions.ts'
 
-/** The WebSocket operations that a session needs. */
 export interface SessionSocket {
-  /** Calls `onSent` when the frame has left the process, or never will. */
+  /** Sends a frame, and calls `onSent` once it is written or dropped. */
   send(frame: string, onSent: () => void): void
   ping(): void
-  /** Stops or resumes reading. */
   pause(isPaused: boolean): void
   close(code: number, reason: string): void
   /** Destroys the socket, dropping unsent data. */
@@ -34,7 +32,10 @@ export class Session implements Channel, Member {
   readonly #socket: SessionSocket
   readonly #entrance: Entrance
   #requests: Requests | undefined
-  /** The encoded caller of all open subscriptions: undefined for a service, `MIXED` after a token changes it. */
+  /**
+   * The encoded user that open subscriptions run as. Undefined for a service; `MIXED` once a new token changes the
+   * user's data.
+   */
   #user: string | undefined
   /** The `check` frames that wait for `identify`, oldest first. */
   readonly #checks = new Set<{ readonly until: number }>()
@@ -42,19 +43,20 @@ export class Session implements Channel, Member {
   #adoptedRef = -1
   #userId: string | undefined
   #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
-  /** The deadline for a token or `identify`; while open, when to request a new token. */
+  /** The deadline for receiving or verifying a token; in status `Open`, the time to request a new token. */
   #statusUntil: number
   #heardAt: number
   #pingedAt: number
   #wroteAt = 0
   /** Bytes received since the last complete frame. */
   #partialBytes = 0
-  /** Bytes of pings and pongs within an incomplete message, whose fragments retain their whole chunks. */
+  /**
+   * Bytes of pings and pongs between a message's fragments. Limited, because buffered fragments keep them in memory.
+   */
   #paddingBytes = 0
   #unsentBytes = 0
-  /** Bytes of events waiting for the client to read. */
   #heldBytes = 0
-  /** When unsent frames last made progress. */
+  /** When sending last made progress. */
   #stalledSince = 0
   readonly downlink: Downlink = new Downlink({
     now: () => this.#now,
@@ -62,7 +64,7 @@ export class Session implements Channel, Member {
     isFull: () => this.#unsentBytes >= UNSENT_BYTES,
     hold: (bytes) => this.#hold(bytes),
   })
-  /** The connection's rate limit. A frame costs one, plus one per 4 KiB and per 50 values. */
+  /** The connection's rate limit. Most frames cost 1, plus 1 per 4 KiB and per 50 JSON values. */
   readonly #allowance: Allowance
   #isPaused = false
   /** While the node is overloaded, the socket is not read before this time. */
@@ -95,7 +97,6 @@ export class Session implements Channel, Member {
     this.#spend(bytes / 4_096)
   }
 
-  /** Accounts for a complete ping or pong. */
   control(payloadBytes: number): void {
     if (this.#status === 'Closed') return
     // Include 2 header bytes and 4 mask bytes.
@@ -115,7 +116,7 @@ export class Session implements Channel, Member {
     this.#heardAt = this.#now
     const isUser = this.#entrance.audience === 'User'
     const parsed = parseRequest(frame)
-    // Confirmations cost less, because fast links send many.
+    // Acknowledgements (`got`) cost less, because fast links send many.
     const cost = typeof parsed !== 'string' && parsed.head.t === 'got' ? 0.1 : 1
     this.#spend(isUser ? cost + Math.min(Math.floor(countValues(frame) / 50), 2 * RATE) : 1)
     if (typeof parsed === 'string') return this.close(Close.malformed, parsed)
@@ -145,7 +146,7 @@ export class Session implements Channel, Member {
     this.#socket.send(frame, () => this.#sent(bytes))
     this.#sessions.buffered(bytes)
     const callsMax = this.#requests?.limits.calls ?? 0
-    // Only a client that keeps calling without reading reaches this limit.
+    // Drop a client that keeps calling without reading the replies; no other client reaches this limit.
     if (this.#unsentBytes > Math.min(callsMax + 4, 128) * UNSENT_BYTES) this.abort(NOT_READING)
   }
 
@@ -165,7 +166,7 @@ export class Session implements Channel, Member {
       this.#pingedAt = now
       this.#socket.ping()
     }
-    // Send an unsolicited pong, because the client's ping is stuck behind its large upload.
+    // Send an unsolicited pong, because the client's ping may be stuck behind its upload.
     const isUploading = this.#partialBytes > 0 && now - this.#heardAt < UPLOAD_PONG_MS
     if (isUploading && this.#requests && now - this.#wroteAt > UPLOAD_PONG_MS) this.#pong()
     const [check] = this.#checks
@@ -187,13 +188,12 @@ export class Session implements Channel, Member {
     this.#socket.close(code, reason)
   }
 
-  /** Closes immediately, to free the memory. The reason arrives only if the client reads. */
+  /** Closes the socket immediately, to free its buffers. The client may not receive `reason`. */
   abort(reason: string, code: number = Close.overLimit): void {
     this.close(code, reason)
     this.#socket.terminate()
   }
 
-  /** Cleans up after the socket closes. */
   release(): void {
     if (this.#status === 'Closed') return
     const sessions = this.#sessions
@@ -252,7 +252,7 @@ export class Session implements Channel, Member {
     const { ref, token, isNewer } = head
     const check = { until: this.#now + TOKEN_MS }
     this.#checks.add(check)
-    // If `authenticate` throws, close only for a newer token: an older one may simply have expired.
+    // If `authenticate` throws, close the session only for a newer token: an older one may simply have expired.
     const encoded = await this.#identify(token, isNewer)
     this.#checks.delete(check)
     const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined
@@ -265,8 +265,8 @@ export class Session implements Channel, Member {
   }
 
   /**
-   * Resolves with the encoded user, true for a service, or undefined for a refused token. Errors count as refusals, and
-   * close the session if `closes`.
+   * Resolves with the encoded user, true for a service, or undefined for a refused token. An error counts as a refusal,
+   * and also closes the session if `closes` is set.
    */
   async #identify(token: string | undefined, closes = true): Promise<string | true | undefined> {
     try {
@@ -328,7 +328,7 @@ export class Session implements Channel, Member {
     this.downlink.resume()
   }
 
-  /** Charges the rate limits, and pauses reading while they are exceeded or the client is slowed. */
+  /** Charges the rate limits, and pauses reading while one is exceeded or `#slowedUntil` is set. */
   #spend(cost: number): void {
     let isPaused = this.#slowedUntil > 0
     if (this.#entrance.audience === 'User' || this.#requests === undefined) {
@@ -342,7 +342,7 @@ export class Session implements Channel, Member {
 }
 
 const NOT_READING = 'the client does not read its frames'
-/** Matches no encoded caller, so the next token renewal forces a reconnect. */
+/** A `#user` value that matches no user, so the next token renewal forces a reconnect. */
 const MIXED = ''
 const PADDING_BYTES_MAX = 1_024 * 1_024
 const UPLOAD_PONG_MS = 5_000
@@ -353,10 +353,10 @@ const SILENCE_MS = 45_000
 /** The read pause under overload; well below the client's 15 s silence timeout. */
 const SLOWED_MS = 4_000
 const STALL_MS = 60_000
-/** Subscriptions wait while this much is unsent. */
+/** Subscription events wait while this many bytes are unsent. */
 const UNSENT_BYTES = 1024 * 1024
-/** A waiting frame's overhead, in bytes. */
+/** The estimated memory overhead of an unsent frame, in bytes. */
 const FRAME_OVERHEAD = 200
 const USER_CONNECTIONS_MAX = 100
-/** The cost that a connection may spend per second. */
+/** A connection's rate limit, in tokens per second. */
 const RATE = 500

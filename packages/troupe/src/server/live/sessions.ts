@@ -12,7 +12,6 @@ export interface Entrance {
   identify(token: string | undefined): Promise<User | true | undefined>
 }
 
-/** A session, as `Sessions` manages it. */
 export interface Member {
   readonly bufferedBytes: number
   tick(now: number): void
@@ -43,7 +42,7 @@ export class Sessions {
   /** Bytes of incomplete and unsent frames. */
   #bufferedBytes = 0
   #callCharacters = 0
-  /** Limits the buffered bytes and, separately, watch arguments. */
+  /** The limit on buffered bytes. The same number also limits users' open arguments in `hasRoom`. */
   readonly #bytesMax: number
   #isTicking = false
 
@@ -85,7 +84,7 @@ export class Sessions {
     this.all.add(session)
     this.anonymous.add(session)
     const [oldest] = this.anonymous
-    // Evict the oldest anonymous session, or tokenless connections could lock out all others.
+    // Evict the oldest unauthenticated session, or connections without tokens could lock out all others.
     if (this.anonymous.size > ANONYMOUS_MAX || this.all.size > CONNECTIONS_MAX)
       oldest?.close(Close.unavailable, 'the node has too many connections')
     if (this.#isTicking) return
@@ -93,7 +92,7 @@ export class Sessions {
     void detached(() => this.#tickAll())
   }
 
-  /** Calls the app's `authenticate`. A client that reconnects during a slow check shares that check. */
+  /** Calls the app's `authenticate`, or reuses a pending call for the same token. */
   authenticate(token: string): Promise<unknown> {
     const { node } = this
     const now = node.timers.elapsed()
@@ -106,7 +105,6 @@ export class Sessions {
     return user
   }
 
-  /** Adjusts and returns a user's usage. */
   use(user: string, { connections = 0, calls = 0, characters = 0 }: Partial<Usage>): Usage {
     const usage = this.#users.get(user) ?? { connections: 0, calls: 0, characters: 0 }
     usage.connections += connections
@@ -129,7 +127,10 @@ export class Sessions {
     return allowance.spend(cost, now)
   }
 
-  /** Whether the node is full and this user holds half its budget. A call keeps three copies of its arguments. */
+  /**
+   * Whether the node's memory budget is exhausted, and this user holds at least half. Arguments count triple, because a
+   * call keeps three copies.
+   */
   fillsNode({ characters }: Usage): boolean {
     const { budget } = this.node
     return budget.isFull && 3 * characters >= budget.waitingBytesMax / 2
@@ -140,7 +141,7 @@ export class Sessions {
     return this.#callCharacters < this.#bytesMax
   }
 
-  /** Counts buffered bytes. Over the node's limit, aborts the connections that hold most. */
+  /** Adds to the buffered byte count. Above the limit, aborts the connections that buffer the most. */
   buffered(bytes: number): void {
     this.#bufferedBytes += bytes
     if (bytes <= 0 || this.#bufferedBytes <= this.#bytesMax) return
@@ -169,7 +170,7 @@ export function userEntrance(node: RunningNode): Entrance {
     audience: 'User',
     async identify(token) {
       const user: unknown = token ? await Sessions.of(node).authenticate(token) : undefined
-      // Box other values, so that `true` is validated as a user rather than admitted as a service.
+      // Box the result, so that `true` is validated as a user rather than admitted as a service.
       return user === undefined || user === null || user === false
         ? undefined
         : (Object(user) as User)
@@ -184,6 +185,6 @@ const ANONYMOUS_MAX = 5_000
 const BYTES_MIN = 16 * 1024 * 1024
 /** After this long, an `authenticate` call is presumed hung. */
 const CHECK_MS = 60_000
-/** The cost that a user may spend per second: four times a connection's. */
+/** A user's rate limit across connections, in tokens per second. */
 const USER_RATE = 2_000
 const TICK_MS = 1_000

@@ -35,7 +35,6 @@ export function serveLive(node: NodeContext, server: Server, options?: UpgradeOp
   throw new TroupeError('INVALID_SETTING', 'this server already accepts users; call serveLive once')
 }
 
-/** Accepts user and service WebSockets on a node's own port. */
 export function acceptSockets(node: RunningNode, server: Server, access: Access): void {
   acceptUsers(node, server)
   acceptServices(node, server, access)
@@ -59,7 +58,7 @@ export function acceptServices(node: RunningNode, server: Server, access: Access
   })
 }
 
-/** Accepts users from any origin, which is safe because only a page's own code supplies its token. */
+/** Accepts users from any origin. This is safe because browsers never send the token automatically. */
 function acceptUsers(node: RunningNode, server: Server): boolean {
   return addRoute(node, server, LIVE_PATH, userEntrance(node), () =>
     node.app.authenticate === undefined
@@ -139,5 +138,5 @@ function sessionOn(
 }
 
 const SPARE_CHUNKS = 128
-/** The minimum average chunk size. A TCP segment holds at least twice this. */
+/** The minimum average chunk size: under half a full TCP segment. */
 const CHUNK_BYTES_MIN = 256

@@ -16,7 +16,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Records, StoredRecord } from './records.ts'
 
 /**
- * Coordination records in a local folder. No lock outlasts a rename, so a paused or killed process blocks no other.
+ * Stores coordination records in a local folder. No lock is held beyond a rename, so a paused or killed process cannot
+ * block others.
  *
  * A record is a directory with one empty file `VERSION.ID.head`, which names the value file `VERSION.ID`. A swap writes
  * a new value file and renames the head. Only one of two racing renames succeeds.
@@ -111,8 +112,8 @@ export class FolderRecords implements Records {
 }
 
 /**
- * Renames the head file. On Windows two racing renames can both succeed, so they take a lock file, which the system
- * releases if a process dies. No other code runs while it is held.
+ * Renames a record's head file. On Windows two racing renames can both succeed, so this holds a lock file for the
+ * synchronous rename. The OS releases it if the process dies.
  */
 async function renameHead(from: string, to: string): Promise<void> {
   if (process.platform !== 'win32') return rename(from, to)

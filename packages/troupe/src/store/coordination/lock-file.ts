@@ -1,6 +1,6 @@
 /**
- * Keeps two clusters off one folder. The locks are local sockets, so they end with their process and
- * cannot go stale as a pid file does.
+ * Prevents two clusters from using one folder. The locks are local sockets, so they end with their process and cannot
+ * go stale as a pid file does.
  */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { TroupeError } from '../../errors.ts'
 
-/** The kind of lock holder: one launcher, or any nodes that find each other through the folder. */
+/** The kind of lock holder: one launcher, or a group of nodes that share the folder. */
 type User = 'launcher' | 'nodes'
 
 /** Locks the folder, and returns the unlock function. Rejects with START_FAILED. */
@@ -29,7 +29,7 @@ export async function lockFolder(folder: string, user: User): Promise<() => void
     await once(lock.listen({ path, exclusive: true }), 'listening')
   }
   await acquire().catch(() => {})
-  // One node holds the lock for all; another takes over when it stops.
+  // One node holds the lock for its whole cluster, so keep retrying in case that node stops.
   const takeOver = setInterval(
     () => void (lock.listening || acquire().catch(() => {})),
     1_000,

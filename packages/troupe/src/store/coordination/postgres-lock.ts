@@ -1,6 +1,6 @@
 /**
- * Gives a local cluster exclusive use of its database. Its nodes join through the launcher, not the store, so they
- * would form a second cluster beside other nodes.
+ * Gives a launcher's cluster exclusive use of its database. Its nodes join through the launcher, so they would not
+ * merge with other nodes that use this database.
  */
 import { postgresClientClass, PostgresDatabase } from '@troupe/actor/spi'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -16,7 +16,7 @@ export async function lockDatabase(url: string): Promise<() => void> {
   )
   let holder: pg.Client | undefined
   try {
-    // Query through `database` first, because its errors suggest a remedy.
+    // Query through `database` first, because its connection errors include advice.
     await database.query('select 1')
     // Retry, because a killed launcher's nodes take a moment to exit.
     for (let attempt = 0; holder === undefined; attempt++) {
@@ -43,7 +43,10 @@ export async function refuseLockedDatabase(database: PostgresDatabase): Promise<
   if (row?.is_free === false) throw inUse(database.place, 'troupe dev')
 }
 
-/** Tries to lock. The lock belongs to an open transaction, so it ends with its client even behind a pooler. */
+/**
+ * Tries to take the lock. It is tied to an open transaction, so disconnecting releases it even behind a connection
+ * pooler.
+ */
 async function acquire(url: string, condition: string): Promise<pg.Client | undefined> {
   const Client = postgresClientClass(pg.Client, url)
   const client = new Client({
@@ -87,8 +90,8 @@ function inUse(place: string, user: string): TroupeError {
 const KEY = 0x74_72_6f_75_70_65
 const TRY_LOCK = `pg_try_advisory_xact_lock(${KEY})`
 /**
- * Finds other nodes' connections. Skips idle ones, which a pooler keeps; other roles' connections show no time, and
- * count.
+ * Finds other nodes' connections, except idle ones, which a pooler may keep open. Other roles' connections always
+ * count, because their idle time is hidden.
  */
 const OTHER_NODES = `select from pg_stat_activity where datname = current_database()
   and application_name = 'troupe-coordination' and pid <> pg_backend_pid()

@@ -43,7 +43,7 @@ export class PostgresRecords implements Records {
 
   async open(role?: string): Promise<void> {
     for (const layout of this.#layouts) await this.#database.open(layout, role)
-    // A short timeout replaces a dead connection before a lease expires.
+    // Use a short timeout, so that a dead connection is replaced before a lease expires.
     this.#database.timeoutMs = 2_500
   }
 
@@ -79,7 +79,10 @@ interface Row {
   readonly age_ms: number
 }
 
-/** Reads through a function, because these refuse to run on a standby, whose stale roster could renew a node lease. */
+/**
+ * Reads through a `postgresFunction`, which refuses to run on a standby. A standby's stale roster could wrongly renew a
+ * node lease.
+ */
 const READ = postgresFunction(
   'read_record',
   'wanted text',

@@ -2,8 +2,8 @@ import type { Lease } from '@troupe/cluster'
 import type { Records } from './records.ts'
 
 /**
- * A lease in one record, whose value is its holder. The holder trusts it for `VALID_MS` of its own monotonic
- * time after each write. Another owner may take it when that write is `EXPIRED_MS` old by the store's clock.
+ * A lease stored in one record, whose value names the holder. After each write, the holder trusts the lease for
+ * `VALID_MS` on its own monotonic clock. Another owner may take it after `EXPIRED_MS` on the store's clock.
  */
 export class RecordLease implements Lease {
   readonly #name: string
@@ -62,7 +62,6 @@ export class RecordLease implements Lease {
 }
 
 interface LeaseHost {
-  /** The leases to renew every `RENEW_MS`. */
   readonly held: Set<RecordLease>
   readonly records: Records
   now(): number
@@ -70,5 +69,5 @@ interface LeaseHost {
 
 export const RENEW_MS = 3_000
 const VALID_MS = 10_000
-/** Exceeds `VALID_MS`, so that the holder can notice the loss and stop working. */
+/** The age at which another owner may take a lease. Exceeds `VALID_MS`, so the holder stops first. */
 const EXPIRED_MS = 15_000

@@ -1,15 +1,14 @@
 import type { PostgresDatabase } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
 
-/** Small named values with linearizable compare-and-swap: the app's name, the node roster and leases. */
+/** Small named values with linearizable compare-and-swap, such as the node roster and leases. */
 export interface Records {
-  /** The store's location for messages, without credentials. */
+  /** The store's location, without credentials, for use in messages. */
   readonly place: string
-  /** Set if the records are in PostgreSQL. */
   readonly database?: PostgresDatabase
-  /** Rejects if the store is unusable. Changes no data. Resolves with false if `read` needs `open` first. */
+  /** Rejects if the store is unusable, without changing data. Resolves with false if `open` must precede `read`. */
   check(): Promise<boolean>
-  /** Creates or migrates what is missing. A PostgreSQL `role` is granted what a node needs. */
+  /** Creates or migrates the store. On PostgreSQL, grants `role` the privileges that a node needs. */
   open(role?: string): Promise<void>
   /** Whether `open` skipped an optional performance step. */
   hasSkippedTuning?(): Promise<boolean>
@@ -58,10 +57,10 @@ function refuseUnfinishedImport({ place }: Records, owner: string | undefined): 
 }
 
 export const APP = 'app'
-/** The stored app name during an import, worded for release 0.2.0's error message. */
+/** The placeholder app name during an import. Release 0.2.0 prints it verbatim, so it reads as advice. */
 export const UNFINISHED_IMPORT =
   '(none: an import has not finished; wait for it or run troupe import again, and do not rename the app)'
 
 export const ROSTER = 'roster'
-/** The record that reveals a restore when the store is not the arbiter and has no roster. */
+/** The record whose version is watched to detect a database restore, when there is no roster. */
 export const TIMELINE = 'timeline'

@@ -8,7 +8,7 @@ export function isEmbeddable(bytes: Uint8Array): boolean {
   return valueEnd(bytes, 0, 0) === bytes.length && isUtf8(bytes)
 }
 
-/** Skips a value and its surrounding blanks. Like the functions below, returns the end position or `INVALID`. */
+/** Skips a value and surrounding whitespace. Like the other `…End` functions, returns the end position or `INVALID`. */
 function valueEnd(bytes: Uint8Array, start: number, depth: number): number {
   const at = blanksEnd(bytes, start)
   const first = bytes[at]
@@ -22,7 +22,6 @@ function valueEnd(bytes: Uint8Array, start: number, depth: number): number {
   return end === INVALID ? INVALID : blanksEnd(bytes, end)
 }
 
-/** Skips an object or array. */
 function membersEnd(bytes: Uint8Array, start: number, depth: number): number {
   if (depth > DEPTH_MAX) return INVALID
   const isObject = bytes[start] === 0x7b
@@ -86,5 +85,5 @@ const QUOTE = 0x22
 const SHORT_ESCAPES = [...Buffer.from('"\\/bfnrt')]
 const UNICODE_ESCAPE =
   /^u(?:[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|(?![dD][89a-fA-F])[\da-fA-F]{4})/
-/** Stays within jq 1.6's 256 levels, where an object counts twice. */
+/** Keeps exports readable by jq 1.6, which allows 256 levels and counts objects twice. */
 const DEPTH_MAX = 100

@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
 import { MAGIC } from './format.ts'
 
-/** An owner-only file that gets its final name once it is complete and on disk. */
+/** A temporary file, readable only by its owner, that is renamed once complete and synced. */
 export class DraftFile {
   readonly #path: string
   readonly #draft: string
@@ -21,7 +21,7 @@ export class DraftFile {
     this.#file = fs.openSync(this.#draft, 'wx', 0o600)
   }
 
-  /** Writes synchronously, so that a slow disk slows the source down. */
+  /** Writes synchronously, so that a slow disk applies backpressure. */
   write(bytes: Buffer): void {
     fs.writeFileSync(this.#file as number, bytes)
   }
@@ -74,7 +74,7 @@ export async function openInput(path: string): Promise<InputFile> {
   }
 }
 
-/** Whether a node using `folder` would treat `path` as its own file. */
+/** Whether `path` is reserved for a file of the store in `folder`. */
 export function isStoreFile(folder: string, path: string): boolean {
   if (!fs.existsSync(folder)) return false
   const real = fs.existsSync(path)
@@ -85,7 +85,7 @@ export function isStoreFile(folder: string, path: string): boolean {
   )
 }
 
-/** Makes the names in a folder durable. */
+/** Syncs a directory's entries to disk. */
 export function syncFolder(folder: string): void {
   // Windows cannot sync a directory.
   if (process.platform !== 'win32') withFile(folder, fs.fsyncSync)

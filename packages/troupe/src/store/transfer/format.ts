@@ -16,7 +16,6 @@ import { SETTINGS } from './settings.ts'
 /** The prefix of every export file. */
 export const MAGIC = '{"kind":"troupe-export","format":'
 
-/** Turns items into lines. */
 export class Encoder {
   readonly counts: Counts = noCounts()
   readonly #output: (bytes: Buffer) => void
@@ -76,7 +75,6 @@ export class Encoder {
   }
 }
 
-/** A line that cannot be imported. */
 export class LineError extends Error {
   constructor(line: number, problem: string) {
     super(`line ${line}: ${problem}`)
@@ -90,7 +88,6 @@ export class Decoder {
   #line = 1
   #crc = 0
   #stage: 'Header' | 'Items' | 'Ended' = 'Header'
-  /** The chunks of the incomplete current line. */
   #pending: Buffer[] = []
   #pendingBytes = 0
   #large: { readonly item: Item; readonly line: number; filled: number } | undefined
@@ -167,7 +164,7 @@ export class Decoder {
   }
 
   #fieldsOf(body: Buffer): Fields {
-    // This cannot match inside a string, where quotes are escaped.
+    // `,"json":` cannot occur inside a string, where quotes are escaped.
     const at = body.indexOf(JSON_FIELD)
     let fields: Fields
     try {
@@ -284,7 +281,7 @@ const SHAPES = new Map<unknown, Shape>(
   } satisfies Record<Item['kind'], Shape>),
 )
 
-/** Returns a line's `crc` ending, valid until the next call. */
+/** Returns a line's final `crc` field, in a buffer that the next call overwrites. */
 function tailOf(crc: number): Buffer {
   for (let i = 0; i < 8; i++) TAIL[15 - i] = HEX[(crc >>> (i * 4)) & 15] as number
   return TAIL

@@ -1,10 +1,10 @@
 import type { IndexEntry } from '@troupe/persistence'
 
 /**
- * A unit of a store's content, independent of its layout. Values are opaque bytes.
+ * One exported item, independent of the store's layout. Values are opaque bytes.
  *
- * Fences (epochs, groups, generations), leases, the roster and the store's identity belong to the old cluster, and are
- * omitted. The store's own indexes are rebuilt from the entities.
+ * Fencing data (epochs, groups, generations), leases, the roster and the store's identity belong to the old cluster,
+ * and are omitted. The store's own indexes are rebuilt from the entities.
  */
 export type Item = Entity | Event | Row | Index | Slot | Key | Setting
 
@@ -12,7 +12,7 @@ export interface Entity {
   readonly kind: 'entity'
   readonly id: string
   readonly revision: number
-  /** The tags. Untyped programs have stored some that are not strings. */
+  /** May include non-strings, which untyped programs have stored. */
   readonly tags: readonly (string | number | boolean | null)[]
   readonly indexes?: readonly IndexEntry[] | undefined
   /** A deleted entity keeps its revision, but is not listed. */
@@ -43,7 +43,9 @@ export interface Row {
   readonly bytes: Buffer
 }
 
-/** Marks an index as complete. An unfinished backfill restarts after import, skipping indexed entities. */
+/**
+ * Marks an index as completely built. Other indexes restart their backfill after the import, skipping indexed entities.
+ */
 export interface Index {
   readonly kind: 'index'
   readonly name: string
@@ -65,7 +67,7 @@ export interface Key {
   readonly bytes: Buffer
 }
 
-/** A coordination record that outlives its cluster. */
+/** An exported coordination record, such as the app's name. */
 export interface Setting {
   readonly kind: 'setting'
   readonly name: string
@@ -73,7 +75,7 @@ export interface Setting {
   readonly bytes?: undefined
 }
 
-/** Item counts by kind. `index` is absent if there is none. */
+/** Item counts by kind. `index` is omitted when zero. */
 export type Counts = Record<Exclude<Item['kind'], 'index'>, number> & { index?: number }
 
 export function noCounts(): Counts {
@@ -101,12 +103,11 @@ export interface Target {
   refusalOf(item: Item): string | undefined
   begin(): Promise<void>
   write(items: readonly Exclude<Item, Slot | Setting>[]): Promise<void>
-  /** Stores the coordination records. Setting or removing the app's name lets nodes start again. */
+  /** Stores the coordination records and clears the import mark, so that nodes can start. */
   finish(records: ReadonlyMap<string, string>): Promise<void>
   close(): Promise<void>
 }
 
-/** Names an item in a message. */
 export function describe(item: Item): string {
   if (item.kind === 'setting') return `the setting ${quoted(item.name)}`
   if (item.kind === 'index') return `the index ${quoted(item.name)}`

@@ -1,4 +1,4 @@
-/** The files of a store folder. */
+/** Helpers for the LMDB files in a store folder. */
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { checkLmdbFile, type LmdbPages, type LmdbTree } from '@troupe/actor/spi'
@@ -18,22 +18,22 @@ export function slotsIn(folder: string): string[] {
   })
 }
 
-/** Opens the gate: a file whose write lock guards opening and committing to the state file. See `lmdbStore`. */
+/** Opens the gate file, whose write lock is held while opening or committing to the state file. See `lmdbStore`. */
 export function openGate(folder: string): RootDatabase {
   const path = join(folder, `${STATE_FILE}-gate`)
   checkLmdbFile(path)
   return open({ path, ...lmdbLayout.MODE })
 }
 
-/** A state file's format mark. An import sets `version` to a string that no release accepts. */
+/** A state file's format record. A running import sets `version` to a string that every release rejects. */
 export interface Mark {
   readonly version?: number | string
   readonly identity?: string
-  /** The id of the import allowed to write. */
+  /** The id of the running import; other imports must not write. */
   readonly importId?: string
 }
 
-/** Reads the format mark. Throws for a newer format. */
+/** Reads the state file's format record. Throws for a newer format. */
 export function markOf(pages: LmdbPages, tables: ReadonlyMap<string, LmdbTree>): Mark {
   const [mark = {}, extended] = ['format', 'extended-format'].map((name) => {
     const key = lmdbLayout.encodedKey(name)

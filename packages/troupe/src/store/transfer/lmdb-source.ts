@@ -27,8 +27,8 @@ export class FolderSource implements Source {
   }
 
   /**
-   * Emits a consistent snapshot. Durable keys, in separate files, are read first; their last changes are read while the
-   * gate lock blocks entity commits.
+   * Emits a consistent snapshot. Durable keys are in separate files, so their last changes are read under the gate
+   * lock, which blocks entity commits.
    */
   async read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void> {
     const path = join(this.place, STATE_FILE)
@@ -50,11 +50,12 @@ export class FolderSource implements Source {
       }
     }
     await emitAll(settings)
-    // A second round leaves little to read under the gate lock.
+    // A second pass over the durable keys leaves few changes to read under the gate lock.
     for (let round = 0; round < 2; round++) await emitAll(this.#newKeys())
     if (hasState) {
       const gate = (this.#gate = openGate(this.place))
-      // Detect a node with the same process id before taking the gate lock, which would block its commits.
+      // Fail now if a node in another container has this process id. Failing under the gate lock would stall its
+      // commits.
       firstLmdbRead(() => gate.useReadTransaction()).done()
       const last = gate.transactionSync(() => {
         this.#snapshot = this.#pin(path)
@@ -125,17 +126,16 @@ interface Head {
 interface Snapshot {
   readonly pages: LmdbPages
   readonly tables: ReadonlyMap<string, LmdbTree>
-  /** The snapshot's transaction id. */
   readonly commit: number
   /** Decodes `lmdb`'s MessagePack. */
   readonly decode: (bytes: Buffer | undefined) => unknown
 }
 
 /**
- * Follows a running node's key file, which has no gate lock and so must not be opened with `lmdb`.
+ * Reads a running node's durable key file, which has no gate lock and so must not be opened with `lmdb`.
  *
- * A node numbers its records in ascending order, and deletes one only when a later one replaces it. So reading to a
- * commit's end yields all its records, and replaced ones merge without effect.
+ * A node numbers its records in ascending order, and deletes one only when a later one replaces it. So reading to the
+ * end misses no data, and replaced records are harmless when merged.
  */
 class KeyReader {
   readonly pages: LmdbPages
@@ -165,7 +165,7 @@ class KeyReader {
     }
   }
 
-  /** Reads a batch small enough to finish between two commits. */
+  /** Reads a batch small enough to finish before the node's next commit. */
   #step(main: LmdbTree): { found: [key: Buffer, value: Buffer][]; isAtEnd: boolean } {
     const found: [Buffer, Buffer][] = []
     const cursor = this.pages.cursor(main, this.#last)
@@ -179,7 +179,7 @@ class KeyReader {
   }
 }
 
-/** Yields each entity, followed by its rows, reading the id-keyed tables in parallel. */
+/** Yields each entity, followed by its rows, merging the tables that are sorted by id. */
 function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const [heads, states, dueTimes, extras] = [
     pages.cursor(tables.get('heads')),
@@ -190,7 +190,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const indexed = pages.cursor(tables.get('indexed'))
   const rows = tables.get('rows')
   let rowsLeft = rows?.entries ?? 0
-  // Flags the row prefixes in use, by their first bits, so that most entities skip the search.
+  // Flags each row key prefix by its first 23 bits, so that most entities without rows skip the row lookup.
   const prefixes = new Uint8Array(2 ** 23)
   for (const cursor = pages.cursor(rows); cursor.key; cursor.next())
     prefixes[cursor.key.readUInt32BE() >>> 9] = 1
@@ -200,7 +200,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
     const packed = states.take(key)
     const dueAt = decode(dueTimes.take(key)) as number | null | undefined
     const extra = decode(extras.take(key)) as [unknown, expiresAt: number | null] | undefined
-    // Revision 0 is only a fence, without data.
+    // A record at revision 0 holds only fencing information, so skip it.
     if (head.revision === 0) continue
     const id = idOf(key)
     const state = packed && unpack(packed)
@@ -237,7 +237,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
     )
 }
 
-/** Yields the complete indexes; none if release 0.2.0 made the last commit. */
+/** Yields the fully built indexes. Yields none if the last commit did not maintain indexes, as under release 0.2.0. */
 function* indexesOf({ pages, tables, commit, decode }: Snapshot): Generator<Item> {
   if (decode(pages.cursor(tables.get('index-marks')).take(encodedKey('commit'))) !== commit) return
   for (const cursor = pages.cursor(tables.get('index-rounds')); cursor.key; cursor.next()) {

@@ -25,9 +25,8 @@ const { BASE_VERSION, KEY_LENGTH_MAX, MODE, openTables, pack, rowPrefixOf, VERSI
 type Tables = ReturnType<typeof openTables>
 
 /**
- * Fills a folder in many commits. Two marks keep nodes out meanwhile: the app's name, claimed by compare-and-swap, and
- * the state file's format, for programs that open only that file. Every commit checks that no later import has taken
- * over.
+ * Imports into a folder, in many commits. Meanwhile, placeholder values in the app name record and the state file's
+ * format record stop programs from opening the store. Each commit checks that no later import has taken over.
  */
 export class FolderTarget implements Target {
   readonly place: string
@@ -121,7 +120,8 @@ export class FolderTarget implements Target {
       const identity = meta.get('format')?.identity as string
       meta.putSync('format', { version: BASE_VERSION, identity })
       if (!this.#hasIndexes) return
-      // Mark the indexes as current, or the first node would add the format mark without maintaining them.
+      // Write `extended-format` and the index mark now, or the first node's format upgrade would invalidate the
+      // imported indexes.
       meta.putSync('extended-format', { version: VERSION })
       openTables(root).marks.putSync('commit', root.getWriteTxnId())
     })
@@ -191,12 +191,12 @@ export class FolderTarget implements Target {
     })
   }
 
-  /** Commits `change`, reopening the files each time to free their mapped pages. */
+  /** Commits `change`, reopening the files each time to free their memory-mapped pages. */
   async #commit<T>(change: Change<T>): Promise<T> {
     const opened: RootDatabase[] = []
     try {
       return (this.#gate as RootDatabase).transactionSync(() => {
-        // Size the map in advance, because a growing map is mapped twice.
+        // Size the memory map in advance, because growing it maps the file twice.
         const mapSize =
           (statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0) + 2 * BATCH_WEIGHT
         const root = open({ path: this.#path, ...MODE, mapSize })
@@ -213,7 +213,6 @@ export class FolderTarget implements Target {
     if (!(await this.#records.swap(name, version, value))) throw new Error(TAKEN_OVER)
   }
 
-  /** Removes a coordination record atomically. */
   #remove(name: string): void {
     const record = join(this.place, 'coordination', name)
     if (!existsSync(record)) return

@@ -13,7 +13,7 @@ export class PostgresSession {
   #client: pg.PoolClient | undefined
 
   constructor(url: string) {
-    // Capture a `PostgresDatabase`'s pool, to connect like a node and get its helpful errors.
+    // Capture the pool that `PostgresDatabase` creates, to reuse its connection settings and error messages.
     const keep = (pool: pg.Pool): void => void (this.#pool = pool)
     class Pool extends pg.Pool {
       constructor(config: object) {
@@ -31,12 +31,12 @@ export class PostgresSession {
     this.place = this.#database.place
   }
 
-  /** Starts a transaction exempt from the server's default timeouts. */
+  /** Starts a transaction with its own timeouts instead of the server's defaults. */
   async begin(mode: string): Promise<void> {
     if (this.#client === undefined) {
       await this.#database.query('select 1')
       this.#client = await (this.#pool as pg.Pool).connect()
-      // Ignore the event: the current or next query rejects too.
+      // Ignore `error` events, because the current or next query also rejects.
       this.#client.on('error', () => {})
       const socket = this.#socket
       socket.setTimeout(SILENCE_MS, () =>
@@ -77,7 +77,7 @@ export class PostgresSession {
     return tables
   }
 
-  /** Calls `take` with each row's fields, valid only during that call. */
+  /** Runs COPY, calling `take` for each row. The fields are valid only during that call. */
   copyOut(select: string, take: (fields: Fields) => void): Promise<void> {
     let skip = HEADER.length
     return this.#copy(`copy (${select}) to stdout (format binary)`, {
@@ -169,7 +169,6 @@ export class Fields {
     return this.#row.readInt32BE(start) * 2 ** 32 + this.#row.readUInt32BE(start + 4)
   }
 
-  /** Reads a timestamp as epoch microseconds. */
   time(): number | undefined {
     const time = this.number()
     return time === undefined ? undefined : time + YEAR_2000_US
@@ -186,7 +185,6 @@ export class Fields {
     return texts
   }
 
-  /** Moves past a field and returns its start, or -1 for null. */
   #next(): number {
     const length = this.#row.readInt32BE(this.#at)
     this.#at += 4 + Math.max(length, 0)
@@ -210,7 +208,6 @@ export class CopyRows {
     return this.#end
   }
 
-  /** Returns the rows so far, and empties the buffer. */
   take(): Buffer {
     const rows = this.#buffer.subarray(0, this.#end)
     this.#buffer = Buffer.alloc(0)
@@ -256,7 +253,6 @@ export class CopyRows {
       .#word(value | 0)
   }
 
-  /** Writes a timestamp from epoch microseconds. */
   time(value: number | undefined): this {
     return this.bigint(value === undefined ? undefined : value - YEAR_2000_US)
   }
@@ -275,7 +271,7 @@ export class CopyRows {
 
   #word(value: number): this {
     this.#reserve(4)
-    // Faster than `writeInt32BE`, which checks its arguments.
+    // This loop is faster than `writeInt32BE`, which checks its arguments.
     for (let shift = 24; shift >= 0; shift -= 8) this.#buffer[this.#end++] = value >> shift
     return this
   }

@@ -3,7 +3,7 @@ import type { Item, Source } from './items.ts'
 import { type Fields, PostgresSession } from './postgres-session.ts'
 import { RECORDS, settingItems, slotItems } from './settings.ts'
 
-/** Reads any release's schema in one read-only transaction, even on a standby. */
+/** Exports a database of this or any earlier release in one read-only transaction, even from a standby. */
 export class PostgresSource implements Source {
   readonly place: string
   readonly #session: PostgresSession
@@ -47,7 +47,7 @@ export class PostgresSource implements Source {
     })
     for (const item of slotItems(slots, records)) emit(item)
     const times = ['due_at', 'expires_at', 'written_at'].map((name) => column('entities', name))
-    // Revision 0 is only a fence, without data.
+    // Records at revision 0 hold only fencing information, so skip them.
     await copy(
       'entities',
       `select id, revision, case when is_kept then tags else '{}' end, is_kept, ${times.join()},
@@ -98,7 +98,7 @@ const COORDINATION =
   'select name, value from troupe.coordination where name = any($1) order by name'
 const KEYS = 'select node, id, bytes from troupe.replica_records order by node, id'
 const INDEXES = 'select name from troupe.entity_index_rounds where is_complete order by name'
-/** The join misses no row: a trigger deletes rows with their entity. */
+/** Selects all entity rows. The inner join misses none, because a trigger deletes rows with their entity. */
 const ROWS = `
   select id, key, bytes from troupe.entity_rows
   join troupe.entities on id_hash = sha256(convert_to(id, 'UTF8')) order by id_hash, key`

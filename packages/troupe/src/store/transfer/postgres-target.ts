@@ -17,8 +17,8 @@ import { CopyRows, PostgresSession } from './postgres-session.ts'
 import { refusalOfOwner } from './settings.ts'
 
 /**
- * Fills a database in one transaction. First claims the app's name with an import mark, so that either the import or a
- * racing node is refused. The transaction replaces that mark.
+ * Imports into a database in one transaction. Beforehand it sets the app name to `UNFINISHED_IMPORT`, so that the
+ * import and a starting node cannot both proceed.
  */
 export class PostgresTarget implements Target {
   readonly place: string
@@ -34,7 +34,7 @@ export class PostgresTarget implements Target {
   readonly #tags = new CopyRows('entity_tags', ['tag_hash', 'id'])
   readonly #entries = new CopyRows('entity_index_entries', ['name', 'place', 'id'])
   readonly #hashes = new Map<string, Buffer>()
-  /** SQL that rebuilds the indexes afterward, which is faster than maintaining them. */
+  /** SQL that recreates the indexes after the import, which is faster than maintaining them. */
   #createIndexes = ''
   #notText = NOT_TEXT
   /** The batch that the server is storing while the next is built. */
@@ -85,7 +85,7 @@ export class PostgresTarget implements Target {
     } finally {
       await records.close()
     }
-    // The first transaction sets the import mark; the second stores the data.
+    // The first transaction marks the import as unfinished; the second stores the data.
     await this.#lock()
     await session.query(PUT_RECORD, [APP, UNFINISHED_IMPORT])
     await session.commit()
@@ -177,7 +177,7 @@ export class PostgresTarget implements Target {
       : `its ${what} is not ASCII, which needs a database with the encoding UTF8`
   }
 
-  /** Builds tag and index rows, replacing the disabled `index_tags` trigger. */
+  /** Builds tag and index rows in place of the disabled `index_tags` trigger. */
   #index({ id, tags, indexes = [] }: Entity): void {
     const texts = tags.filter((tag) => tag !== null).map(String)
     for (const tag of texts.length > 1 ? new Set(texts) : texts)
@@ -199,7 +199,7 @@ export class PostgresTarget implements Target {
   async #send(rows: CopyRows): Promise<void> {
     await this.#sending
     this.#sending = this.#session.copyIn(rows.table, rows.take())
-    // A failure surfaces when `#sending` is next awaited.
+    // Avoid an unhandled rejection; the next await of `#sending` throws the error.
     this.#sending.catch(() => {})
   }
 }

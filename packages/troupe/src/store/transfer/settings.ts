@@ -1,13 +1,12 @@
-/** Selects the coordination records to export, and replaces the roster. */
+/** Selects the coordination records to export, and builds the roster for an import. */
 import { APP, ROSTER, UNFINISHED_IMPORT } from '../coordination/records.ts'
 import type { Item } from './items.ts'
 
-/** The exported records: the app's name, and the calls that crashed nodes. */
+/** The exported coordination records: the app's name, and the list of calls that crashed a node. */
 export const SETTINGS: readonly string[] = [APP, 'culprits']
 /** The coordination records that an export reads and an import writes. */
 export const RECORDS: readonly string[] = [...SETTINGS, ROSTER]
 
-/** Returns the settings among `records`. Throws during an unfinished import. */
 export function settingItems(records: ReadonlyMap<string, string>): Item[] {
   if (records.get(APP) === UNFINISHED_IMPORT)
     throw new Error('an import into it has not finished; run troupe import again')
@@ -16,7 +15,10 @@ export function settingItems(records: ReadonlyMap<string, string>): Item[] {
     .map(([name, value]) => ({ kind: 'setting', name, value }))
 }
 
-/** Lists node slots, most recent data first: members, the roster's other slots, then the rest by name. */
+/**
+ * Lists node slots, likeliest to have recent data first: the members' slots, other slots in the roster, then the rest
+ * by name.
+ */
 export function slotItems(slots: Iterable<string>, records: ReadonlyMap<string, string>): Item[] {
   const { nodes = [], vacant = [] } = JSON.parse(records.get(ROSTER) ?? '{}') as {
     readonly nodes?: readonly { readonly slot: string; readonly isMember: boolean }[]
@@ -32,7 +34,8 @@ export function slotItems(slots: Iterable<string>, records: ReadonlyMap<string, 
 }
 
 /**
- * Builds a format 1 roster without nodes. Its `vacant` slots make newly named nodes inherit the imported durable keys.
+ * Builds a roster without nodes, listing the imported node slots as `vacant` so that new nodes inherit their durable
+ * keys.
  */
 export function rosterOf(vacant: readonly string[]): [name: string, value: string] {
   return [ROSTER, JSON.stringify({ format: 1, founder: '', nodes: [], vacant })]

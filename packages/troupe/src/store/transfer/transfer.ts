@@ -1,4 +1,3 @@
-/** Moves the content of a store to an export file, and back. */
 import { reasonOf } from '@troupe/actor'
 import { isPostgres } from '../store-setting.ts'
 import { TroupeError } from '../../errors.ts'
@@ -26,8 +25,8 @@ export async function sourceOf(store: string): Promise<Source> {
 }
 
 /**
- * Exports the store to `out`, or rejects with EXPORT_FAILED. `signal` removes the incomplete file immediately, for an
- * exiting process.
+ * Exports the store to `out`, or rejects with EXPORT_FAILED. Aborting `signal` synchronously removes the incomplete
+ * file.
  */
 export async function exportStore(
   store: string,
@@ -104,14 +103,14 @@ export async function importStore(
   }
 }
 
-/** Rejects a URL without quoting it, because it may hold a password. */
+/** Throws if `path` is a URL. The error omits the URL, which may hold a password. */
 function checkIsPath(path: string, code: 'EXPORT_FAILED' | 'IMPORT_FAILED'): void {
   if (!path.includes('://')) return
   const message = 'the export file must be a local path, not a URL; pass the database in --store'
   throw new TroupeError(code, message)
 }
 
-/** Passes each chunk's items to `take`. Throws if `target` cannot hold one. */
+/** Decodes `file`, passing its items to `take` in batches. Throws if `target` cannot store an item. */
 async function read(
   file: InputFile,
   target: Target,
