@@ -135,7 +135,7 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
   })
 
   it(
-    'find singletons and sharded actors with their state intact after a three-minute partition in which no node is downed',
+    'still reach singletons and sharded actors, which keep their state, after a three-minute partition in which no node is downed',
     { tags: ['long'] },
     async () => {
       await using t = await started({ sharding: { passivateAfterMs: 3_600_000 } })
@@ -173,7 +173,7 @@ describe("keyReport (the comparison of a CRDT key's replicas)", () => {
     await expect(t.key('vote')).rejects.toThrow(/no node has the key "vote"; the keys are: .*votes/)
   })
 
-  it('does not prevent an unused key from expiring, even if it is called repeatedly', async () => {
+  it('lets an unused key expire, even if a report on that key is requested repeatedly', async () => {
     await using t = await started({ replicator: { expireAfterMs: { votes: 20_000 } } })
     await t.ask('voting', 'Majority')
     const look = async () => {
@@ -187,7 +187,7 @@ describe("keyReport (the comparison of a CRDT key's replicas)", () => {
   })
 })
 
-it('the reports on actors and CRDT keys flag a node that runs an earlier release, and do not count its replica as agreeing', async () => {
+it("actorsReport and keyReport flag a node on an earlier release, and keyReport does not count that node's replica as agreeing", async () => {
   const old: NodeAnswer = { name: 'old', state: 'up' }
   const current = { ...old, name: 'new', answer: [{ name: 'gauge', kind: 'sharded' }] }
   const report = actorsReport([old, current], { name: 'gauge', id: '1' })

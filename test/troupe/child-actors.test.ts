@@ -91,7 +91,7 @@ describe('actor inspection', () => {
       [`${'  '.repeat(9)}c0`, 'idle', '0', '0', '1 (0 listed)'],
     ],
   ])(
-    'lists only part of a very %s actor tree and counts the remaining actors, from any node',
+    'lists only part of a very %s actor tree and counts the remaining actors, whichever node is asked',
     async (_shape, behavior, length, count, last) => {
       await using t = await started(behavior)
       const actors = await t.fromEachNode()
@@ -101,7 +101,7 @@ describe('actor inspection', () => {
     },
   )
 
-  it('returns a result that still passes an exact-equality assertion written for release 0.7', async () => {
+  it('returns a result that still passes exact-equality assertions that were written for release 0.7', async () => {
     await using t = await started(tree([1]))
     const fields = {
       node: expect.any(String),
@@ -122,7 +122,7 @@ describe('actor inspection', () => {
     expect(await t.inspect('sharded', 'a')).toEqual({ ...fields, ...stored })
   })
 
-  it('reports the child count as unknown for an actor on a node that runs release 0.7', () => {
+  it('shows the child count as unknown if the report has no children field, as in release 0.7', () => {
     expect(childCountText({})).toContain('unknown')
     expect(childRows({})).toEqual([])
   })

@@ -91,7 +91,7 @@ it('each node in testApp uses the `defaults` version of its own release', async 
   expect(fired).toEqual({ a: false, b: true, c: false })
 })
 
-it('all requests that wait for a persistent actor fail with NOT_DELIVERED if its onRecovered throws without a supervisor', async () => {
+it('if onRecovered throws in an unsupervised persistent actor, all waiting requests fail with NOT_DELIVERED', async () => {
   let starts = 0
   const desk = EntityType.create('desk', () =>
     DurableState.behavior<{ type: 'Get'; replyTo: ActorRef<number> }, number>({

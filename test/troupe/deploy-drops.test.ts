@@ -60,7 +60,7 @@ describe("a method that does not change its entity's state", () => {
       ['throws after 4 s', 1, 4_000, true],
       ['waits in a queue of 5 s', 12, 400, false],
     ])(
-      'runs only once even if its node leaves the cluster meanwhile, when it %s',
+      'runs only once if it %s while its node leaves the cluster',
       async (_name, calls, ms, fails) => {
         await using t = await started()
         const names = t.onA.flatMap((id) => range(calls).map((i) => `${id}.${i}`))
@@ -130,7 +130,7 @@ describe("a method that does not change its entity's state", () => {
   )
 })
 
-it("a client's slow read-only call causes a store write only if it is a retry, as long as the node is not shutting down", async () => {
+it('on a node that is not shutting down, a slow read-only client call causes a store write only if the call is a retry', async () => {
   let node!: RunningNode
   const report = entity('report', {
     state: 0,
@@ -215,7 +215,7 @@ describe('the report of unfinished actor messages that are dropped when a node l
     ['singleton', 0],
     ['sharded', 0],
   ])(
-    'includes pending pipeToSelf results, and stashed messages unless they move to another node (%s actor, %d stashed)',
+    'counts pending pipeToSelf results, and counts stashed messages that do not move to another node (%s actor, %d stashed)',
     async (kind, stashed) => {
       const { counts, times } = await leaveWith(kind, worker, JOBS.slice(0, 5))
       expect(counts).toEqual({ queued: 0, stashed, piped: 2 * times, running: 0 })
@@ -237,7 +237,7 @@ describe('the report of unfinished actor messages that are dropped when a node l
 })
 
 it.each([1, 3])(
-  "a child actor that keeps failing to start does not delay its node's leave if the app sets no `defaults` (%d queued messages)",
+  "in an app that sets no `defaults`, a child actor that keeps failing to start does not delay its node's departure (%d queued messages)",
   async (messages) => {
     const failing = Behaviors.setup<string>(() => {
       throw new Error('the upstream is down')
@@ -297,7 +297,7 @@ describe('the dependencies of a node', () => {
     },
   )
 
-  it('each get 5 seconds to be disposed if their disposers hang, even in an app with tasks', async () => {
+  it('are each given 5 seconds for disposal if their disposers hang, even in an app that has tasks', async () => {
     const job = entity('job', { state: 0, methods: {}, tasks: { work: { run: async () => {} } } })
     const hanging = () => ({ [Symbol.asyncDispose]: () => new Promise<void>(() => {}) })
     const app = defineApp({

@@ -95,7 +95,7 @@ describe("a test's error list (t.errors) for a reminder that sends a request to 
   )
 
   it(
-    'fails a simulation if the actor never replies, but not merely because the simulation ends right after its faults',
+    'fails a simulation if the actor never replies, but not if the simulation merely ends right after the injected faults',
     { tags: 'long' },
     async () => {
       const simulate = (flaw?: 'mute') =>
@@ -264,11 +264,11 @@ describe('a mock HTTP server that an actor under testApp calls through a saved r
       },
     )
 
-    it('causes a timeout in the app if its response is delayed by a timer longer than that timeout', async () => {
+    it("makes the actor's request time out if a timer in the server delays the response beyond the request's timeout", async () => {
       expect(await inActor(defaults, slow, readOrDefault)).toEqual(['default', 100])
     })
 
-    it('transfers large bodies in zero virtual time, even while one of its timers is pending', async () => {
+    it('transfers large bodies without advancing virtual time, even while a timer in the server is pending', async () => {
       const guarded: RequestListener = (sent, response) => {
         setTimeout(() => response.destroy(), 5_000)
         sent.resume().on('end', () => response.end('x'.repeat(3e6)))
@@ -277,7 +277,7 @@ describe('a mock HTTP server that an actor under testApp calls through a saved r
       expect(await inActor(defaults, guarded, size)).toEqual(['3000000', 0])
     })
 
-    it('responds in zero virtual time if it cancels its timer', async () => {
+    it('responds without advancing virtual time if the server cancels the timer that it started', async () => {
       const guarded: RequestListener = (_, response) => {
         clearTimeout(setTimeout(() => response.destroy(), 1_000))
         response.end('420')
@@ -286,13 +286,13 @@ describe('a mock HTTP server that an actor under testApp calls through a saved r
     })
   })
 
-  it("uses real timers and responds in zero virtual time under defaults: '0.9'", async () => {
+  it("uses real timers under defaults: '0.9', and responds without advancing virtual time", async () => {
     expect(await inActor('0.9', slow, readOrDefault)).toEqual(['420', 0])
   })
 })
 
 describe('exploreApp', () => {
-  it("delivers an actor's Terminated signal after that actor's delayed message", async () => {
+  it("delivers an actor's Terminated signal only after a delayed message that the actor sent before it stopped", async () => {
     const seen: string[] = []
     const Boss = EntityType.create<string>('boss', () =>
       Behaviors.receive(

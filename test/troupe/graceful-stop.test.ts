@@ -221,7 +221,7 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
     ([name]) => kind === 'sharded' || stop !== 'last leave' || !name.includes('sharded'),
   )
   it.each(places)(
-    'finishes all accepted messages without a warning, wherever they are queued: %s',
+    'finishes all accepted messages, wherever they are queued, and logs no warning: %s',
     async (_, place) => {
       expect(await run(kind, stop, place)).toMatchObject({ done: IDS, warnings: [] })
     },
@@ -233,13 +233,13 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
     ['a new child for each message', childPerJob],
     ['a message exchange with a child', exchanging],
   ])(
-    "also finishes the follow-up messages of child actors under defaults: '0.9' (%s)",
+    "under defaults: '0.9', also finishes the follow-up messages that child actors produce during the stop (%s)",
     async (_, place) => {
       expect(await run(kind, stop, place, '0.9')).toMatchObject({ done: IDS, warnings: [] })
     },
   )
 
-  it("completes within 9 seconds even if a child polls endlessly, and logs one warning about it under defaults: '0.9'", async () => {
+  it("under defaults: '0.9', completes within 9 seconds even if a child polls endlessly, and logs one warning about the polling", async () => {
     const polling: Place = () =>
       Behaviors.receive((job, context) => {
         if (job.id === 0)
@@ -276,7 +276,7 @@ it('the routees of an actor that is passivating finish their queued messages, ev
   })
 })
 
-it('messages that an actor sends while closing at shutdown are still processed, even if its child does not finish in time', async () => {
+it("messages that an actor sends while closing its resource at shutdown are still processed, even if the actor's child is too slow to finish", async () => {
   const done: number[] = []
   const Writer = actor('writer', () => awaiting(300)((id) => done.push(id)))
   const Batcher = actor<Job>('batcher', (node) => {

@@ -43,7 +43,7 @@ const picky = Behaviors.handle<Command>({ Bad: fail, Good: () => 'ok', Noop() {}
 afterEach(() => void vi.restoreAllMocks())
 
 describe('the HANDLER_FAILED error', () => {
-  it('names the actor and the message type, and exposes the original exception only as its cause', async () => {
+  it('names the actor and the message type, and exposes the original exception only in the `cause` property', async () => {
     const Picky = actor('picky', () => picky)
     let error: unknown
     const Caller = actor<string>('caller', () =>
@@ -141,7 +141,7 @@ describe('the HANDLER_FAILED error', () => {
     })
   })
 
-  it('comes with advice to return the failure as a reply when the handler threw a UserError in a strict test', async () => {
+  it('makes a strict test advise returning the failure as a reply if the handler threw a UserError', async () => {
     const Shop = actor<Command>('shop', () =>
       Behaviors.receive(() => Promise.reject(new UserError('SOLD_OUT'))),
     )
@@ -171,7 +171,7 @@ describe('the restart of an actor()', () => {
       ['does nothing', () => {}],
       ['sends itself a valid message', ({ self }) => self.tell({ type: 'Noop' })],
     ])(
-      "is immediate for each of 200 queued messages whose handler throws, if the actor's setup %s",
+      "happens without backoff after each of 200 queued messages that make the handler throw, if the actor's setup %s",
       async (_, setup) => {
         await using t = await startWith(setup, picky, { singleton })
         const at = t.clock.now()
@@ -185,7 +185,7 @@ describe('the restart of an actor()', () => {
     )
   })
 
-  it('is immediate for each of 50 sequential requests whose handler throws', async () => {
+  it('happens without backoff after each of 50 sequential requests that make the handler throw', async () => {
     await using t = await startWith(() => {})
     const at = t.clock.now()
     for (const _ of range(50))
@@ -244,7 +244,7 @@ describe('the restart of an actor()', () => {
     ['two failing tells', 400, (self) => range(2).forEach(() => self.tell(bad()))],
     ['a failing ask', 1_100, (self) => void codeOf(request(self, { type: 'Bad' }))],
   ])(
-    'is rate-limited if, on each start, a child sends the actor a message that makes it throw (%s)',
+    'is rate-limited if, each time the actor starts, its child sends a message that makes the actor throw (%s)',
     async (_, startsMax, send) => {
       await using t = await startWith(
         (context) => void context.spawn(child(() => send(context.self))),
@@ -338,7 +338,7 @@ describe('the restart of an actor()', () => {
     ['0.10', 1],
     ['0.9', 8],
   ] as const)(
-    "happens once when eight watched children fail together, but once per child under defaults: '0.9' (%s: %d restarts)",
+    "happens once when eight watched children fail together, but once per child under defaults: '0.9' (defaults: %s, restarts: %d)",
     async (defaults, restarts) => {
       let starts = 0
       const Feeds = actor<Command>('feeds', () =>
@@ -435,7 +435,7 @@ describe('an entity() handle used as a value', () => {
     ['0.10', 0, 'paid', 1],
     ['0.9', 1, 'NOT_SERIALIZABLE', 1],
   ] as const)(
-    'is rejected in a remote message, but at most reported in a local one (defaults: %s, sender node: %d, result: %s, errors: %d)',
+    'is rejected in a remote message, but does not stop a local message from being delivered (defaults: %s, sender node: %d, result: %s, errors: %d)',
     async (defaults, from, result, errors) => {
       await using t = await start({ ...parts, defaults }, { nodes: 2, strict: 'all' })
       const node = t.nodes[from]

@@ -31,12 +31,15 @@ describe('Behaviors.handle', () => {
     undefined,
     { tag: 'stopped' },
     { tag: 'receive', onMessage() {}, mark: 'troupe.behavior' },
-  ])("sends a handler's return value as the reply, and keeps the behavior: %j", async (value) => {
-    await using kit = ActorTestKit.create()
-    const ref = kit.spawn(echo)
-    expect(await request(ref, { type: 'Echo', value })).toBe(value)
-    expect(await request(ref, { type: 'Echo', value: 2 })).toBe(2)
-  })
+  ])(
+    "sends a handler's return value as the reply, and keeps the current behavior: %j",
+    async (value) => {
+      await using kit = ActorTestKit.create()
+      const ref = kit.spawn(echo)
+      expect(await request(ref, { type: 'Echo', value })).toBe(value)
+      expect(await request(ref, { type: 'Echo', value: 2 })).toBe(2)
+    },
+  )
 
   it('awaits a returned promise or thenable before it replies and handles the next message', async () => {
     await using kit = ActorTestKit.create()

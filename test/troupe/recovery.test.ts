@@ -66,7 +66,7 @@ it.each([
   ['a sharded actor', (node: Node) => refOf(node, sharded, 'a')],
   ['a persistent actor', (node: Node) => refOf(node, stored, 'a')],
 ])(
-  'an actor skips duplicate retries of a request, and requests whose startWithinMs has passed: %s',
+  'an actor does not handle a retry that duplicates an earlier attempt, or a request whose startWithinMs has passed: %s',
   async (_, refOn) => {
     const { t } = await start()
     for (const ref of t.nodes.map((node) => refOn(node))) {
@@ -117,7 +117,7 @@ it('a newly started persistent actor does not deduplicate the retry of a slow fi
   expect(ran).toEqual(['Slow', 'Slow'])
 })
 
-it('startWithinMs also expires a request inside an exploreApp scenario', async () => {
+it('a request also expires after its startWithinMs when it is made inside an exploreApp scenario', async () => {
   const outcomes: unknown[] = []
   await exploreApp(app, { faults: ['delay'], messages: { type: 'Slow' } }, async (t) => {
     for (const node of t.nodes) {
@@ -145,7 +145,7 @@ it.each([
   [0, 'Check its network'],
   [2_000, 'Its own timers are late'],
 ])(
-  "a cut-off node's log advises checking the network, or reports late timers if the node kept pausing (pause: %i ms, advice: %s)",
+  'a cut-off node logs advice to check the network, or, if the node kept pausing, that its own timers are late (pause: %i ms, advice: %s)',
   async (turnMs, advice) => {
     const lines: string[] = []
     const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
@@ -167,7 +167,7 @@ it.each([
   },
 )
 
-it('a node warns at most once a minute about an actor type when most requests to it fail', async () => {
+it('a node warns at most once a minute when most requests to an actor type fail', async () => {
   const { t, warnings } = await start(1)
   async function load(seconds: number, types: string[]) {
     for (let i = 0; i < seconds; i++) {
@@ -238,7 +238,7 @@ describe.each([3, 5])('a majority read on %i nodes', (nodes) => {
   )
 })
 
-it("an ask's timeout error mentions the node's expired lease if the target is a sharded actor or singleton, but not a local actor", async () => {
+it("an ask's timeout error mentions the node's expired lease if the target is a sharded actor or singleton, but not if it is a local actor", async () => {
   await using t = await testApp(app, { arbiter: true, logger: pino({ level: 'silent' }) })
   const [a] = t.nodes
   const blamesLease = async () => {

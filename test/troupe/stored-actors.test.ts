@@ -98,7 +98,7 @@ it('inspect works while the store is unreachable, and reports isStored as undefi
   ])
 })
 
-it("an actor's inspection report omits isStored on every node while the persistent actor is still loading", async () => {
+it('the inspection report of a persistent actor that is still loading omits isStored, whichever node produces the report', async () => {
   const monitors: Monitor[] = []
   const setup = (node: unknown): void => void monitors.push(new Monitor(node as never))
   await using t = await testApp(defineApp({ ...app, setup }), { nodes: 2 })

@@ -59,7 +59,7 @@ describe('the disposeDeps option of testApp', () => {
   }
 
   it.each([{ nodes: 1 }, { nodes: 3 }, { nodes: 1, real: true }])(
-    'disposes a dependency created for a single node once, and does not dispose one that nodes share: %j',
+    "disposes each node's own dependency once, and does not dispose a dependency that the nodes share: %j",
     async (options) => {
       const { app, shared, ends } = shop()
       for (let test = 0; test < 3; test++) {

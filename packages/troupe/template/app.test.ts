@@ -2,7 +2,7 @@ import { expectSteady, testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import app from './app.ts'
 
-it('the app cancels an unpaid order after a deploy and a crash of every node', async () => {
+it('the app cancels an unpaid order even after a deploy and a crash of every node', async () => {
   await using shop = await testApp(app) // three nodes on virtual time
   await shop.client.order('1').place(500)
   await shop.deploy(app) // one node at a time; to test a change, pass the previous release to testApp

@@ -139,7 +139,7 @@ describe('testApp', () => {
     expect(counts).toEqual([1, 2, 1, 1])
   })
 
-  it("rejects a probe's receiveMessage with an error that names the crash of the probe's node", async () => {
+  it("rejects a probe's receiveMessage after the probe's node has crashed, and names that node in the error", async () => {
     await using t = await testApp(app, { nodes: 1 })
     const probe = t.createProbe()
     t.nodes[0].crash()

@@ -127,7 +127,7 @@ describe('actor()', () => {
     expect(replies.sort()).toEqual(['a1', 'a2', 'a3', 'x1', 'x1', 'x1'])
   })
 
-  it("stops local actors in reverse order, after sharded actors and singletons but before the app's dependencies are disposed", async () => {
+  it("stops per-node actors in reverse order, after sharded actors and singletons have stopped but before the app's dependencies are disposed", async () => {
     const events: string[] = []
     const Closes = GCounterKey.create('closes')
     const closing = (name: string, afterMs: number, last = () => {}) =>
@@ -187,7 +187,7 @@ describe('actor()', () => {
     expect(t.clock.now() - leftAt).toBeLessThan(10_000)
   })
 
-  it('does not start a singleton on a younger node while an older node is still in a slow setup() that will start it', async () => {
+  it('does not start a singleton on a younger node while an older node is in a slow setup() that will start the same singleton', async () => {
     const byHand = defineApp({
       name: 'shop',
       entities: {},
@@ -307,7 +307,7 @@ describe('refOf', () => {
     expect(ids).toEqual(['x', 'x'])
   })
 
-  it('reaches actors from an entity method or task, but throws there for an entity() target and suggests self.call', async () => {
+  it('reaches actors from an entity method or task, but throws an error that suggests self.call if a method targets an entity()', async () => {
     const sender = entity('sender', {
       state: '',
       methods: {

@@ -42,7 +42,7 @@ function loseZone(t: Harness) {
 
 describe('a node that is cut off from the cluster', () => {
   it(
-    'times out majority reads and writes if the cluster has an arbiter, but confirms writes that need fewer replicas',
+    'gets timeouts for majority reads and writes if the cluster has an arbiter, but confirms writes that need fewer replicas',
     { tags: 'long' },
     async () => {
       const lines: string[] = []
@@ -101,7 +101,7 @@ describe('a node that is cut off from the cluster', () => {
     [{}, 200],
     [{ readyWhenCutOff: false }, 503],
   ])(
-    'passes the readiness probe until its node lease ends, and afterward follows readyWhenCutOff (settings: %j, status: %i)',
+    'passes the readiness probe until its node lease ends, after which readyWhenCutOff decides the result (settings: %j, status: %i)',
     async (given, status) => {
       await using t = await testApp(appWith(given), { arbiter: true })
       const probe = async () => {
@@ -203,7 +203,7 @@ describe('testApp with arbiter: true', () => {
   })
 
   it.each([50, 800])(
-    'completes a majority read within %i ms when a third of five nodes crashes right after two others were evicted',
+    'completes a majority read within %i ms when two of five nodes have just been evicted and one more node crashes',
     { tags: 'long' },
     async (timeoutMs) => {
       await using t = await testApp(app, { arbiter: true, nodes: 5 })
@@ -226,7 +226,7 @@ describe('testApp with arbiter: true', () => {
   })
 
   it(
-    'has counterparts in simulateApp, which also cuts nodes off from the store, and in exploreApp',
+    'simulateApp and exploreApp also accept the arbiter option, and simulateApp then cuts nodes off from the store',
     { tags: 'long' },
     async () => {
       const cutOff = vi.spyOn(TestStore.prototype, 'cutOff')
@@ -252,7 +252,7 @@ describe('testApp with arbiter: true', () => {
   )
 
   it(
-    'supports network delays and the eviction of cut-off nodes under real: true',
+    'supports network delays and evicts cut-off nodes when the test runs in real time (real: true)',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { arbiter: true, real: true })
@@ -267,7 +267,7 @@ describe('testApp with arbiter: true', () => {
   )
 
   it(
-    'clears the timeouts of pending store requests when it stops under real: true',
+    'clears the timeouts of pending store requests when the app is stopped in a real-time test (real: true)',
     { tags: 'long' },
     async () => {
       const t = await testApp(app, { arbiter: true, real: true, nodes: 1 })
@@ -290,7 +290,7 @@ describe('testApp with arbiter: true', () => {
 })
 
 it.each([false, true])(
-  'network.delay adds one round trip to a majority write that needs a delayed link (arbiter: %s)',
+  'network.delay adds one round trip to a majority write that must cross a delayed link (arbiter: %s)',
   async (arbiter) => {
     await using t = await testApp(app, { arbiter })
     const tookMs = async (node: number, consistency = majority) => {

@@ -92,7 +92,7 @@ describe("an end user's call that is repeated with the same call id", () => {
     'failAfterTopUp',
     'hangAfterTopUp',
   ] as const)(
-    'keeps self.callId stable, so that an external side effect keyed by it is not repeated five minutes later (method: %s)',
+    'sees the same self.callId five minutes later, so an external side effect that is keyed by self.callId happens once (method: %s)',
     async (method) => {
       await using s = await start()
       await s.callAsUser(method)
@@ -104,7 +104,7 @@ describe("an end user's call that is repeated with the same call id", () => {
     },
   )
 
-  it('keeps self.callId stable under an idempotency key, so that an external side effect keyed by it is not repeated', async () => {
+  it('sees the same self.callId if the call has an idempotency key, so an external side effect that is keyed by self.callId happens once', async () => {
     await using s = await start()
 
     for (const _ of [1, 2]) await s.callAsUser('payOnly', 'key')

@@ -65,7 +65,7 @@ async function filled(count: number, before?: (write: Write) => unknown) {
   return Object.assign(t, { watched, rows })
 }
 
-it('a call on a newly loaded entity transfers about as many store bytes with 5,000 collection entries as with 10', async () => {
+it('a call on a newly loaded entity reads and writes about as many bytes whether its collection has 10 or 5,000 entries', async () => {
   const cost = async (count: number) => {
     await using t = await filled(count)
     await t.restart()
@@ -118,7 +118,7 @@ describe('the leftover rows of a deleted entity or trimmed stream', () => {
     },
   )
 
-  it('are erased in the same write as the trim if there are few, and in the background if there are many', async () => {
+  it('are erased in the same write as the trim if there are few rows, and in the background if there are many', async () => {
     await using t = await filled(2_500)
     await t.client.shop('s').keepLast(10)
     await t.clock.advance('1s')
@@ -187,7 +187,7 @@ it('a call is retried when a collection read fails in the store, even if the met
   await t.clock.advance('1s')
 })
 
-it('while a cluster member may be on release 0.2.0, calls that add collection or stream rows wait, but other calls proceed', async () => {
+it('calls that add collection or stream rows wait while any cluster member might be running release 0.2.0, but other calls proceed', async () => {
   const { logger, phrases } = complaints()
   const { store, contentOf } = watchedStore()
   await using t = await testApp(app, { store, logger, nodes: 1 })
@@ -200,7 +200,7 @@ it('while a cluster member may be on release 0.2.0, calls that add collection or
   expect([await waiting, phrases]).toEqual([1, []])
 })
 
-it('an app with collections or streams fails to start on a store without row support, and the error names them', async () => {
+it('an app fails to start on a store without row support, and the error names the collections and streams that need rows', async () => {
   const store = { ...watchedStore().store, rows: undefined } as never
   await expect(testApp(app, { store, nodes: 1 })).rejects.toMatchObject({
     code: 'START_FAILED',

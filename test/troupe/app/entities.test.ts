@@ -207,7 +207,7 @@ describe('an entity call', () => {
   )
 
   it(
-    'is not applied later by a retry that is still in flight, once its caller has received a rejection',
+    'never takes effect after its caller has received a rejection, even if a retry was still in flight',
     { tags: 'long' },
     async () => {
       let failures = 1
@@ -328,7 +328,7 @@ describe('an idempotency key', () => {
     },
   )
 
-  it('cannot be reused with other arguments, even if the first call changed only another entity', async () => {
+  it('cannot be reused with other arguments, even if the first call changed no state except through a nested call', async () => {
     await using t = await testApp(app)
     const keyed = t.client.box('a', { idempotencyKey: 'k' })
     expect([await keyed.addTo('b', 5), await keyed.addTo('b', 5)]).toEqual([5, 5])
@@ -467,7 +467,7 @@ describe('a reminder', () => {
     },
   )
 
-  it('cannot be scheduled with a numeric timestamp in place of a delay, but can with a Date far in the future', async () => {
+  it('can be scheduled with a Date far in the future, but not with a numeric timestamp in place of a delay', async () => {
     await using t = await testApp(app)
     await expect(t.client.box('a').remindAt(t.clock.now() + 1_000)).rejects.toThrow('new Date(')
     await t.client.box('a').remindAt(new Date('2100-01-01'))

@@ -178,7 +178,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'runs two nested calls to the same entity one after the other, so that neither has to wait for a retry',
+    'runs two nested calls to the same entity one after the other, so that neither call has to wait for a retry',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -221,7 +221,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'finishes a method that starts during the shutdown, including its nested calls, if it is the last node',
+    "finishes a method that starts during the shutdown, including the method's nested calls, if no other node remains",
     { tags: 'long' },
     async () => {
       await using app = await jobs({ nodes: 1 })
@@ -321,7 +321,7 @@ describe('a shard rebalance after a node joins', () => {
   })
 
   it(
-    'lets a method finish that starts during the handoff and calls back into its own shard via another node',
+    'does not interrupt a method that starts during the handoff and calls back into its own shard via another node',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ nodes: 2, sharding: { shards: 2, rebalanceMs: 1_000 } })

@@ -48,7 +48,7 @@ async function storeWith(count: number, app: typeof plain = plain, store = memor
 
 describe('a new index', () => {
   it(
-    'is backfilled despite a leader crash and concurrent changes, while fewer than 200 of 1,200 entities are in memory at once',
+    'is backfilled despite a leader crash and concurrent changes, and the backfill keeps fewer than 200 of 1,200 entities in memory at once',
     { tags: 'long' },
     async () => {
       const store = await storeWith(1_200)
@@ -117,7 +117,7 @@ describe('a new index', () => {
     [NaN, /is NaN.*under defaults$/],
     [null, /or a Date$/],
   ])(
-    'rejects an invalid key with INVALID_KEY, and suggests `defaults` for undefined and NaN but not for null (key part: %s)',
+    'rejects an invalid key part with INVALID_KEY, and suggests the `defaults` option if the part is undefined or NaN, but not null (part: %s)',
     async (part, message) => {
       await using t = await testApp(indexed, { nodes: 1 })
       await expect(t.client.item('a').set(part as number)).rejects.toMatchObject({
@@ -127,7 +127,7 @@ describe('a new index', () => {
     },
   )
 
-  it('on a field with a default writes that default into the state, so that state and index still agree after the default changes', async () => {
+  it("stores an indexed field's default value in the entity's state, so that state and index still agree after the default changes", async () => {
     const store = await storeWith(1)
     for (const size of [99, 1]) {
       const item = entity('item', {
@@ -183,7 +183,7 @@ describe('a new index', () => {
   )
 })
 
-it('an index backfill does not count an entity as indexed if its node lacks the index or the store refuses the write', async () => {
+it("an index backfill does not count an entity as indexed if the entity's node does not declare the index or the store refuses the write", async () => {
   const store = await storeWith(1)
   const other = appOf(entity('item', { ...base, indexes: { other: byPrice } }))
   {

@@ -76,7 +76,7 @@ it("an entity refuses a user's further watches beyond the per-user limit, but ac
   expect(await codeOf(watch('eve').next())).toBe('none')
 })
 
-it("a nested call's INVALID_ARGUMENTS reaches a user as a plain Error that names the code in its message", async () => {
+it('when a nested call fails with INVALID_ARGUMENTS, the end user gets a plain Error that names the code in its message', async () => {
   await using t = await testApp(app)
   expect(await codeOf(t.client.room('r').pay())).toBe('INVALID_ARGUMENTS')
   await expect(t.client.room('r', { as }).pay()).rejects.toMatchObject({

@@ -177,7 +177,7 @@ describe('a WebSocket session', () => {
     },
   )
 
-  it('replies FORBIDDEN to a request for an internal name or of the wrong kind, such as a watch on a method', async () => {
+  it('replies FORBIDDEN to a request that uses an internal name or the wrong request type, such as a watch on a method', async () => {
     await using s = await start()
     const peer = s.connect('ann')
     await s.advance(1)
@@ -255,7 +255,7 @@ describe('a WebSocket session', () => {
   })
 
   it(
-    'closes if its client keeps calling without reading replies, or if it buffers large frames while the node is short of memory',
+    'closes if the client keeps calling without reading replies, or sends large frames while the node is short of memory',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -292,7 +292,7 @@ describe('a WebSocket session', () => {
     expect([fast.closed, other.isPaused]).toEqual([undefined, false])
   })
 
-  it("shares a rate limit with the user's other connections, and calls with many argument values use up that limit", async () => {
+  it("shares one rate limit with the same user's other connections, and calls with very many argument values exhaust that limit", async () => {
     await using s = await start()
     const peers = range(5).map(() => s.connect('ann'))
     await s.advance(1)
@@ -345,7 +345,7 @@ describe('a WebSocket session', () => {
     },
   )
 
-  it('is refused beyond 100 connections per user, and the oldest unauthenticated one is closed when the node has too many', async () => {
+  it('is refused if its user already has 100 connections, and a node with too many connections closes the oldest unauthenticated session', async () => {
     await using s = await start()
     const peers = [...range(101).map(() => s.connect('ann')), s.connect('bob')]
     await s.advance(1)

@@ -161,7 +161,7 @@ describe('an end user (the `as` option)', () => {
     expect(phrases).toEqual(['access rule failed, so the caller was refused'])
   })
 
-  it('has idempotency keys that are separate from those of other callers, and cannot get a stored result after losing access', async () => {
+  it('does not share idempotency keys with other callers, and cannot get a stored result after losing access to the entity', async () => {
     await using t = await testApp(app)
     for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
     const post = (as?: typeof ann) => t.client.room('r', { as, idempotencyKey: 'k' }).post('hi')

@@ -94,7 +94,7 @@ it.each([
   ['Forget', 'each path of the handler replies'],
   ['Unknown', 'add a handler'],
 ])(
-  'the timeout error of a request suggests a fix for the missing reply (message: %s, advice: %s)',
+  "a request's timeout error suggests how to fix the missing reply (message: %s, advice: %s)",
   async (type, advice) => {
     await using t = await testApp(app, { nodes: 1 })
     await expect(request(refOf(t.nodes[0], Desk), { type })).rejects.toThrow(advice)

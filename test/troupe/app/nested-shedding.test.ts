@@ -77,7 +77,7 @@ async function flood(method: Method, options: { shedsNestedCalls?: boolean }) {
 }
 
 it.each(['place', 'catches'] as const)(
-  'with shedsNestedCalls, an overloaded app keeps replying, and a method whose nested call is shed has no effect (method: %s)',
+  'with shedsNestedCalls, an overloaded app keeps replying, and a method changes nothing if its nested call is shed (method: %s)',
   { tags: 'long' },
   async (method) => {
     const { replies, placed, reserved, paid, warnings } = await flood(method, {
@@ -101,7 +101,7 @@ it.each(['paysFirst', 'readsCallId'] as const)(
 )
 
 it.each(['paysMeanwhile', 'doesNotWait'] as const)(
-  'a nested call that was shed under overload still runs later if its caller did not await it or made another call concurrently: %s',
+  'a nested call that was shed under overload still runs later if the calling method did not await it or made a concurrent call: %s',
   { tags: 'long' },
   async (method) => {
     const { placed, reserved, paid } = await flood(method, { shedsNestedCalls: true })
@@ -110,7 +110,7 @@ it.each(['paysMeanwhile', 'doesNotWait'] as const)(
   },
 )
 
-it('an unawaited nested call that is sent again after being shed under overload is not shed a second time', async () => {
+it('an unawaited nested call that was shed under overload is not shed again when it is resent', async () => {
   const { shed, unawaited, placed } = await flood('doesNotWait', { shedsNestedCalls: true })
 
   // Each other run was ended by one refusal, and the first calls met no backlog.

@@ -190,7 +190,7 @@ describe("a node's entity memory management", () => {
 
 describe("a node's memory budget for queued calls (waitingBytesMax)", () => {
   it(
-    'as it fills, refuses external requests first for the busiest entity and then for all, but never refuses internal calls',
+    'refuses external requests to the busiest entity first, and all external requests once it is full, but admits internal calls',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000 })
@@ -229,7 +229,7 @@ describe("a node's memory budget for queued calls (waitingBytesMax)", () => {
   })
 
   it(
-    'refuses an external request that another node forwarded while internal calls fill the budget',
+    'refuses an external request when internal calls have filled the budget, even if another node forwarded the request',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000 }, { nodes: 2 })
@@ -252,7 +252,7 @@ describe("a node's memory budget for queued calls (waitingBytesMax)", () => {
   )
 
   it(
-    'leaves excess sends to a slow entity in the store for later, while sends to other entities are delivered',
+    'leaves excess sends to a slow entity in the store until later, and meanwhile delivers sends to other entities',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000, memoryBytesMax: 1 })
@@ -323,7 +323,7 @@ describe('load shedding by queueing time', () => {
     },
   )
 
-  it('strips the OVERLOADED code from an error that a method throws, because the code would imply that the method did not run', async () => {
+  it('removes the OVERLOADED code from an error thrown by a method, because that code would tell the caller that the method did not run', async () => {
     await using app = await start()
 
     await expect(app.t.client.stock('a').relay()).rejects.toSatisfy(
@@ -375,7 +375,7 @@ describe('load shedding by queueing time', () => {
     ).then((each) => new Set(each.flat()))
 
   it(
-    'sheds no call from a queue of steady length whose calls meet their deadlines',
+    'sheds no call while the queue length is steady and the queued calls meet their deadlines',
     { tags: 'long' },
     async () => {
       await using app = await start()
@@ -524,7 +524,7 @@ describe('the settings option of defineApp', () => {
     )
   })
 
-  it('also applies under testApp, except for values that a test option overrides and deployment settings such as host', async () => {
+  it('also applies under testApp, except that test options take precedence and deployment settings such as host are ignored', async () => {
     const cluster = { host: '192.0.2.1', minMembers: 5, roles: ['shop'] }
     await using app = await start(
       { cluster, sharding: { passivateAfterMs: 1_000, shards: 700 } },

@@ -87,7 +87,7 @@ afterEach(() => void vi.restoreAllMocks())
 describe.each([{}, { version: 2, indexVersion: 1 }])(
   'a release that adds `defaults` to an entity type (options: %o)',
   (options) => {
-    it('applies the defaults to stored states and rows on every kind of read, and queries, find and stream reads write nothing', async () => {
+    it('applies the defaults to stored states and rows on every kind of read, and writes nothing for a query, a find or a stream read', async () => {
       await using t = await withBoards()
       const { board } = await t.deploy(second(options))
       const before = await t.stored('a')
@@ -122,7 +122,7 @@ describe.each([{}, { version: 2, indexVersion: 1 }])(
 )
 
 describe("an entity's field defaults (the defaults and rowDefaults options)", () => {
-  it("keep a new field's value through a rollback, and restore the default if a method deletes the field", async () => {
+  it("preserve a new field's value across a rollback, and apply again after a method deletes the field", async () => {
     await using t = await withBoards()
     const { board, wall } = await t.deploy(second())
     expect([await board('a').join('bob'), await wall('b').join('eve')]).toEqual([2, 2])
@@ -176,7 +176,7 @@ it('after a rollback, find() still returns an entity whose state has a newer ver
   expect(() => a?.state).toThrow('board|a is stored in version 2')
 })
 
-it('a node warns once about stored entities of an undeclared type, and once about a field missing from a stored state', async () => {
+it('a node warns once per undeclared entity type that it finds in the store, and once per field that stored states lack', async () => {
   const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
   const typeOf = (name: string, state: object = {}) =>
     entity(name, {
@@ -259,7 +259,7 @@ describe("testApp's deploy", () => {
     [13_000, ['start', 'returned after abort', 'disposed', 'start']],
     [1e9, ['start', 'disposed', 'start']],
   ])(
-    'waits a limited time for a running task, and starts no further task before the old dependencies are disposed (task: %d ms)',
+    "waits a limited time for a running task, and starts no further task until the old release's dependencies are disposed (task: %d ms)",
     async (ms, expected) => {
       const events: string[] = []
       const job = entity('job', {
@@ -304,7 +304,7 @@ describe('a state field added in a later release', () => {
   }
 
   it.each([{}, { version: 2, migrate: (old: object) => old }])(
-    'keeps an explicitly assigned value when a later release changes the default, even if it equaled the old default (options: %o)',
+    "keeps an assigned value when another release changes the field's default, even if that value equaled the old default (options: %o)",
     async (options) => {
       const defaultsOf = (value: boolean) => ({ isPublic: value, mail: { isWeekly: value } })
       await using t = await testApp(release({}), { nodes: 1 })
@@ -321,7 +321,7 @@ describe('a state field added in a later release', () => {
     },
   )
 
-  it('causes one warning if migrate returns undefined or NaN for it, while a field that was already undefined causes none', async () => {
+  it('causes one warning if migrate returns undefined or NaN for the field, unless the field was already undefined in the stored state', async () => {
     const { logger } = complaints()
     const warn = vi.spyOn(logger, 'warn')
     await using t = await testApp(release({}), { nodes: 1, logger })
@@ -347,7 +347,7 @@ describe('a state field added in a later release', () => {
 })
 
 it.each(['read', 'clear'] as const)(
-  "a state field's default value is persisted once a method accesses the field, but not when only a query does (method: %s)",
+  "a state field's default value is stored once a method accesses the field, but not when only a query accesses it (method: %s)",
   async (method) => {
     const release = (defaults?: { topics: Set<string> }) => {
       const user = entity('user', {

@@ -130,7 +130,7 @@ describe.each([
   )
 
   it(
-    'runs a reminder immediately on Retry, and retries a queued send together with the failing send ahead of it',
+    'the Retry action runs a reminder immediately, and retries a queued send together with the failing send ahead of it',
     { tags: 'long' },
     async () => {
       await using app = await testApp(appOf())
@@ -188,7 +188,7 @@ describe.each([
 })
 
 it(
-  'the repair action List pages through pending reminders without loading entities, despite damaged records and removed types',
+  'the repair action List pages through pending reminders without loading entities, despite damaged records and undeclared entity types',
   { tags: 'long' },
   async () => {
     const inner = keptStore()
@@ -276,7 +276,7 @@ it.each([500, 600_000])(
   },
 )
 
-it('the repair action Purge erases an entity and fails its running call, and a duplicate Purge spares the recreated entity', async () => {
+it('the repair action Purge erases an entity and fails its running call, and a duplicate Purge does not erase the recreated entity', async () => {
   const { store, inner, contentOf } = watchedStore()
   await using app = await testApp(appOf(), {
     store: withMethods(store, { peek: (id) => inner.peek!(id) }),
@@ -308,7 +308,7 @@ it('the repair action Purge erases an entity and fails its running call, and a d
   expect((await app.inspect('user', 'u')).state).toMatchObject({ name: 'Bob' })
 })
 
-it('the repair action Drop is refused and changes nothing while a cluster member may be on release 0.2.0', async () => {
+it('the repair action Drop is refused and changes nothing while any cluster member might be running release 0.2.0', async () => {
   await using app = await testApp(appOf(), { cluster: { disabledFeatures: ['EntityRows'] } })
   const { work, change } = toolsOf(app)
   await app.client.user('u').plan('fail', 86_400_000)
@@ -357,7 +357,7 @@ it('the stored_work metrics count each send that waits behind a failing send', a
   expect((await gauges()).slice(0, 2)).toEqual([600, 1])
 })
 
-it("the stored_work_failing metric still counts a failing send if its entity's due time changes while the store is being scanned", async () => {
+it("the stored_work_failing metric still counts a failing send if the sending entity's due time changes during the store scan", async () => {
   const inner = keptStore()
   let onPage = async (): Promise<void> => {}
   const due: PersistenceStore['due'] = async (query) => {

@@ -117,7 +117,7 @@ describe('an actor() with a role', () => {
     )
   })
 
-  it('as a singleton, moves to the next node that has the role when its host leaves, and loses no request', async () => {
+  it('moves to another node with the role, losing no request, if it is a singleton and its node leaves', async () => {
     await using t = await testApp(app, { roles: { api: ['b'], worker: ['a', 'c'] }, arbiter: true })
     const single = refOf(t.nodes[1], Single)
     const first = await request(single, where)
@@ -133,7 +133,7 @@ describe('an actor() with a role', () => {
     expect(t.clock.now() - startedAt).toBeLessThan(8_000)
   })
 
-  it("as a singleton, does not delay its host's leave when the next-oldest nodes lack the role", async () => {
+  it("does not delay its node's departure if it is a singleton and the next-oldest nodes lack the role", async () => {
     const slow = async () => (await new Promise((done) => setTimeout(done, 100)), Behaviors.same)
     const Busy = actor<'Work'>('busy', () => Behaviors.receive(slow), {
       role: 'worker',
@@ -155,7 +155,7 @@ describe('an actor() with a role', () => {
     expect(t.clock.now() - startedAt).toBeLessThan(5_000)
   })
 
-  it('as a singleton, replies to requests from the setup() of older nodes that lack the role', async () => {
+  it('replies to requests from setup() on older nodes that lack the role, if the actor is a singleton', async () => {
     const replies: string[] = []
     const asking = defineApp({
       name: 'shop',
@@ -170,7 +170,7 @@ describe('an actor() with a role', () => {
 })
 
 it.each([[['a', 'b', 'c']], [['c', 'b', 'a']]])(
-  "rolling deploys can add and remove an EntityType's role if every node has its coordinatorRole (node order: %j)",
+  "rolling deploys can add and remove an EntityType's role if every node has that type's coordinatorRole (node order: %j)",
   { tags: 'long' },
   async (order) => {
     const before = defineApp({ name: 'shop', entities: { sharded: Sharded } })
@@ -270,7 +270,7 @@ describe('a deploy that adds an EntityType with a role', () => {
   })
 
   it(
-    "names the type's coordinatorRole rather than its role in the error about a wrong deploy order",
+    "fails in the wrong node order with an error that names the type's coordinatorRole rather than the type's role",
     { tags: 'long' },
     async () => {
       await using t = await cluster()
@@ -328,7 +328,7 @@ describe('a required role that no cluster member has', () => {
     await expect(request(t.client.sharded('x'), where)).rejects.toThrow(NO_WORKER)
   })
 
-  it('leaves due reminders in the store rather than buffering messages for them, and they run once a node with the role returns', async () => {
+  it('causes due reminders to stay in the store instead of being buffered as messages, and they run once a node with the role returns', async () => {
     await using t = await testApp(app, { roles, arbiter: true })
     for (const id of ids) await t.client.printing(id).print()
     for (const node of t.nodes.slice(1)) await node.leave()
@@ -389,7 +389,7 @@ describe('a periodic timer of a sharded actor', () => {
     ])
   })
 
-  it('causes no warning if it has fired before the actor is passivated, even if the handler restarted the timer', async () => {
+  it('causes no warning if the timer has fired before the actor is passivated, even if the handler restarted the timer', async () => {
     expect([...(await warningsWith(60_000)), ...(await warningsWith(60_000, true))]).toEqual([])
   })
 })

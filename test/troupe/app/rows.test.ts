@@ -89,7 +89,7 @@ describe('the store traffic of an entity call', () => {
 
 describe('an entity that is loaded after a restart', () => {
   it(
-    'reads about as many bytes to run one due reminder with 9,000 pending reminders as with 900',
+    'reads about as many bytes to run one due reminder whether 900 or 9,000 other reminders are pending',
     { tags: 'long' },
     async () => {
       const bytesFor = async (count: number) => {
@@ -175,7 +175,7 @@ describe('an entity that stores its call results, sends or reminders in separate
   })
 
   it(
-    'counts reminders whose rows it has not read toward the limit of 10,000, and allows replacing a reminder at the limit',
+    'counts reminders in unread rows toward the limit of 10,000 reminders, and allows replacing a reminder at that limit',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { nodes: 1 })
@@ -197,7 +197,7 @@ describe('store cleanup', () => {
     expect(await inner.load('shop|typo', 0)).toMatchObject({ type: 'Loaded', revision: 0 })
   })
 
-  it("leaves nothing of a deleted entity, even if a crash lost the message that lets a target discard a send's receipt", async () => {
+  it("leaves no data of a deleted entity, even if a crash lost the message that tells a send's target to discard the receipt", async () => {
     const { store, contentOf } = watchedStore()
     await using t = await testApp(app, { store, nodes: 1 })
     await t.client.inbox('main').open()

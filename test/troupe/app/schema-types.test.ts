@@ -129,7 +129,7 @@ it("inspect returns the state with the entity's declared TypeScript type", async
   expect(plain.state).toEqual({ count: 1 })
 })
 
-it('code written for earlier releases, whose argument and inspect() types were not inferred, still compiles', async () => {
+it('code written for earlier releases, which did not infer argument types or the inspect() result type, still compiles', async () => {
   const methods = { add: (self: Self<number>, n: number) => (self.state += n) }
   const annotated: Entity<typeof methods> = entity('annotated', {
     state: 0,
@@ -166,7 +166,7 @@ it('code written for earlier releases, whose argument and inspect() types were n
   expect(untyped.nodes).toHaveLength(1)
 })
 
-it('a hand-written TestApp implementation for release 0.2.0 still type-checks', async () => {
+it('a custom TestApp implementation written for release 0.2.0 still type-checks', async () => {
   const entities = { auditor, account }
   await using t = await testApp(defineApp({ name: 'old', entities }), { nodes: 1 })
   const { client, nodes, network, store, clock } = t
@@ -340,7 +340,7 @@ it("entity() rejects, at compile time, a schema whose output can never match the
   expect(define).toThrow('schemas.missing does not name a method or query')
 })
 
-it("an entity handle's method that has a schema still type-checks with call, bind, map and other higher-order functions", () => {
+it('an entity method with a schema still type-checks when its handle is used with call, bind, map and other higher-order functions', () => {
   const till = entity('till', {
     state: 0,
     schemas: {

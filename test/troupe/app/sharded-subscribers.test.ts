@@ -204,7 +204,7 @@ describe("a sharded actor's ref", () => {
     },
   )
 
-  it("adds no internal actor to testApp's message log when it subscribes to a CRDT key", async () => {
+  it("can subscribe to a CRDT key without any internal actor appearing in testApp's message log", async () => {
     await using run = await start('key')
     expect(new Set(run.t.messages().map(({ to }) => to))).toEqual(new Set(['news', 'reader/r']))
   })

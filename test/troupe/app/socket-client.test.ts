@@ -78,7 +78,7 @@ describe.each([
     expect(anns).toMatchObject({ values: [{ id: 'ann' }], end: 'UNAUTHENTICATED' })
   })
 
-  test("uses the claims of the same user's new token for later calls, and keeps that user's watch open", async ({
+  test("makes later calls with the new token's claims if the user is the same, and keeps that user's watch open", async ({
     open,
   }) => {
     let token = 'ann free'
@@ -152,7 +152,7 @@ describe('a browser client whose token changes', () => {
     ])
   })
 
-  test("does not send a call that one user made before the first connection under the next user's token", async ({
+  test("never uses the next user's token for a call that the previous user made before the client first connected", async ({
     open,
     orders,
   }) => {
@@ -169,7 +169,7 @@ describe('a browser client whose token changes', () => {
     ])
   })
 
-  test("does not resume one user's paused watch under the next user's token after a reconnect", async ({
+  test("does not use the next user's token to resume the previous user's paused watch after a reconnect", async ({
     open,
   }) => {
     let token = 'ann'
@@ -251,7 +251,7 @@ describe('a browser client with a stale or missing token', () => {
       expect([watch.values.length, watch.end, device.connections]).toEqual([1, undefined, 1])
     })
 
-  test('keeps a watch when the token function throws only during a reconnect', async ({
+  test('keeps a watch open if the token function throws temporarily during a reconnect', async ({
     open,
     sleep,
   }) => {
@@ -408,7 +408,7 @@ describe('a browser client', () => {
     expect(await shop('s', { timeout: '2s' }).order(2)).toBe(3)
   })
 
-  test("does not retry a call after a device sleep long enough for the call's receipt to expire", async ({
+  test("does not retry a call if the device has slept long enough for the call's receipt to expire", async ({
     open,
     service,
     sleep,

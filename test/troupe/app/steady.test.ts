@@ -131,7 +131,7 @@ describe('expectSteady over many simulated days', { tags: 'long', timeout: 180_0
     },
   )
 
-  it('passes an app whose month-long timers are cleared by deploys, and resolves with the metrics of a day with a deploy', async () => {
+  it('passes an app whose month-long timers are cleared by deploys, and resolves with metrics measured on a day that has a deploy', async () => {
     const check = withActor((context) => (round) => {
       if (round >= 0) context.timers.startSingleTimer(`t${round}`, -1, 31 * 86_400_000)
     })

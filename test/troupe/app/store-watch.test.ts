@@ -67,7 +67,7 @@ describe('StoreWatch (the detection of a store restored from backup)', () => {
     ['a database', false, 10],
     ['a folder', true, 2],
   ])(
-    'updates its marker record in the store only while data is being written (store: %s)',
+    'updates its marker record in the store only while other data is being written to the store (store: %s)',
     async (_, isFolder, writes) => {
       const { clock, database, store } = await watched(isFolder)
       await clock.advance('1m')

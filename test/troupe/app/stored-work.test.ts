@@ -117,7 +117,7 @@ describe('a reminder', () => {
     },
   )
 
-  it('does not run between calls that are already queued, even if it recurs faster than it finishes', async () => {
+  it('does not run between calls that are already queued, even if its interval is shorter than its run time', async () => {
     await using t = await testApp(app, { nodes: 1 })
     await t.client.job('a').plan('work', 1_000, ['2000'], 1_000)
     await t.clock.advance('5s')
@@ -201,7 +201,7 @@ describe('a node', () => {
     expect(await t.inspect('wallet', 'a')).toMatchObject({ state: 1 })
   })
 
-  it("does not let an entity that is busy with calls occupy a workConcurrency permit, and runs that entity's reminder later", async () => {
+  it("uses no workConcurrency permit for a reminder while the reminder's entity is busy with calls, and runs that reminder later", async () => {
     await using t = await testApp({ ...app, workConcurrency: 1 }, { nodes: 1 })
     const { client } = t.nodes[0]
     await client.job('first').plan('work', 0, ['1000'])
@@ -258,7 +258,7 @@ describe("an app's setup function", () => {
     expect(isClosed).toBe(true)
   })
 
-  it('can wait for the effect of its own send, even if that send is queued behind one from before the restart', async () => {
+  it('can wait for the effect of its own send, even if that send is queued behind a send from before the node restarted', async () => {
     let balance: number | undefined
     await using t = await testApp(
       {
@@ -361,7 +361,7 @@ it(
 )
 
 it(
-  'a reminder or send that keeps failing for over a day applies its nested calls only once, and their receipts are erased later',
+  "a reminder or send that keeps failing for over a day applies its nested calls only once, and the calls' receipts are erased later",
   { tags: 'long' },
   async () => {
     const { store, contentOf } = watchedStore()

@@ -17,7 +17,7 @@ const room = entity('room', {
   },
 })
 
-it("a user's stream read does not return entries that were appended between its access check and its store read", async () => {
+it("a user's stream read does not return entries that were appended after the access check but before the store was read", async () => {
   const store = memoryStore()
   await using t = await testApp(defineApp({ name: 'rooms', entities: { room } }), { store })
   await t.client.room('r').post('public')

@@ -151,7 +151,7 @@ describe('a task', () => {
   )
 
   it(
-    'is logged and listed as failing after its node has crashed three times, until an attempt lasts ten minutes',
+    'is logged and listed as failing after its node has crashed three times, and leaves that list once an attempt has run for ten minutes',
     { tags: 'long' },
     async () => {
       const { logger, phrases } = complaints()
@@ -349,7 +349,7 @@ describe('task.commit', () => {
   )
 
   it(
-    'fails after another node has taken over the entity, and the old node aborts the task by its next lease renewal',
+    'fails after another node has taken over the entity, and the old node aborts the task no later than its next lease renewal',
     { tags: 'long' },
     async () => {
       for (const act of [(task: Task<number[]>) => task.commit(push(1)), () => sleep(13_000)]) {
@@ -410,7 +410,7 @@ describe('task.commit', () => {
   )
 })
 
-it('task.call repeats its call on each task attempt unless it has an idempotency key, and fails with CALL_ENDED once the attempt ends', async () => {
+it('task.call runs again on each task attempt unless the call has an idempotency key, and fails with CALL_ENDED once the attempt ends', async () => {
   const job: ReturnType<typeof jobOf> = jobOf(async (task) => {
     await task.call(job, task.id).push(task.attempt)
     await task.call(job, task.id, { idempotencyKey: task.taskId }).push(0)
@@ -443,7 +443,7 @@ describe('the concurrency option of a task', () => {
   })
 
   it(
-    'keeps some entities of a task backlog out of memory after a restart, and completes all their tasks within the limit',
+    'is not exceeded when 1,000 pending tasks run after a restart, and not all of their entities are loaded at once',
     { tags: 'long' },
     async () => {
       let [isDown, active, mostActive, mostLoaded] = [true, 0, 0, 0]
@@ -474,7 +474,7 @@ describe('the concurrency option of a task', () => {
 })
 
 it(
-  'canceling a task transfers about as many store bytes with the maximum of 10,000 pending tasks as with 100',
+  'canceling a task reads and writes about as many bytes whether 100 tasks or the maximum of 10,000 are pending',
   { tags: 'long' },
   async () => {
     const costs = []
@@ -535,7 +535,7 @@ describe("the operator's repair actions for tasks", () => {
     },
   )
 
-  it('list a task as failing while the deployed release does not declare it, and the task resumes once a release does', async () => {
+  it('list a task as failing while the deployed release does not declare it, and the task resumes under a release that declares it', async () => {
     const store = withMethods(memoryStore(), { close: async () => {} })
     await (await running({ store })).stop()
     const bare = entity('job', { state: [], methods: {} })
@@ -589,7 +589,7 @@ describe('task validation', () => {
 })
 
 it.each(['run', 'failed'])(
-  "a task's nested call is applied only once across three days of downtime, and its receipt is erased later (handler: %s)",
+  "a task's nested call is applied only once across three days of downtime, and the call's receipt is erased later (handler: %s)",
   { tags: 'long' },
   async (place) => {
     let isUp = false

@@ -46,7 +46,7 @@ it('the client infers the method types of entities that call each other', () => 
   defineApp({ name: 'shop', entities: { order }, deps: { mail: () => 5 } })
 })
 
-it('testApp accepts a replacement dependency that has the type the entities declare, even if the real one has more members', async () => {
+it('testApp accepts a replacement dependency that matches the type declared by the entities, even if the real dependency has more members', async () => {
   const mail = () => Object.assign((_to: string) => {}, { connections: 5 })
   const app = defineApp({ name: 'shop', entities: { order, customer }, deps: { mail } })
   const sent: string[] = []

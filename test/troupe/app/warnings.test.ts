@@ -82,7 +82,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
   const report = /changed in place.*put, set or add.*\s+key: cart-1\s+entry: tea/
 
   it.each([1, 3])(
-    'makes a strict test fail at stop(), even after a deploy (%i nodes)',
+    'makes stop() reject in a strict test, even after a deploy (%i nodes)',
     async (nodes) => {
       const t = await testApp(app, { nodes, strict, arbiter: true })
       await t.deploy(app)
@@ -92,7 +92,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
   )
 
   it.each(['busy', 'deployed', 'gone'])(
-    'makes a strict test fail regardless of what happens to the node afterward (node: %s)',
+    'makes a strict test fail even if the node is afterward busy, redeployed or gone (node: %s)',
     async (state) => {
       const Sleeper = actor('sleeper', () =>
         Behaviors.receive<'Sleep'>(async (message, { self }) => {
@@ -109,7 +109,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
     },
   )
 
-  it('is not reported if a timer that is still pending when the test ends writes it back with data.update', async () => {
+  it('is not reported if a timer that is still pending when the test ends goes on to save the value with data.update', async () => {
     const t = await testApp(
       {
         ...app,
@@ -140,7 +140,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
     expect(printed).toEqual([expect.stringMatching(report)])
   })
 
-  it('is logged and counted in the metrics once, a minute later, by the node that mutated it', async () => {
+  it('is logged and counted in the metrics once, after a minute, and only by the node on which the mutation happened', async () => {
     const lines: string[] = []
     const logger = pino({ level: 'warn' }, { write: (line) => void lines.push(line) })
     await using t = await testApp(app, { strict, logger })
@@ -177,7 +177,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
     expect(printed).toEqual([])
   })
 
-  it('is not reported while an actor keeps writing it back with data.update after an await', async () => {
+  it('is not reported if an actor follows each mutation with an await and then saves the value with data.update', async () => {
     const t = await testApp(app, { strict, nodes: 1 })
     await putTea(t)
     for (let i = 0; i < 100; i++) refOf(t.nodes[0], Adder).tell('Add')
@@ -187,7 +187,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
     expect(printed).toEqual([])
   })
 
-  it('is not reported if the test ends before a running method has written it back', async () => {
+  it('is not reported if the test ends while the method that mutated the value is still running and has yet to save it', async () => {
     const t = await testApp(app, { strict, nodes: 1 })
     const line = await putTea(t)
     t.client
@@ -261,7 +261,7 @@ describe.each([1, 3])('a class instance in a message (%i nodes)', (nodes) => {
   })
 })
 
-it("strict: 'warnings' reports once, not once per node, a periodic timer that never fires before its actor is passivated", async () => {
+it("if a periodic timer never fires before its actor is passivated, strict: 'warnings' reports that once, not once per node", async () => {
   await using t = await testApp(app, { strict })
   for (const id of 'abcdef') t.client.session(id).tell('LogIn')
   await t.clock.advance('10m')

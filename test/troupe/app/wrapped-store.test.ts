@@ -61,7 +61,7 @@ it.each([prefixed, copying])(
   },
 )
 
-it('reminders stored as rows under a prefixed id still run behind a store wrapper that does not prefix the ids of row reads', async () => {
+it('reminders that are stored in rows still run if a store wrapper prefixes entity ids in writes but not in row reads', async () => {
   const inner = memoryStore()
   const rows: RowStore = {
     get: (id, keys) => inner.rows!.get(`a:${id}`, keys),
@@ -72,7 +72,7 @@ it('reminders stored as rows under a prefixed id still run behind a store wrappe
   expect(await releasedAfterRestart(complete, prefixed(inner))).toBe(100)
 })
 
-it('an app on a store wrapper that prefixes ids does not fence entities by group, because other apps would share the groups', async () => {
+it('an app passes no fence group when it loads an entity through a store wrapper that prefixes ids, because other apps would share that group', async () => {
   const inner = memoryStore()
   const groups: unknown[] = []
   const store = withMethods(inner, {
@@ -84,14 +84,14 @@ it('an app on a store wrapper that prefixes ids does not fence entities by group
   expect(groups).toEqual([undefined])
 })
 
-it('an app with collections refuses to start on a store wrapper that would lose their rows', async () => {
+it("an app that has collections refuses to start if its store wrapper would lose the collections' rows", async () => {
   await expect(testApp(lists, { nodes: 1, store: prefixed(memoryStore()) })).rejects.toThrow(
     /collections.items.*does not read back/,
   )
 })
 
 it.each(['passes on', 'rejects'])(
-  'collections are persisted through a store wrapper that %s the test write of the startup check',
+  'collections are persisted if the store wrapper %s the trial write that checks for row support at startup',
   async (kind) => {
     const inner = memoryStore()
     const store = withMethods(inner, {

@@ -40,7 +40,7 @@ describe('t.openEdge', () => {
     },
   )
 
-  it('returns an edge client that keeps its updates across its own restart, and reconnects after its node restarts', async () => {
+  it('returns an edge client that keeps its updates when it is reopened, and reconnects after the server node restarts', async () => {
     await using t = await testApp(app, { nodes: 1 })
     const storage = memoryStorage()
     const before = await t.openEdge({ storage, offline: true })

@@ -189,7 +189,7 @@ describe('counter updates made by an edge client', () => {
   })
 
   it(
-    'sync for a rarely changed key even while 300 other keys keep changing',
+    'are synced for a rarely changed key even while 300 other keys keep changing',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -401,7 +401,7 @@ describe('the connection of an edge client', () => {
   )
 
   it(
-    'notifies every status listener when the server refuses it again after connect()',
+    'notifies every status listener when connect() is called and the server refuses the client again',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)

@@ -61,12 +61,12 @@ describe('the overtake fault of exploreApp', () => {
     expect(results).toEqual(['AB12345', '1AB2345', '12AB345', '123AB45', '1234AB5'])
   })
 
-  it('also tries delivering the held message late, so that the delay fault needs no separate run', async () => {
+  it('includes a run in which the held message is only delayed, so adding the delay fault causes no extra run', async () => {
     const both = { ...options, faults: ['delay', 'overtake'] } as const
     expect(await resultsOf(app, both, (t) => write(t, 'A', '1'))).toEqual(['A1', '1A', '1A'])
   })
 
-  it('is reported as a race even if a delay or a crash would cause the same failure', async () => {
+  it('is reported as a race when it causes a failure, even if a delay or a crash would cause the same failure', async () => {
     const scenario = async (t: ClusterHarness) => {
       log = []
       refOf(t.nodes[0], Relay, 'r').tell('Go')
@@ -91,7 +91,7 @@ describe('the overtake fault of exploreApp', () => {
     await expect(exploring).rejects.toThrow(/^exploreApp: delayed A from pen\/0 to book\/x/)
   })
 
-  it('makes exploreApp reject if the runs for the possible overtakes exceed runsMax', async () => {
+  it('makes exploreApp reject if trying all possible overtakes needs more runs than runsMax allows', async () => {
     const exploring = resultsOf(app, { ...options, runsMax: 2 }, (t) => write(t, 'A', '123'))
     await expect(exploring).rejects.toThrow('needs at least 3 runs, and runsMax is 2')
   })
@@ -123,7 +123,7 @@ describe('the lag faults of exploreApp', { tags: 'long' }, () => {
     ])
   })
 
-  it('name the replicated write that was held back in the failure report', async () => {
+  it('produce a failure report that names the replicated write that was held back', async () => {
     const exploring = exploreApp(app, { faults: ['lag'] }, async (t) => {
       expect(await hit(t)).toContain('UpdateSuccess')
     })
@@ -174,7 +174,7 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
     ])
   })
 
-  it('name the message that caused the interrupted store write in the failure report', async () => {
+  it('produce a failure report that names the message that caused the interrupted store write', async () => {
     const exploring = exploreApp(bank, { ...one, faults: ['early-crash'] }, async (t) => {
       expect(await put(t)).toContain('stored 1')
     })
@@ -183,7 +183,7 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
     )
   })
 
-  it('name the reminder that caused the interrupted store write in the failure report, not an earlier query', async () => {
+  it('produce a failure report that attributes the interrupted store write to the reminder that caused it, not to an earlier query', async () => {
     const alarm = entity('alarm', {
       state: { rings: 0 },
       methods: { set: (self) => self.remind('ring', '1s') },
@@ -202,20 +202,24 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
     await expect(exploring).rejects.toThrow('after alarm/a handled the reminder ring, before')
   })
 
-  it("crash a calling actor's node between two entity calls", { tags: 'long' }, async () => {
-    const exploring = exploreApp(bank, { faults: ['early-crash'] }, async (t) => {
-      refOf(t.nodes[2], Teller).tell('Move')
-      await t.clock.advance('20s')
-      expect(await t.client.account('x').total()).toBe(await t.client.account('y').total())
-    })
-    await expect(exploring).rejects.toThrow(
-      'crashed node c while teller was calling add of account/y',
-    )
-  })
+  it(
+    "can crash an actor's node between two entity calls that the actor makes",
+    { tags: 'long' },
+    async () => {
+      const exploring = exploreApp(bank, { faults: ['early-crash'] }, async (t) => {
+        refOf(t.nodes[2], Teller).tell('Move')
+        await t.clock.advance('20s')
+        expect(await t.client.account('x').total()).toBe(await t.client.account('y').total())
+      })
+      await expect(exploring).rejects.toThrow(
+        'crashed node c while teller was calling add of account/y',
+      )
+    },
+  )
 })
 
 it(
-  "exploreApp places the first actors of different types on different nodes with faults: 'all', but not by default",
+  "exploreApp places the first actors of two types on different nodes if faults is 'all', but on the same node by default",
   { tags: 'long' },
   async () => {
     const nodesOf = async (t: ClusterHarness) => {
@@ -276,7 +280,7 @@ it.each([
   ['true', [['exploreApp(notes): run 2 of about 3']]],
   ['', []],
 ])(
-  'exploreApp prints its progress after ten seconds only on a terminal (FORCE_TTY: %j)',
+  'exploreApp prints its progress after ten seconds, but only if the output is a terminal (FORCE_TTY: %j)',
   async (isTerminal, lines) => {
     let seconds = 0
     vi.stubEnv('FORCE_TTY', isTerminal)

@@ -33,7 +33,7 @@ async function warningsOf(
 }
 
 describe("exploreApp's warnings about dependency calls that its random runs cannot delay", () => {
-  it('name each affected dependency once, even if other calls to that dependency were delayed', async () => {
+  it('name each affected dependency once, even if exploreApp was able to delay other calls to that dependency', async () => {
     const warnings = await warningsOf(
       {
         db: () => ({ ping: async () => {}, count: () => Query.resolve(1) }),
@@ -117,7 +117,7 @@ describe("exploreApp's warnings about dependency calls that its random runs cann
     ['an object that holds a client', { pool: createClient() }],
     ['a template tag function', Object.assign(() => {}, { unsafe() {} })],
   ])(
-    'name a database that is reached through two other dependencies, but not one that only supplies configuration (database: %s)',
+    'name a database that is used through a chain of two other dependencies, but not a database that only supplies configuration (database: %s)',
     async (_, driver) => {
       const warnings = await warningsOf(
         {
@@ -176,7 +176,7 @@ describe("exploreApp's warnings about dependency calls that its random runs cann
 
 describe('the deepDeps option of exploreApp', () => {
   it.each(['factory', 'method'])(
-    "reports that its dependency proxies caused the failure if a dependency's %s fails without any injected delay",
+    "makes exploreApp blame its dependency proxies if a dependency's %s fails with the proxies even when no delay is injected",
     async (place) => {
       const client = createClient()
       const orders = ({ deps: { db } }: Deps) => {
@@ -192,7 +192,7 @@ describe('the deepDeps option of exploreApp', () => {
     },
   )
 
-  it("passes through the result of a dependency's native promise that has an extra property", async () => {
+  it('returns the correct result when a dependency returns a native promise that has an extra property', async () => {
     const get = () => Object.assign(Promise.resolve(1), { cancel() {} })
     const use = async ({ api }: Deps) => expect(await api.get()).toBe(1)
 

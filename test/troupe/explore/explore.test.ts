@@ -38,7 +38,7 @@ describe('exploreApp', () => {
     ['delay', ['012 012', '0 012', '01 012', '012 012']],
     ['duplicate', ['012 012', '0121 0121', '0122 0122', '012 012']],
   ] as const)(
-    'injects a fault into each message that could cross nodes, one message per run (fault: %s)',
+    'runs the scenario once for each message that could cross nodes, and injects the fault into that message (fault: %s)',
     async (fault, expected) => {
       const results: string[] = []
       const { runs } = await exploreApp(
@@ -59,7 +59,7 @@ describe('exploreApp', () => {
     ['delay', true],
     ['lose', false],
   ] as const)(
-    'mentions in the failure report that retries were also held back for a `delay` fault, but not for `lose` (fault: %s)',
+    'notes in the failure report of a `delay` fault, but not of a `lose` fault, that retries were held back too (fault: %s)',
     async (fault, isHeld) => {
       const error = await exploreApp(
         app,

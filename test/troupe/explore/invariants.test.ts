@@ -44,7 +44,7 @@ describe('t.always (an invariant in a test)', () => {
     await expect(t.stop()).rejects.toThrow('pump/p ran the call fill on node a: expected 1 to be')
   })
 
-  it('is checked after each change of a CRDT replica, unless the check reads from a crashed node', async () => {
+  it('is checked after each change of a CRDT replica, and a check that reads from a crashed node is skipped', async () => {
     await using t = await testApp(app)
     const [a, b, c] = t.nodes
     t.always('c runs', () => c.data.read(Hits) === undefined)

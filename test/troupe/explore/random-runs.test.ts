@@ -168,7 +168,7 @@ describe('the LateDeps proxy of a dependency', () => {
     return { view, paths }
   }
 
-  it('intercepts the promises returned by functions and by methods of nested objects, frozen objects and class instances', async () => {
+  it('intercepts the promises returned by a function dependency, and by methods of nested objects, frozen objects and class instances', async () => {
     const { view, paths } = viewOf({
       a: { b: Object.freeze({ get: async () => 1 }) },
       one: new Seats(),

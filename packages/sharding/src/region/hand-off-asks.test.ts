@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import type { Blocker } from './ask-tracker.ts'
 import { HandOffAsks } from './hand-off-asks.ts'
 
-it('HandOffAsks lets a stopping shard with a stalled ask serve external asks for six handoff timeouts plus two handler timeouts', () => {
+it('HandOffAsks stops admitting external asks to a stalled shard once its handoff has lasted six handoff timeouts plus two handler timeouts', () => {
   const asks = new HandOffAsks(1_000, 30_000)
   const shard = 1
   const blocker = { isOriginal: false, isTracked: true, askedAt: 0 } as Blocker

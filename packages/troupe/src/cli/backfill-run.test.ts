@@ -8,7 +8,7 @@ const visit = fc.record({
   outcome: fc.constantFrom('ok', 'ok', 'ok', 'ok', 'fails', 'outage', 'interrupt'),
 })
 
-it('BackfillRun skips no entity when it resumes, and visits no entity twice if it was stopped by an interrupt', async () => {
+it('BackfillRun skips no entity when it resumes, and visits no entity twice when it resumes after an interrupt', async () => {
   const property = fc.asyncProperty(
     fc.array(visit),
     fc.integer({ min: 1, max: 5 }),

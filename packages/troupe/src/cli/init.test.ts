@@ -34,7 +34,7 @@ it.each<[Record<string, string>, string, string[]]>([
   [{ 'package.json': '{ "packageManager": "yarn@4.1.0" }' }, 'yarn add', ['.yarnrc.yml']],
   [{ 'yarn.lock': '# yarn lockfile v1' }, 'yarn add', []],
 ])(
-  'init detects the package manager in a project with the files %j (suggested command: %s, settings files created: %j)',
+  'init detects the package manager of a project (project files: %j, suggested command: %s, settings files created: %j)',
   (files, add, expected) => {
     const { output, settings } = initAmong({ 'package.json': '{}', ...files })
     expect(output).toContain(`  ${add} -D vitest`)

@@ -17,7 +17,7 @@ function client() {
   }
 }
 
-it('CallIds acknowledges the replies from an entity only up to the oldest call to that entity that is still pending', async () => {
+it("CallIds acknowledges an entity's replies only up to the oldest call that is still waiting for a reply from that entity", async () => {
   const call = client()
   const [first, second] = [call('a'), call('a')]
   await second.end()
@@ -36,7 +36,7 @@ it.each([new Error('aborted'), new TroupeError('CALL_TIMED_OUT', 'late')])(
   },
 )
 
-it('formatCallId produces ids that earlier releases accept and that parseCallId can tell from custom call ids', () => {
+it('formatCallId produces ids that are valid for earlier releases, and parseCallId distinguishes those ids from custom call ids', () => {
   const number = { session: 'f'.repeat(32), sequence: 1e15, floor: 1e15 }
   expect(formatCallId(number)).toMatch(/^[\w-]{16,64}$/)
   expect(parseCallId(formatCallId(number))).toEqual(number)

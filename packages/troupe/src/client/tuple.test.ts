@@ -26,7 +26,7 @@ function compare(a: readonly IndexPart[], b: readonly IndexPart[]): number {
   return orders.find((order) => order !== 0) ?? Math.sign(a.length - b.length)
 }
 
-it('keyOf produces keys that sort in the order of their tuples, regardless of the appended entity id', () => {
+it('keyOf produces keys that sort in the order of their tuples, even when entity ids are appended to the keys', () => {
   const property = fc.property(parts(0), parts(1), parts(0), (shared, one, other) => {
     const [a, b] = [
       [...shared, ...one],
@@ -41,7 +41,7 @@ it('keyOf produces keys that sort in the order of their tuples, regardless of th
   fc.assert(property, RUNS)
 })
 
-it('boundsOf returns a key range with exactly the tuples that match the prefix and whose next part is between from and to', () => {
+it('boundsOf returns a key range that covers exactly the tuples that start with `prefix` and continue with a part in [from, to)', () => {
   const bound = fc.option(part, { nil: undefined, freq: 2 })
   const property = fc.property(parts(0), parts(0), parts(0), bound, bound, (...values) => {
     const [shared, rest, morePrefix, from, to] = values

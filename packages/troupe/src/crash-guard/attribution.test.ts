@@ -54,7 +54,7 @@ describe('Attribution', () => {
     [999, 'a'],
     [1_000, undefined],
   ])(
-    'attributes callbacks to a finished retry for one more second (delay: %i ms, attributed method: %s)',
+    "keeps attributing a retry's callbacks to that retry for one second after it finishes (delay: %i ms, attributed method: %s)",
     async (ms, expected) => {
       let late: Promise<string | undefined> | undefined
       await attribution.run(1, call('a', true), async () => void (late = shownLater()))

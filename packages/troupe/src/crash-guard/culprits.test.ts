@@ -71,7 +71,7 @@ describe("the crash guard's list of culprits", () => {
 })
 
 describe('sharedReads', () => {
-  it('shares one read among simultaneous callers, and one further read among all callers that arrive during the first', async () => {
+  it('lets simultaneous callers share one read, and lets all callers that arrive during that read share a second read', async () => {
     const pending: ((value: string | Promise<string>) => void)[] = []
     const read = sharedReads(() => new Promise<string>((resolve) => pending.push(resolve)))
     const early = Promise.allSettled([read(), read()])

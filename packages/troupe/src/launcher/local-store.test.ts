@@ -9,7 +9,7 @@ it.for([
   ['postgres://ann@/shop?host=db&port=1', 'postgres://ann@localhost/shop?host=db&port=1'],
   ['data', resolve('data')],
 ] as const)(
-  'storeOf returns a complete PostgreSQL URL or an absolute folder path for the store option %s',
+  'storeOf normalizes the store option to a complete PostgreSQL URL or an absolute folder path: %s',
   ([store, complete]) => {
     expect(storeOf({ store })).toBe(complete)
   },

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { firstGrant, nextGrant, SLICE_MS, timeOf } from './shared-clock.ts'
 
-it('the clock that nodes share under a debugger stops while a node sends no reports, and catches up once the node is idle', () => {
+it("under a debugger, the nodes' shared clock pauses while a node sends no reports, and catches up once that node is idle", () => {
   const running = nextGrant(firstGrant(0), 0, [{ at: 0, isIdle: true }])
   expect(timeOf(running, 30)).toBe(30)
 

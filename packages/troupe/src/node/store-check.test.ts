@@ -15,7 +15,7 @@ function check(items: readonly (Partial<Entity> & { id: string })[], limit?: num
   )
 }
 
-it('StoreCheck reports a record that belongs to no entity type as BEHAVIOR_UNCHECKED, unless it is deleted or was never written', () => {
+it('StoreCheck reports a record as BEHAVIOR_UNCHECKED if it belongs to no entity type, unless the record is deleted or was never written', () => {
   expect(
     check([
       { id: 'jar|ann', bytes: JAR },

@@ -186,7 +186,7 @@ describe('a LoadedRecord write', () => {
     expect(recordOf(write()).state).toBe('{"color":"blue"}')
   })
 
-  it('keeps the old form and version of a migrated state in the store until the entity next changes', () => {
+  it('keeps storing the unmigrated state and its old version number until the entity first changes after the migration', () => {
     const { record, apply, write } = load({
       state: RED,
       unmigrated: { state: '"old"', version: 2 },

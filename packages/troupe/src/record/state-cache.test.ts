@@ -100,7 +100,7 @@ it(
   },
 )
 
-it('StateCache ignores mutations made to a state after the method has returned, and does not share an object stored twice', () => {
+it('StateCache ignores mutations made after a method has returned, and makes two copies of an object that a state references twice', () => {
   const entity = entityWith({ items: itemsOf(500) })
   for (let i = 0; i < 6; i++) {
     const kept = entity.call((state) => (state.items[i + 1] = state.items[i]!))

@@ -4,7 +4,7 @@ import { EntityData } from '../../record/data/entity-data.ts'
 import { eraseGarbage } from './eraser.ts'
 import { Memory } from '../../record/memory.ts'
 
-it('eraseGarbage counts against the WorkLimit until the store has finished erasing a page of rows', async () => {
+it('eraseGarbage holds its WorkLimit permit until the store has finished erasing a page of rows', async () => {
   const limit = new WorkLimit(1)
   const data = new EntityData({ erasing: 'd/' }, new Memory(4_000))
   const permitsDuringWrite: number[] = []

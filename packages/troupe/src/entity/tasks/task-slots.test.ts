@@ -10,7 +10,7 @@ it('TaskSlots limits the total state size of running tasks, but admits an oversi
   expect([take(60), take(40), take(1)].map(Boolean)).toEqual([true, true, false])
 })
 
-it('TaskSlots.book schedules retries further apart when task slots are freed more slowly, at most five minutes ahead', () => {
+it('TaskSlots.book spaces retries further apart when task slots are freed more slowly, but delays no retry by more than five minutes', () => {
   const slots = new TaskSlots(10, 100)
   const book = (now: number) => slots.book({ now, jitter: 0 }) - now
   expect([book(0), book(0), book(0)]).toEqual([1_100, 1_200, 1_300])

@@ -29,7 +29,7 @@ function nodeOf(node: string, timeline = new Timeline()) {
   return { recorder, timeline, begin, collect }
 }
 
-it('MessageRecorder updates a timeline entry that finishes after the timeline has collected it as running', () => {
+it('MessageRecorder updates a timeline entry from running to done if the message finishes after the entry was first collected', () => {
   const { recorder, begin, collect } = nodeOf('a')
   const [finish, write] = [begin('Add'), recorder.wrote('ads', 'WriteMajority', undefined)]
   expect(collect().entries).toMatchObject([{ status: 'running' }, { status: 'running' }])
@@ -61,7 +61,7 @@ it('MessageRecorder changes the timeline entry of a stashed message from done to
   expect(recorder.reports).toMatchObject([{ calls: 1, errors: 1 }])
 })
 
-it('MessageRecorder keeps the entries of a rare message and a failed message when it drops thousands of frequent ones', () => {
+it('MessageRecorder drops thousands of entries for a frequent message, but keeps the entries for a rare message and a failed message', () => {
   const { recorder, timeline, begin, collect } = nodeOf('a')
   begin('Pause')()
   begin('Tick', { outcome: 'Failed', problem: new Error('no rate') })()

@@ -21,7 +21,7 @@ it('DeliveryLimit lets sends to a stalled entity type use only half of the byte 
   expect(['a', 'b'].map((id) => limit.acquire(batch('mail', id), 0))).toEqual([0, 0])
 })
 
-it('DeliveryLimit delays a fan-out at its limit by only one second, even if one older send to the same entity type is stalled', () => {
+it('DeliveryLimit returns a retry delay of only one second at the byte limit, even if one send to the same entity type has been stalled for two minutes', () => {
   const limit = new DeliveryLimit(1e7)
   limit.acquire(batch('inbox', 'busy'), 0)
   for (let id = 0; limit.acquire(batch('inbox', `${id}`), 120_000) === 0;) id++

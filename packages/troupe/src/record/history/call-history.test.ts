@@ -203,7 +203,7 @@ describe('CallHistory', () => {
     ['send', 'KK-KK', 'KK-KK'],
     ['numberedSend', 'KK-KK', 'KK-KK'],
   ])(
-    'stores a deduplication record or not, depending on the outcome of a %s call (expected for a first attempt: %s, for a retry: %s)',
+    "decides from a call's kind and outcome whether to store a deduplication record (kind: %s, expected for a first attempt: %s, for a retry: %s)",
     (kind, first, retry) => {
       const letter = (run: Run, isRetry: boolean): string => {
         const entity = new Entity()
@@ -225,7 +225,7 @@ describe('CallHistory', () => {
     },
   )
 
-  it('returns the unstored error reply of the first attempt to a retry, and then requires that reply to be stored', () => {
+  it("replies to a retry with the first attempt's error, which was kept only in memory, and then requires that error to be stored", () => {
     const entity = new Entity()
     entity.call(attempt('plain'), () => RUNS[2] as Run)
 
@@ -280,7 +280,7 @@ describe('CallHistory', () => {
     },
   )
 
-  it("does not ask the caller whether a receipt is still needed until the checkAt time of the call's latest attempt", () => {
+  it("waits until the checkAt time of a call's latest attempt before asking the caller whether the call's receipt is still needed", () => {
     const entity = new Entity()
     const call = attempt('heldNested')
     const checkedAt = (checkAt: number): Call => ({
@@ -373,7 +373,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     )
   })
 
-  it('deduplicates a call with a long timeout through an individual receipt instead of a client session', () => {
+  it('stores an individual receipt, not a client session, to deduplicate a call that has a long timeout', () => {
     const entity = new Entity()
     entity.runs(callOf({ key: clientKey(numberedId(1, 1), START + HOUR, false) }))
     entity.flush()
@@ -393,7 +393,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     ['1,000 different clients', (i: number) => numberedId(1, 1, i)],
     ['one client that acknowledges no results', (i: number) => numberedId(i, 1)],
   ])(
-    "deduplicates 1,000 calls with under 8 KiB of session data in the entity's record, for calls from %s",
+    "deduplicates 1,000 calls while keeping under 8 KiB of session data in the entity's record (callers: %s)",
     (_, idOf) => {
       const entity = new Entity()
       const ids = Array.from({ length: 1_000 }, (_each, i) => idOf(i + 1))

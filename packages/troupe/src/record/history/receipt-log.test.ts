@@ -57,7 +57,7 @@ it('ReceiptLog stays short even if one receipt outlives thousands of others, and
   expect(new ReceiptLog(store.events, START + 2_000).find('lasting', START + 2_000)).toBeDefined()
 })
 
-it('ReceiptLog keeps an expired receipt that its caller has not released, and rechecks it only after its checkAt time', () => {
+it("ReceiptLog keeps an expired receipt that the caller has not released, and rechecks it only after the receipt's checkAt time", () => {
   const log = new ReceiptLog([], START)
   const receipt = { id: 'r', until: START, value: '1', holder: 'h', checkAt: START + 10 }
   log.add(receipt)

@@ -9,7 +9,7 @@ const known = (value: string, isStored = true): Known => ({
 })
 const END = START + MINUTE + SKEW_MS
 
-it('Sessions keeps only unacknowledged replies, and reports a call that its caller has acknowledged as expired', () => {
+it('Sessions keeps only unacknowledged replies, and find() returns Expired for an acknowledged call', () => {
   const sessions = new Sessions({})
   for (let sequence = 1; sequence <= 100; sequence++)
     sessions.add(callOf({ sequence, floor: sequence - 1 }), known('abc'), START)
@@ -25,7 +25,7 @@ it('Sessions keeps only unacknowledged replies, and reports a call that its call
   expect(sessions.bytes).toBe(6)
 })
 
-it('Sessions.stored omits replies kept only in memory, and lists replies kept in rows only if the entity has such rows', () => {
+it('Sessions.stored omits memory-only replies, and includes references to replies in separate rows only if the entity has such rows', () => {
   const sessions = new Sessions({})
   sessions.add(callOf(), known('1'), START)
   sessions.add(callOf({ sequence: 2 }), known('2', false), START)
@@ -58,7 +58,7 @@ it('Sessions keeps a session until its latest deadline plus the allowed clock sk
   expect(sessions.find(callOf(), END + 1)).toBe('Expired')
 })
 
-it("Sessions reports a retry as expired if an earlier host with a fast clock has already dropped the caller's session", () => {
+it("Sessions.find returns Expired for a retry if the entity's previous node, whose clock was ahead, has dropped the caller's session", () => {
   const fast = new Sessions({})
   fast.add(callOf(), known('1'), START)
   const next = new Sessions({ sessions: fast.stored(END + 1, false), forgotten: fast.forgotten })

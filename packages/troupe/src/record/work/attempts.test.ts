@@ -23,7 +23,7 @@ it('the retry backoff doubles from 1 second to at most 5 minutes, and jitter sho
   })
 })
 
-it('Attempts postpones a reminder or send for longer after each crash beyond the first, and resets after a success', () => {
+it('Attempts postpones a reminder or send after its second crash, for longer after each further crash, and resets after a success', () => {
   let attempts = fresh()
   const pauses = Array.from(
     { length: 8 },
@@ -46,7 +46,7 @@ it("Attempts does not count an unfinished attempt as a crash when the entity's a
   expect(crashIn(fresh(), 'w', true).mustStore('w', false, false)).toBe(false)
 })
 
-it('Attempts.mustStore normally requires storing only the first overdue attempt, but every overdue attempt after a crash', () => {
+it('Attempts.mustStore is true only for the first overdue attempt if there was no crash, but for every overdue attempt after a crash', () => {
   const stores = (attempts: Attempts, callId: string): boolean[] => [
     attempts.mustStore(callId, false, true),
     attempts.mustStore(callId, true, true),

@@ -190,7 +190,7 @@ it('Outbox retries a failed message on its own after a backoff, without delaying
   expect(sender.start()).toMatchObject([{ id: 'a', sends: [{ args: '2' }] }])
 })
 
-it('Outbox gives a backlog of messages one shared id series, and releases that id only after their removal is stored', () => {
+it("Outbox numbers a backlog of messages under one series id, and releases the series id only after the messages' removal is stored", () => {
   const sender = new Sender()
   sender.add('a', INLINE_SENDS_MAX + 1)
   sender.commit()
@@ -237,7 +237,7 @@ it('Outbox appends to a large stored backlog without rewriting it, and throws OU
   expect(sender.write().rows).toHaveLength(1)
 })
 
-it('Outbox has at most 128 batches in flight, and gives a freed place to the target that has not been served yet', () => {
+it('Outbox has at most 128 batches in flight, and when one finishes, sends the next batch to a target that has not been served yet', () => {
   const sender = new Sender()
   for (let i = 0; i <= 128; i++) sender.add(`t${i}`, 2)
   sender.commit()

@@ -137,7 +137,7 @@ it('Reminders adds a reminder without reading the stored reminders, unless the c
   expect(runAll(reminders, store).at(-1)).toBe('new')
 })
 
-it('Reminders finds the next due reminder that is not a retry with one page read, even behind 1,000 pending retries', () => {
+it('Reminders reads only one page to find the next due reminder that is not a retry, even if 1,000 retries are due earlier', () => {
   const [store, before] = [new FakeStore(), new Reminders({})]
   for (let i = 0; i < 1_000; i++) set(before, `retry${i}`, 1, { failures: 1 })
   for (let i = 0; i < 1_000; i++) set(before, `k${i}`, 5 + i)

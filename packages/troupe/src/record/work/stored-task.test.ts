@@ -21,7 +21,7 @@ it.each([
   ['after ten minutes', 10 * MINUTE, [0, 0, 0, 0, 0, 0, 0, 0]],
   ['after an hour', HOUR, [0, 0, 0, 0, 0, 0, 0, 0]],
 ])(
-  "node crashes use up no task attempts, and delay the task's restart less the longer it had run (each crash: %s)",
+  'node crashes use up no task attempts, and the longer a task ran before each crash, the sooner it restarts (time of each crash: %s)',
   (_, livedMs, seconds) => {
     let [task, now] = [TASK, START]
     const pauses = seconds.map(() => {

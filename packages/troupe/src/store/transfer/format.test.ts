@@ -65,15 +65,19 @@ describe('the export file codec', () => {
     ['blank lines and extra whitespace', `\n${TEXT.replaceAll('\n', ' \n\n\t')}`],
   ])('still decodes a file that has %s', (_, text) => expect(decoded(text, 2)).toEqual(ITEMS))
 
-  it('reports the line number of a flipped bit at any byte of the file', { tags: 'long' }, () => {
-    for (let at = 0; at < FILE.length; at++) {
-      for (const bit of [1, 32, 128]) {
-        const damaged = Buffer.from(FILE)
-        damaged[at]! ^= bit
-        expect(() => decoded(damaged), `byte ${at}`).toThrow(new RegExp(`^line ${lineAt(at)}: `))
+  it(
+    'reports the number of the damaged line when a bit is flipped in any byte of the file',
+    { tags: 'long' },
+    () => {
+      for (let at = 0; at < FILE.length; at++) {
+        for (const bit of [1, 32, 128]) {
+          const damaged = Buffer.from(FILE)
+          damaged[at]! ^= bit
+          expect(() => decoded(damaged), `byte ${at}`).toThrow(new RegExp(`^line ${lineAt(at)}: `))
+        }
       }
-    }
-  })
+    },
+  )
 
   it('reports the line number at which a truncated file ends', () => {
     for (let at = 1; at < FILE.length - 1; at++)
