@@ -131,7 +131,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 24_000)
   })
 
-  it('restarts with an unchanged catalog, but fails to start if a changed catalog and the stored one do not both fit in the heap', async () => {
+  it('restarts with an unchanged catalog, but fails to start if the heap cannot hold both a changed catalog and the stored catalog', async () => {
     const store = mkdtempSync(join(folder, 'store-'))
     for (let run = 0; run < 2; run++) {
       const node = start(creatives(19_000), 64, store)
@@ -174,7 +174,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
       json(2_000, (i) => ({ ...page(i), weight: '2', slots: null }), 2),
     ],
   ])(
-    'loads a catalog that is %s, and keeps that catalog when an oversized replacement is rejected',
+    'loads a catalog that is %s, and keeps it loaded when a reload is rejected as too large',
     async (_, text) => {
       const admin = await adminOf(start(text))
       writeFileSync(file, yaml(16_000))

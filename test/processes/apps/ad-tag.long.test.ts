@@ -62,7 +62,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     expect(await page.locator('.troupe-ad > *').count()).toBe(6)
   })
 
-  it('waits for a slow style sheet before it requests an ad, but only if its script tag has data-when-shown', async () => {
+  it('waits for a slow style sheet before requesting an ad, but only if the script tag has the data-when-shown attribute', async () => {
     const { served, filled } = await open(`<link rel="stylesheet" href="/late.css">
       <div class="narrow">${tag('narrow')}</div><div hidden>${tag('plain', '')}</div>${tag('wide')}`)
     await filled(2)
@@ -74,7 +74,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     ['/ads/v1/ad.js', '/v1/images/tea.svg', '/ads/v1', '/v1/images/tea.svg'],
     ['/static/js/ad.js', '/v1/creatives/tea.svg', '/v1', '/v1/creatives/tea.svg'],
   ])(
-    'derives the API base path from its own URL (script: %s, ad image: %s, API base: %s)',
+    "derives the API base path from the script's own URL (script: %s, ad image: %s, API base: %s)",
     async (src, assetUrl, base, image) => {
       const { page, paths } = await open(`<p>${tag('side', '', src)}`, assetUrl)
 

@@ -121,7 +121,7 @@ describe("the ad server's main port and its serving thread's port", () => {
     ['GET', '/readyz', 200],
     ['GET', '/none', 404],
   ])(
-    'return the same status, headers and body for request %# (%s)',
+    'return the same status, headers and body for the same request (case %#, method %s)',
     async (method, path, status) => {
       const reply = await get('main', path, method)
       expect(reply.status).toBe(status)
@@ -240,7 +240,7 @@ describe("the ad server's serving thread", () => {
     await vi.waitFor(async () => expect((await get('serving', SERVE)).ads).toHaveLength(1), WAIT)
   })
 
-  it('starts without a module preloaded by NODE_OPTIONS if that module would open a port that the main thread already holds', async () => {
+  it('starts without the NODE_OPTIONS preload module if that module tries to open a port that the main thread already holds', async () => {
     const agent = join(folder, 'agent.mjs')
     writeFileSync(
       agent,

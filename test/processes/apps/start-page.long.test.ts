@@ -47,7 +47,7 @@ it("the demo page's /events endpoint streams summaries with a growing request co
   expect(events.at(-1)?.summary.requests).toBeGreaterThan(events[0]?.summary.requests ?? Infinity)
 })
 
-it("the demo page's server proxies an ad request and its impression beacon, and serves the ad's image and landing page", async () => {
+it("the demo page's server proxies ad requests and impression beacons, and serves each ad's image and landing page", async () => {
   let answer: {
     status: number
     ads: ({ impUrl: string; clickUrl: string; assetUrl: string } | null)[]
@@ -229,7 +229,7 @@ it.skipIf(!chromiumPath)(
 )
 
 it.skipIf(!chromiumPath)(
-  "the demo page shows a node's state as down, isolated or up after the Kill, Isolate, Restart and Heal buttons are used",
+  "the demo page's Kill, Isolate, Restart and Heal buttons change a node's displayed state to down, isolated or up",
   async () => {
     await using browser = await launchChromium()
     const page = await browser.newPage()

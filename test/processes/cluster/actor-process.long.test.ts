@@ -146,7 +146,7 @@ describe('a process with an actor system', () => {
     await expect(failure).rejects.toMatchObject({ code: 1, stderr: '' })
   })
 
-  it('exits with code 1 when the root actor fails, even if a timer is still open, and logs the open handles', async () => {
+  it('exits with code 1 when the root actor fails, even if a timer is still running, and logs the handles that are still open', async () => {
     const failure = run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.receive(() => { throw new Error('as planned') }), 'sys')

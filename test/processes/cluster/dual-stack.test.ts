@@ -60,7 +60,7 @@ describe.skipIf(!hasIpv6)('a node that advertises IPv6', () => {
     await expectJoined(await startNode(newSystem().system, '::1', seeds))
   })
 
-  it('joins a cluster through bootstrapSeeds, which lists a seed only once even if it has both A and AAAA records', async () => {
+  it('joins a cluster through bootstrapSeeds, which lists a seed only once even if the seed has both A and AAAA records', async () => {
     const { system } = newSystem()
     const options = { requiredContactPoints: 1, stableMs: 0 }
     const seeds = await bootstrapSeeds(system, await runningAt('::1'), options)

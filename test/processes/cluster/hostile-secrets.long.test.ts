@@ -37,7 +37,7 @@ function refusals({ logs }: RealNode): readonly unknown[] {
 }
 
 describe('the cluster secret', () => {
-  it('can be rotated in a running cluster without any refused link, by giving nodes both the old and the new secret', async () => {
+  it('can be rotated in a running cluster without any refused connection if nodes temporarily accept both the old and the new secret', async () => {
     await using a = await first({ secret: [OLD, NEW] })
     const seeds = [`127.0.0.1:${a.port}`]
     await using b = await startNode({ seeds, secret: OLD })
@@ -114,7 +114,7 @@ describe('a node with a cluster secret', () => {
 describe('a node with a cluster secret that receives notice of its own removal', () => {
   const REMOVED = 'this incarnation was removed from the cluster; restart it'
 
-  it('stays a member and reconnects if the notice is only an unauthenticated WebSocket close reason', async () => {
+  it('stays a member and reconnects if the notice arrives only as a WebSocket close reason, which is not authenticated', async () => {
     await using a = await first({ secret: OLD })
     const network = webSocketNetwork()
     const links: { readonly link: Link; readonly handlers: LinkHandlers }[] = []
@@ -141,7 +141,7 @@ describe('a node with a cluster secret that receives notice of its own removal',
     for (const { link } of links) link.close(1000, 'over')
   })
 
-  it('shuts down if the notice comes from a member that quarantined the node', async () => {
+  it('shuts down if the notice comes from a member that really has quarantined this node', async () => {
     await using a = await first({ secret: OLD })
     await using b = await startNode({ seeds: [`127.0.0.1:${a.port}`], secret: OLD })
     await b.cluster.whenUp({ timeoutMs: 5_000 })

@@ -136,7 +136,7 @@ describe('a node with TLS', () => {
     )
   })
 
-  it('refuses a peer whose certificate does not cover its advertised DNS name, on inbound and outbound links', async () => {
+  it("refuses inbound and outbound links with a peer whose certificate does not cover the peer's advertised DNS name", async () => {
     const tls = authority.issue(['node-7.example'])
     await using other = await startNode({
       seeds: [`127.0.0.1:${port}`],

@@ -355,7 +355,7 @@ describe('a flood of idle connections from one address', () => {
 })
 
 describe('metrics.linksRefused', () => {
-  it("counts the links that the node has refused for invalid input during this file's tests", async () => {
+  it('counts the connections that the node has refused because of invalid input', async () => {
     const stranger = remember(await Stranger.upgraded(port))
     stranger.say(frame(hello({ cluster: 'x\u001b[31m\nfake line' })))
     await stranger.closed

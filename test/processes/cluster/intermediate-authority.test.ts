@@ -40,7 +40,7 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
     expect(await outcomeOf(node(), node())).toBe('linked')
   })
 
-  it('are established after a TLS reload adds the intermediate CA to a tls.ca that holds another CA', async () => {
+  it('are established after a TLS reload adds the intermediate CA to a tls.ca that previously held only another CA', async () => {
     const old = certificateAuthority('old')
     const both = nodeOf(own, (old.certificate + own.certificate).replaceAll('\n', '\r\n'))
     expect(await outcomeOf(old.issue(['127.0.0.1']), both, both)).toBe('linked')
@@ -65,7 +65,7 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
     expect(await outcomeOf(expired, expired)).toMatch(/expired/)
   })
 
-  it("are refused by the listening node if the peer's intermediate CA has expired, even if tls.ca also holds a valid CA", async () => {
+  it("are refused by the listening node if the peer's certificate comes from an expired CA, even if tls.ca also holds a valid CA", async () => {
     const expired = root.delegate('expired', { from: 2_001, to: 2_002 })
     const ca = own.certificate + expired.certificate
     expect(await outcomeOf(nodeOf(own, ca), nodeOf(expired, ca))).toMatch(/was rejected/)
@@ -79,7 +79,7 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
     expect(await outcomeOf({ key, cert, ca }, dialer)).toMatch(/expired/)
   })
 
-  it('are established with a peer from another intermediate CA under the same root, if tls.ca also holds that root', async () => {
+  it('are established with a peer whose certificate comes from a sibling intermediate CA, if tls.ca also holds the shared root CA', async () => {
     const ca = own.certificate + root.certificate
     expect(await outcomeOf(nodeOf(own, ca), nodeOf(root.delegate('billing'), ca))).toBe('linked')
   })

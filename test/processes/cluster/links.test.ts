@@ -381,7 +381,7 @@ describe('Cluster.start', () => {
   })
 
   it(
-    "with a seed address that differs from the seed's advertised address leads to a whenUp timeout that names both",
+    "a seed address that differs from the seed's advertised address makes whenUp time out with an error that names both addresses",
     { tags: 'long' },
     async () => {
       await using seed = await startNode()

@@ -117,7 +117,7 @@ it(
   },
 )
 
-it('the actor HTTP endpoints of troupe start require the token, allow inspection, and refuse tell and ask', async () => {
+it('under troupe start, the HTTP endpoints for actors require the token, and allow inspection but not tell or ask', async () => {
   await using node = await troupeStart(folder, { TROUPE_TOKEN: 'a-token-for-this-test' })
   const headers = { authorization: 'Bearer a-token-for-this-test' }
   for (const [method, path, text] of [

@@ -195,7 +195,7 @@ it.each([
   ['static', `import './main'`],
   ['computed', `await import(['./main.ts'][0])`],
 ])(
-  'troupe start loads an app with import cycles and re-exported CommonJS modules (reached through a %s import)',
+  'troupe start loads an app with import cycles and re-exported CommonJS modules (import of the main module: %s)',
   async (name, app) => {
     const folder = write(join(scratch, `cycles-${name}`), {
       'app.ts': app,
@@ -280,7 +280,7 @@ const NEEDS_BUNDLE: Record<string, [Files, unknown]> = {
 }
 
 it.each(Object.entries(NEEDS_BUNDLE))(
-  'troupe start still loads an app that works only when bundled, as release 0.2.0 did: %s',
+  'like release 0.2.0, troupe start loads an app that works only when it is bundled: %s',
   async (name, [files, value]) => {
     const folder = write(join(scratch, name), {
       ...files,
@@ -323,7 +323,7 @@ const NEEDS_NO_BUNDLE: Record<string, Files> = {
 }
 
 it.each(Object.entries(NEEDS_NO_BUNDLE))(
-  'troupe start loads an app without bundling if it contains %s',
+  'troupe start does not bundle an app merely because the app contains %s',
   async (name, files) => {
     const folder = write(join(scratch, name), {
       ...files,

@@ -207,7 +207,7 @@ it(
 )
 
 it(
-  'during a deploy, shards move only to the release that started last, and troupe backfill is refused',
+  "during a deploy, a stopping node's shards move only to the node with the newer app version, and troupe backfill is refused",
   { timeout: 120_000 },
   async () => {
     const [v1, store] = [project(), newPath()]

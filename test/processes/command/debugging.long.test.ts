@@ -137,7 +137,7 @@ describe.concurrent('troupe dev with a debugger', () => {
 })
 
 describe('troupe dev', () => {
-  it('passes .env variables to the nodes without applying them to itself, and reloads them when the file changes', async () => {
+  it('passes .env variables to the nodes but not to its own process, and reloads the variables when the file changes', async () => {
     const folder = project()
     const write = (text: string) => writeFileSync(join(folder, '.env'), text)
     write('\uFEFFMAILER="test one"\r\nREAL=file\r\nTROUPE_STORE=from-file\r\n')
@@ -164,7 +164,7 @@ describe('troupe dev', () => {
     expect((await cluster.stop()).output).not.toMatch(/[^\P{Cc}\n]/u)
   })
 
-  it('does not set a .env variable that a file such as .env.local overrides, if the app loads env files itself', async () => {
+  it('leaves a .env variable unset if the app loads env files itself and a file such as .env.local also sets that variable', async () => {
     const folder = project()
     const write = (name: string, text: string) => writeFileSync(join(folder, name), text, 'latin1')
     write('.env', 'MAIL=live\nPAY=live\nCITY=Köln\n')

@@ -136,7 +136,7 @@ describe("the project template's Kubernetes manifest", () => {
     ])
   })
 
-  it('lets a node drain evict only one ready pod at a time, but any pod that is not ready', () => {
+  it('has a PodDisruptionBudget that allows one unavailable pod, and always allows evicting pods that are not ready', () => {
     expect(specOf('PodDisruptionBudget')).toMatchObject({
       maxUnavailable: 1,
       unhealthyPodEvictionPolicy: 'AlwaysAllow',

@@ -77,7 +77,7 @@ it.each(['', OPEN_HANDLE])(
   },
 )
 
-it("a node with the setting defaults: '0.9' and an open handle exits with code 0, even if a beforeExit listener sets another code", async () => {
+it("under defaults: '0.9', a stopped node with an open handle exits with code 0, even if a beforeExit listener calls process.exit(3)", async () => {
   const head = `${OPEN_HANDLE}; process.on('beforeExit', () => process.exit(3))`
   await using node = await troupeStart(project(head, "defaults: '0.9'"))
   expect((await node.stop()).code).toBe(0)

@@ -29,7 +29,7 @@ function operatorOf(url: string) {
 }
 
 it.skipIf(programs === undefined)(
-  'troupe work and troupe purge can list and drop a failing send and delete its entity, under troupe start on PostgreSQL',
+  "under troupe start on PostgreSQL, troupe work lists and drops an entity's failing send, and troupe purge deletes the entity",
   async () => {
     const postgres = await startPostgres(programs!)
     await using _ = { [Symbol.asyncDispose]: () => postgres.stop() }
@@ -109,7 +109,7 @@ describe('the operator commands under troupe dev', () => {
   )
 
   it.skipIf(chromiumPath === undefined)(
-    'the dashboard lists a failing send with HTML in its error escaped, and lets the user retry or drop the send',
+    'the dashboard lists a failing send, escapes the HTML in its error message, and lets the user retry or drop the send',
     async () => {
       const { client } = operatorOf(dev.url)
       await client.order('<b>17').pay('first', HOSTILE)

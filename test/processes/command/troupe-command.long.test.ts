@@ -55,7 +55,7 @@ describe('troupe dev', () => {
     expect(requests).toBe(3)
   })
 
-  it("does not apply a late first attempt of a call after the call's retry has already failed", async () => {
+  it("does not apply a call's first attempt if it arrives after the retry of that call has already failed", async () => {
     const id = { 'troupe-call-id': 'delayed-first-attempt' }
     const retry = await post('counter/late/take', '[]', { ...id, 'troupe-retry': '1' })
     await dev.client.counter('late').add(1)
@@ -185,7 +185,7 @@ describe('troupe start', () => {
     expect((await node.stop()).code).toBe(0)
   })
 
-  it('logs the unhandled rejection of a promise that an entity method did not await, and keeps running', async () => {
+  it('keeps running and logs the unhandled rejection when an entity method does not await a promise that rejects', async () => {
     await using node = await troupeStart(folder, { TROUPE_STORE: 'await', TROUPE_TOKEN: 'right' })
     expect(await node.client.counter('a').forgetAwait()).toBe(1)
     expect(await node.line('unhandled promise rejection')).toContain('bad address')

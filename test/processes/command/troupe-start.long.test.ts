@@ -130,7 +130,7 @@ it.skipIf(!hasNginx || chromiumPath === undefined)(
 )
 
 it.skipIf(PrivateNet.obstacle !== undefined)(
-  'troupe start forms a cluster on an IPv6-only network, using the TROUPE_HOST value from the deployment templates',
+  'troupe start forms a cluster on an IPv6-only network when TROUPE_HOST is set as in the Dockerfile and Kubernetes templates',
   async () => {
     const folder = project()
     const template = (name: string) =>

@@ -103,7 +103,7 @@ it.each([
   ['its nested call', 'delegate', {}],
   ["its entity's tags function", 'reset', { 'troupe-retry': '1' }],
 ])(
-  'the retry of a call is rejected with CALL_ENDS_NODE if the first attempt crashed a node in %s',
+  'the retry of a call is rejected with CALL_ENDS_NODE if the first attempt crashed a node while running %s',
   async (_, method, firstHeaders) => {
     const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
     const attempt = async (headers: Record<string, string>) => {
@@ -137,7 +137,7 @@ it('a repeating reminder is postponed after a timer callback in its handler has 
   expect(runs()).toBe(before)
 })
 
-it('an entity fails with STATE_UNREADABLE after its migrate function has crashed a node, until that function is changed', async () => {
+it("after an entity's migrate function has crashed a node, calls to the entity fail with STATE_UNREADABLE until the function is changed", async () => {
   const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
   const reportOn = async (settings: string) => {
     writeFileSync(join(folder, 'app.ts'), APP.replace('state: 0,', `state: 0, ${settings}`))

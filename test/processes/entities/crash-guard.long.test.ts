@@ -79,7 +79,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
         ] as const
       ).filter(onEachStore),
     )(
-      'records which call is blocking the event loop before the block ends (scenario: %s, attempt: %s)',
+      'records which call is blocking the event loop while the loop is still blocked (scenario: %s, attempt: %s)',
       async (scenario, attempt) => {
         await using node = guardedProcess(store, scenario, attempt)
         await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(BLOCKED)
@@ -109,7 +109,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
       expect(await reasonFor(node.call)).toBe(BLOCKED)
     })
 
-    it('withdraws its blame for an uncaught exception if the app handles the exception and the process survives', async () => {
+    it('stops blaming a call for an uncaught exception if the app handles the exception and the process survives', async () => {
       await using node = guardedProcess(store, 'handlerGoesOn', 'retry')
       await node.line('handled')
       await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(THREW)

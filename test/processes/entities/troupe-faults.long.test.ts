@@ -98,7 +98,7 @@ it.each(['SIGTERM', 'SIGKILL'] as const)(
   },
 )
 
-it('the amounts that all nodes added to a BoundedCounter can be spent right after troupe dev reloads the app', async () => {
+it('right after troupe dev reloads the app, a node can spend the amounts that other nodes had added to a BoundedCounter', async () => {
   const file = join(folder, 'app.ts')
   const source = `
     import { defineApp } from 'troupe'

@@ -165,7 +165,7 @@ it.each([
   },
 )
 
-it("the installed troupe package finds race conditions in Drizzle, Kysely and Knex queries, including in the manual's example", async () => {
+it("with the installed troupe package, tests find race conditions in Drizzle, Kysely and Knex queries and in the manual's example", async () => {
   const manual = readFileSync(join(root, 'docs/exploring.md'), 'utf8')
   writeFileSync(join(shop, 'manual.spec.ts'), /^```ts drizzle\n(.*?)^```$/ms.exec(manual)![1]!)
   cpSync(join(import.meta.dirname, 'query-builders.spec.js'), join(shop, 'query-builders.spec.js'))

@@ -61,7 +61,7 @@ describe('the @troupe packages, installed from tarballs', () => {
     expect(prints.length).toBeGreaterThan(0)
   })
 
-  it("let the actor README's example pass a strict type check, and the compiled example runs", () => {
+  it("pass a strict type check together with the actor README's example, and the compiled example runs", () => {
     mkdirSync(join(project, 'src'))
     writeFileSync(join(project, 'src/example.ts'), example)
     for (const types of ['node', 'undici-types']) {

@@ -43,7 +43,7 @@ describe.skipIf(chromiumPath === undefined)(
       },
     )
 
-    it('does not mark a call as a retry when it resends the call after a rejected preflight request', async () => {
+    it('does not mark a call as a retry when the call is resent after a rejected CORS preflight request', async () => {
       const { deposit, control } = await pageBehind({ allow: OF_0_2, expose: '*' })
 
       const balances = await Promise.all(Array.from({ length: 12 }, () => deposit('ada')))

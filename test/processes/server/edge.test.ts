@@ -138,7 +138,7 @@ describe('the storage folder of an edge client', () => {
     },
   )
 
-  it('keeps its replica ID when reopened, and loses no updates after it is copied or restored from a backup', async () => {
+  it('keeps its replica ID when reopened, and no updates are lost when the folder is copied or restored from a backup', async () => {
     await using own = await ownServer()
     const [storage, copy, backup] = [folder(), folder(), folder()]
     const id = await count(own.url, storage, 1)
@@ -150,7 +150,7 @@ describe('the storage folder of an edge client', () => {
     expect(own.node.data.read(Views)?.value).toBe(1_111)
   })
 
-  it('can be opened if it has format version 1, but is rejected and left unmodified if it is damaged or newer', async () => {
+  it('can be opened in format version 1, but is rejected and left unmodified if it is damaged or has a newer format', async () => {
     await using own = await ownServer()
     const storage = join(folder(), 'device')
     mkdirSync(storage)

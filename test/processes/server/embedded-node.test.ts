@@ -184,7 +184,7 @@ it('an embedded node accepts an upgrade that the app forwards with a Duplex stre
   expect(await client.status()).toBe(101)
 })
 
-it('an embedded node drops a WebSocket upgrade request that has a body on Node.js 26 and later, but accepts it on earlier versions', async () => {
+it('an embedded node drops a WebSocket upgrade request with a body when running on Node.js 26 or later, but accepts it on earlier versions', async () => {
   const { url } = await embed(new Server())
   const client = new Stranger(Number(new URL(url).port))
   onTestFinished(() => void client.socket.destroy())
@@ -203,7 +203,7 @@ it('serveLive throws if its exclusive option is not a boolean, and ignores unkno
   expect(() => [new Server()].forEach(serveLive.bind(null, node))).not.toThrow()
 })
 
-it("a POST that offers an h2c upgrade is served as plain HTTP, on both the app's routes and an embedded node's gateway", async () => {
+it('on a server with an embedded node, a POST with "Upgrade: h2c" is served as plain HTTP by both the app\'s routes and the gateway', async () => {
   const server = new Server((request, response) => {
     response.write(`${request.headers.upgrade} `)
     request.pipe(response)
@@ -227,7 +227,7 @@ it('connect() suggests { exclusive: true } when its WebSocket upgrade gets a 404
 })
 
 it.each(['h2c', 'websocket'])(
-  "an embedded node passes a declined %s upgrade request to the app's routes without its Upgrade header",
+  "an embedded node removes the Upgrade header from an unhandled %s upgrade request, and passes the request to the app's routes",
   async (offer) => {
     const server = new Server(({ headers, headersDistinct, rawHeaders }, response) => {
       // Hono reads the raw headers.
@@ -257,7 +257,7 @@ it("an embedded node respects the server's shouldUpgradeCallback if Node.js supp
   expect(await refusal('/plain')).toContain('shouldUpgradeCallback' in server ? '200' : '403')
 })
 
-it('an embedded node lets the app handle an upgrade if the app registered its listener earlier with once()', async () => {
+it("an embedded node leaves an upgrade request to a listener that the app had registered with server.once('upgrade')", async () => {
   const routes = vi.fn<() => void>()
   const chat = new WebSocketServer({ noServer: true })
   const server = new Server(routes).once('upgrade', (request, socket, head) =>
@@ -273,7 +273,7 @@ it('an embedded node lets the app handle an upgrade if the app registered its li
   expect(routes).not.toHaveBeenCalled()
 })
 
-it('an embedded node closes an upgrade request that no listener handles within 30 s, even on a reused connection', async () => {
+it('an embedded node closes the connection after 30 s if no listener handles its upgrade request, even if the connection was reused', async () => {
   const server = new Server((_, response) => response.end()).on('upgrade', () => {})
   const { url } = await embed(server)
   const client = new Stranger(Number(new URL(url).port))
@@ -290,7 +290,7 @@ it('an embedded node closes an upgrade request that no listener handles within 3
 })
 
 it(
-  'an embedded node closes an unhandled upgrade request that was pipelined behind a slow request',
+  'an embedded node closes the connection of an unhandled upgrade request that was pipelined behind a slow request',
   { tags: 'long' },
   async () => {
     const server = new Server({ keepAliveTimeout: 0 }, (_, response) => {

@@ -105,7 +105,7 @@ it("a call's first attempt without a deadline header is still deduplicated when 
 })
 
 it.each([5 * HOUR_MS, -5 * HOUR_MS])(
-  "a client whose clock is off by %i ms needs one extra attempt to adjust to the gateway's clock, and none on its next call",
+  "a client whose clock is off by %i ms retries its first call once to adjust to the gateway's clock, and needs no retry afterward",
   async (aheadMs) => {
     const { requests, client } = await bank(aheadMs)
 
@@ -118,7 +118,7 @@ it.each([5 * HOUR_MS, -5 * HOUR_MS])(
   },
 )
 
-it('a request that was rejected because its deadline was too far ahead is still deduplicated if it is delivered again later', async () => {
+it('if a request that was rejected for a too distant deadline is delivered again later, its call is not applied twice', async () => {
   const { control, requests, client, balance } = await bank(-5 * HOUR_MS)
   await client.account('ada').deposit(100)
 

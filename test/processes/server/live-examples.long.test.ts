@@ -117,7 +117,7 @@ describe.skipIf(chromiumPath === undefined)(
       expect(await ann.locator('img').count()).toBe(0)
     })
 
-    it("the chat example shows none of a signed-out user's data to the next user, even on a slow link and after a node is killed", async () => {
+    it("the chat example never shows a signed-out user's data to the next user, even with a slow connection and a killed node", async () => {
       const dev = await startExample('chat')
       const { room } = connect<typeof chat>(dev.url)
       const [asAnn, asBob] = [{ as: { id: 'ann' } }, { as: { id: 'bob' } }]

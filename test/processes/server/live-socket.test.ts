@@ -46,7 +46,7 @@ async function raw(token: string | undefined, path = 'live') {
 }
 
 describe('a client with a user token', () => {
-  it('can call methods, watch queries and follow streams, and its stream fails with FORBIDDEN when access is revoked', async () => {
+  it('can call methods, watch queries and follow streams, and a followed stream fails with FORBIDDEN when access is revoked', async () => {
     await service.room('a/../b').members(['ann', 'bob'])
     const [ann, bob] = [user('ann'), user('bob')]
     const online = bob.room.watch('a/../b').online()[Symbol.asyncIterator]()
@@ -242,7 +242,7 @@ describe('a WebSocket connection to the live endpoint', () => {
   )
 
   it(
-    'receives at most 16 frames of stream entries if it acknowledges none, and does not slow down another reader',
+    'receives at most 16 frames of stream entries if its client acknowledges none, and does not slow down another client',
     { tags: 'long' },
     async () => {
       await service.room('slow').members(['ann'])

@@ -164,7 +164,7 @@ describe.each([process.execPath, ...node24])(
       await expect.poll(unrelated, { timeout: 30_000 }).toEqual([200, 'pong'])
     })
 
-    it('stays responsive with more pending sends than fit in the heap', async () => {
+    it("stays responsive when its entities' undelivered sends are too large to all fit in the heap", async () => {
       const { doc, unrelated, survives } = await serve()
       await survives(inParallel(2_000, (id) => doc(id).post()))
 

@@ -73,7 +73,7 @@ async function serve() {
   return { app, node, server, url, fill, retries }
 }
 
-it("both the gateway's routes and the app's own routes return 429 under overload when they share a server", async () => {
+it('under overload, a server shared by the gateway and the app returns 429 for both gateway routes and app routes', async () => {
   const { app, node, server, url, fill } = await serve()
   const post = (authorization: string) =>
     fetch(`${url}/_troupe/entities/counter/a/add`, {
@@ -97,7 +97,7 @@ it("both the gateway's routes and the app's own routes return 429 under overload
   await release()
 })
 
-it('the gateway counts only the bytes received so far of a request body toward its memory budget', async () => {
+it('while a request body is being uploaded, the gateway counts only the bytes received so far toward its memory budget', async () => {
   const { node, url } = await serve()
   const headers = { authorization: `Bearer ${token}` }
   const upload = request(`${url}/_troupe/entities/counter/a/add`, { method: 'POST', headers })
@@ -157,7 +157,7 @@ it.skipIf(!hasHistory).each([
   ['0.3.0', '26f12ded', { token, transport: 'websocket' }],
   ['0.3.0', '26f12ded', { userToken: 'ann' }],
 ])(
-  'an older client waits out an overload, and each of its calls is applied once (release %s, commit %s, options %j)',
+  'a client of an older release waits for an overload to end, and each call is applied once (release %s, commit %s, options %j)',
   async (_, commit, options) => {
     const released = await releasedClient(commit)
     const { app, url, fill } = await serve()

@@ -149,11 +149,14 @@ describe('GatewayClient behind a proxy that returns errors', () => {
   it.each<Record<string, string>>([
     { 'retry-after': '3600' },
     { 'retry-after': 'Mon, 01 Jan 2001 01:00:00 GMT', date: 'Mon, 01 Jan 2001 00:00:00 GMT' },
-  ])('fails the call without a retry if Retry-After is past the deadline: %j', async (headers) => {
-    const { url, seen } = await proxy([[503, '', headers]])
-    await expect(who(url, 'ada')).rejects.toThrow(/may or may not be applied.*retry after 3600 s/)
-    expect(seen).toHaveLength(1)
-  })
+  ])(
+    "fails the call without a retry if the Retry-After delay would end after the call's deadline: %j",
+    async (headers) => {
+      const { url, seen } = await proxy([[503, '', headers]])
+      await expect(who(url, 'ada')).rejects.toThrow(/may or may not be applied.*retry after 3600 s/)
+      expect(seen).toHaveLength(1)
+    },
+  )
 
   it('rejects an aborted call without waiting for the Retry-After delay', async () => {
     const { url } = await proxy([[429, '', { 'retry-after': '1800' }]])

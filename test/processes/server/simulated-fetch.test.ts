@@ -45,7 +45,7 @@ it.each([
     expect.stringContaining('Date.now() was called'),
   ],
 ])(
-  'runSimulation forbids real time only to simulated code while a real fetch is pending: %s',
+  'while a real fetch is pending, runSimulation denies simulated code the real clock, but does not restrict other code: %s',
   async (_, afterFirst, message) => {
     let [hasSecond, hasResumed] = [false, false]
     const server = createServer(({ url }, response) => {

@@ -22,11 +22,11 @@ function container(folder: string, args: string[]) {
 }
 
 describe.skipIf(spawnSync('unshare', ['-Urpf', 'true']).status !== 0)(
-  'a store folder that is in use by a process with the same PID in another container',
+  'a store folder that is in use by a process in another container with the same process ID',
   () => {
     const CAUSE = /another process with the id 1 has it open.* LMDB needs different process ids; /
 
-    it('makes troupe start, migrate and export fail with an explanation, while the node that uses the folder keeps running', async () => {
+    it('makes troupe start, migrate and export fail with an explanation, while the node that opened the folder first keeps running', async () => {
       const folder = project()
       await using first = container(folder, [TROUPE, ...START])
       const { port } = JSON.parse(await first.line('node is ready'))

@@ -200,8 +200,8 @@ function snapshotOf(setting: string): unknown {
     .map((name) => [name, fs.readFileSync(join(setting, name), 'base64')])
 }
 
-describe.each(DIRECTIONS)('an export from %s and an import into %s', (from, to) => {
-  it("copy all data, but not the source cluster's fencing epochs, leases and store identity", async () => {
+describe.each(DIRECTIONS)('exporting from %s and importing into %s', (from, to) => {
+  it("copies all data, but not the source cluster's fencing epochs, leases and store identity", async () => {
     const source = await sampleStore(from)
     const file = await exported(source)
     const target = await imported(await newStore(to), file)
@@ -363,7 +363,7 @@ describe.each(KINDS)('export and import on a %s store', (kind) => {
     expect(snapshotOf(store)).toEqual(before)
   })
 
-  it('an interrupted import blocks node starts and exports until a later import succeeds', async () => {
+  it('after an interrupted import, starting a node and exporting both fail until a later import succeeds', async () => {
     const store = await newStore(kind)
     await expect(imported(store, largeFile(), failLate)).rejects.toThrow('No node starts')
     const advice = /import .*has not finished.*run troupe import again/
@@ -391,7 +391,7 @@ describe.each(KINDS)('export and import on a %s store', (kind) => {
     expect(contentOf(await exported(store))).toEqual(contentOf(files[winner]!))
   })
 
-  it('if another process claims the store for an app during an import, either the import or the claim fails', async () => {
+  it('if another process assigns the store to an app while an import is running, either the import or that process fails', async () => {
     for (const phase of ['Checking', 'Importing']) {
       const store = await newStore(kind)
       let stderr: string | undefined
@@ -486,7 +486,7 @@ it('troupe export and troupe import copy the data of a running app to a new, ind
 })
 const TOKEN = 'a-token-that-is-long-enough'
 
-it('a folder store has exactly the LMDB tables that export and import handle', async () => {
+it('the list of LMDB tables in a folder store matches the tables that export and import handle', async () => {
   const folder = await sampleStore('folder')
   const file = open({ path: join(folder, 'state.mdb'), ...lmdbLayout.MODE, readOnly: true })
   onTestFinished(() => file.close())

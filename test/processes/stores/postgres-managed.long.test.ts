@@ -128,7 +128,7 @@ describe.skipIf(programs === undefined)('the PostgreSQL stores and synchronous_c
     ['remote_write', 'remote_write'],
     ['remote_apply', 'remote_apply'],
   ])(
-    "commit with a durable setting through PgBouncer, without changing it for other clients (role's setting: %s, used: %s)",
+    "use a durable synchronous_commit value through PgBouncer, without changing it for other clients (role's value: %s, value used: %s)",
     async (setting, used) => {
       const schema = `commit_${setting}`
       await sql(`alter role postgres set synchronous_commit = ${setting}`)
@@ -361,7 +361,7 @@ it.skipIf(programs === undefined)(
 )
 
 it.skipIf(programs === undefined)(
-  "PostgreSQL's peek returns only the requested leading bytes of a state, but the whole state if the store is wrapped",
+  "the PostgreSQL store's peek() returns only the requested first bytes of a state, but the whole state if the app wraps the store",
   async () => {
     const inner = await opened({ url, schema: 'heads' })
     await inner.load('a', 0)

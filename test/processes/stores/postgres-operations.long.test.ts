@@ -216,7 +216,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     }
   })
 
-  it('the store of durable keys migrates its unversioned tables, and a delayed earlier write cannot overwrite a newer one', async () => {
+  it('the store of durable keys migrates tables that have no schema version, and a delayed old write cannot overwrite a newer write', async () => {
     await admin.query(`create schema late;
       create table late.replicas (node text primary key, opening bigint not null);
       create table late.replica_records (node text, id bigint, bytes bytea not null, primary key (node, id));

@@ -134,7 +134,7 @@ describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
     }
   }, 300_000)
 
-  it("is also used by the crash guard's watchdog thread after a rotation", async () => {
+  it("is also used by the crash guard's watchdog thread to connect after the password has been rotated", async () => {
     const node = await startNode()
     onTestFinished(async () => void (await node.stop('SIGKILL')))
     await rotate('second-secret')
@@ -165,7 +165,7 @@ describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
     expect(await run('dev', '--port', '0', '--store', store)).toContain('authentication failed')
   })
 
-  it('can be passed to start() as storePasswordFile, and the data written can be restored with pg_restore under another role', async () => {
+  it("can be passed to start() as storePasswordFile, and a pg_dump of the app's data can be restored under another database role", async () => {
     const { logger } = new CapturedLogs()
     {
       await using node = await start(app, { store, storePasswordFile: file, logger })

@@ -85,7 +85,7 @@ async function expectRowsWork(store: PersistenceStore) {
 }
 
 describe.skipIf(server === undefined)('epoch fencing of entity groups in PostgreSQL', () => {
-  it('a load with a newer epoch waits for an uncommitted entity creation from the old epoch, and returns that entity', async () => {
+  it("a load with a newer epoch waits for the old epoch's uncommitted creation of the entity, and then returns that entity", async () => {
     const store = await opened({ url, schema: 'creating' })
     await store.load('other', 1, READING)
     const loaded = await overlap(
@@ -99,7 +99,7 @@ describe.skipIf(server === undefined)('epoch fencing of entity groups in Postgre
   })
 
   it.each([0, 1])(
-    "creating an entity waits for a concurrent load that raises the group's epoch from %i, and then returns Fenced",
+    "a write that creates an entity waits for a concurrent load that raises the group's epoch, and returns Fenced (old epoch: %i)",
     async (epoch) => {
       const schema = `raising${epoch}`
       const store = await opened({ url, schema })
@@ -126,7 +126,7 @@ describe.skipIf(server === undefined)('epoch fencing of entity groups in Postgre
     expect(outcome).toEqual({ type: 'Conflict', revision: 0, generation: 1 })
   })
 
-  it("a load with claimsId: true that overlaps the entity's removal creates the entity's record in the next generation", async () => {
+  it('a load with claimsId: true waits for a concurrent removal of the entity, and then returns an empty record of the next generation', async () => {
     const store = await opened({ url, schema: 'claiming' })
     await store.write(change('a', 0, { fence }))
     await store.load('other', 2, READING)
@@ -143,7 +143,7 @@ describe.skipIf(server === undefined)('epoch fencing of entity groups in Postgre
     })
   })
 
-  it('a row lock on a group does not block updates of its entities, and a lock on an entity does not block creating others', async () => {
+  it("locking a group's row does not block updates of its entities, and locking an entity's row does not block creating other entities", async () => {
     const store = await opened({ url, schema: 'locked' })
     const elsewhere = { fence: { group: 'h', generation: 0 } }
     await store.write(change('a', 0, { fence }))
@@ -355,7 +355,7 @@ describe.skipIf(programs === undefined)('the PostgreSQL migration to schema 4', 
     },
   )
 
-  it('lets a node on release 0.2.0 keep writing with its old database grants, but requires new grants for a current node', async () => {
+  it('lets a node on release 0.2.0 keep writing with its old database grants, but a node on the current code needs new grants', async () => {
     const old = await restore('0.2.0', 'persistence', programs as string)
     const owner = await connected(old.url)
     await owner.query(`create role app login; grant usage on schema troupe to app;

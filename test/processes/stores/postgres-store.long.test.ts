@@ -134,7 +134,7 @@ describe.skipIf(server === undefined)('postgresStore', () => {
   })
 
   it.each(['lone', 'untuned'])(
-    'rejects an unbatched write with a stale epoch, revision or generation, with or without the write_state SQL function (%s)',
+    'rejects an unbatched write with a stale epoch, revision or generation, whether or not the SQL function write_state exists (schema: %s)',
     async (schema) => {
       // pool.end() resolves before its connections close. If the server stops then, the pool emits an error.
       const pooled = postgresPool(url)
@@ -198,7 +198,7 @@ describe.skipIf(server === undefined)('postgresStore', () => {
 })
 
 it.skipIf(server === undefined)(
-  'postgresStore drops the obsolete entities_by_tag index on open unless a transaction blocks it, and keeps the schema version',
+  "postgresStore's open() drops the obsolete entities_by_tag index, unless another transaction is using the table",
   async () => {
     const reopen = async () => {
       const store = postgresStore({ url, schema: 'tuned' })

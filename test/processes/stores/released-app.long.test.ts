@@ -101,7 +101,7 @@ describe.each(setsOf('ad-takedowns'))(
       [RELOADING_NODE, { 'paused-at-start': 'Active', 'removed-by-reload': 'Active' }],
       ['other', { 'paused-at-start': 'Active' }],
     ])(
-      "lets a node's catalog file reactivate only the expected campaigns (node: %s, reactivated: %o)",
+      "a node's catalog file reactivates a campaign that only an earlier file paused, but not one paused by the API (node: %s, reactivated: %o)",
       async (name, undone) => {
         const { folder, expected } = unpack(release, 'ad-takedowns')
         expect(expected).toEqual({ 'paused-at-start': 'Paused', 'paused-by-api-too': 'Paused' })

@@ -27,7 +27,7 @@ describe.each(setsOf('calls'))(
       describe.skipIf(store === 'PostgreSQL' && programs === undefined)(
         `when the current code opens them from ${store}`,
         () => {
-          it('prevent sequence-numbered client calls from being applied again after a crash', async () => {
+          it('a repeated client call with an already used sequence number is not applied again', async () => {
             const { till, expected, client } = await reopen(1_000)
             const { acknowledged, unacknowledged } = expected
             expect(await till.repeat(unacknowledged)).toEqual({ result: 2 })
@@ -40,7 +40,7 @@ describe.each(setsOf('calls'))(
             expect(await client.account('service').add()).toBe(3)
           })
 
-          it('still deduplicate calls 23 hours later, and the work that was failing completes', async () => {
+          it('calls repeated 23 hours later are still deduplicated, and the pending work that had been failing completes', async () => {
             const { till, expected, client } = await reopen(23 * 3_600_000)
             expect(await till.payAsUser()).toEqual(expected.userReplies)
             expect(await client.account('user').count()).toBe(1)

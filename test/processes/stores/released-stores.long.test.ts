@@ -9,11 +9,11 @@ const programs = postgresPrograms()
 
 describe.each(['persistence', 'durable-keys'] as const)('a store in the %s format', (format) => {
   describe.each(setsOf(format))('written by release %s', (release) => {
-    it('opens with all its data and accepts writes in LMDB', () =>
+    it('opens in LMDB with all its data, and accepts writes', () =>
       expectCompatible(format, unpack(release, format)))
 
     it.skipIf(programs === undefined)(
-      'opens with all its data and accepts writes in PostgreSQL',
+      'opens in PostgreSQL with all its data, and accepts writes',
       async () => expectCompatible(format, await restore(release, format, programs as string)),
     )
   })

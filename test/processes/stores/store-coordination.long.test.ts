@@ -59,7 +59,7 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
   (kind) => {
     const newStore = async () => (kind === 'a folder' ? join(folder, `${++stores}`) : newDatabase())
 
-    it('forms a two-node cluster with storeArbiter and no app, and removes the node that stops responding', async () => {
+    it('lets two plain actor systems form a cluster with storeArbiter, and removes a node that stops responding', async () => {
       const store = await newStore()
       async function member() {
         const arbiter = await storeArbiter(store)
@@ -181,7 +181,7 @@ describe.skipIf(!programs)('start() on PostgreSQL', () => {
   )
 
   it.each(['applied', 'printed'])(
-    'works with only the grants from troupe migrate --role, and fails if one is revoked (grants: %s)',
+    'works with only the privileges granted by troupe migrate --role, and fails if one is revoked (the grant SQL is %s)',
     async (how) => {
       const url = await newDatabase()
       const { code, output } = await migrate(

@@ -109,7 +109,7 @@ describe('troupe start without seeds', () => {
     expect((await first.stop()).output).not.toMatch(/evicted|expelling/)
   })
 
-  it('stops gracefully on SIGTERM during startup, so that the next node has no stale member to evict', async () => {
+  it('stops gracefully on SIGTERM during startup, and leaves no stale member for the next node to evict', async () => {
     const folder = project()
     await using starting = troupe(folder, START, { HANG: '1' })
     await starting.line('in setup')

@@ -4,7 +4,7 @@ import { overloadTests } from '../../acceptance/overload.ts'
 import { processTests } from '../../acceptance/processes.ts'
 
 // The run checks the stored counts itself. Its speed depends on the machine, so only `npm run acceptance` judges it.
-it('the overload acceptance test passes its first part, in which some calls succeed and no rejected call is applied', async () => {
+it('in a short run of the overload acceptance test, some calls succeed and no rejected call is applied', async () => {
   const test = overloadTests.find(({ name }) => name === 'overload') as Played
   const { shares } = await test.play(1)
 
@@ -13,6 +13,6 @@ it('the overload acceptance test passes its first part, in which some calls succ
 
 const runs = processTests.flatMap((test) => ('play' in test ? [test] : []))
 
-it.each(runs)('a multi-process acceptance test passes its first part: $name', async (run) => {
+it.each(runs)('a short run of the multi-process acceptance test $name passes', async (run) => {
   expect(run.figure(await run.play(1))).toMatch(/\d/)
 })
