@@ -80,7 +80,7 @@ it("both sides of a partition keep serving ads, and a paused campaign's ad is go
   expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
 })
 
-it('the serve index replies NotConfirmed to a Remove without a majority, and Removed if a retry reaches a majority', async () => {
+it('the serve index replies NotConfirmed if a Remove cannot reach a majority of nodes, and Removed if a retry reaches a majority', async () => {
   await using t = await start()
   const probe = t.createProbe<string>()
   const remove = { type: 'Remove', campaign: 'tea', belowVersion: 2, replyTo: probe.ref } as const

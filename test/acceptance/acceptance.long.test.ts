@@ -16,7 +16,7 @@ describe('the acceptance tests', () => {
   const parts = inOneProcess.flatMap((test) => ('play' in test ? [test] : []))
 
   it.each(parts)(
-    'each run their first part and report a numeric result: $name',
+    'a short run of the acceptance test $name passes and reports a numeric result',
     { timeout: 180_000 },
     async (test) => {
       expect(test.figure(await test.play(1))).toMatch(/\d/)
@@ -24,7 +24,7 @@ describe('the acceptance tests', () => {
   )
 
   it(
-    'count a Vitest suite as met, and report its number of tests, when all of its tests pass',
+    'an acceptance test that runs Vitest files passes when all their tests pass, and reports the number of tests',
     { timeout: 60_000 },
     async () => {
       const files = ['packages/testkit/src/simulation/lanes.test.ts']

@@ -75,7 +75,7 @@ describe('the ad counter on three nodes', () => {
   })
 })
 
-it('the ad counter withdraws an ad when an offline device syncs views beyond its limit, and keeps it withdrawn after a restart', async () => {
+it("the ad counter withdraws an ad when a reconnecting device's views exceed the ad's limit, and the ad stays withdrawn after a restart", async () => {
   const [round] = roundsOf(defaultConfig)
   await using t = await testApp(app, { arbiter: true, strict: 'warnings' })
   await using device = await t.openEdge()

@@ -15,7 +15,7 @@ import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 const ASK = { timeoutMs: 30_000 }
 
 describe('AuctioneerEntity', () => {
-  it('collects bids from the campaigns, and puts those above the floor price into the index of every node', async () => {
+  it("collects bids from the campaigns, and puts the bids above the floor price into every node's serve index", async () => {
     const { cluster, node } = await startAds(
       scenarioOf(
         campaignOf('shoes', { maxCpmMicros: 5e6 }),

@@ -79,7 +79,7 @@ describe("a campaign's daily budget", () => {
 })
 
 describe("a campaign's budget after wall clocks jump by an hour", () => {
-  it("recovers a crashed node's leases only after their real expiry time, not early because of the jump", async () => {
+  it("gets a crashed node's leased amount back only when the leases really expire, not early because of the jump", async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     ads.cluster.nodes[2]?.crash()

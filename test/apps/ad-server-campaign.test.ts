@@ -201,7 +201,7 @@ describe('CampaignEntity', () => {
     ['immediately when the node leaves the cluster', 'lost', 3_000],
     ['before the day ends', 'midnight', 3_000],
   ])(
-    "charges a lease from the spend journal only if the node's spend reports are insufficient: %s",
+    "charges a lease from the spend journal only when it cannot wait for the node's next spend report: %s",
     async (_, event, expectedMicros) => {
       await using f = new CampaignsUnderTest()
       const campaign = await f.start()

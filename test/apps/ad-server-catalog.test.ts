@@ -55,7 +55,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   )
 
   it(
-    'applies the edits in a new file, but restores no removed or paused campaign until the file is explicitly reloaded',
+    'applies the edits in a new file, but does not restore removed or paused campaigns until the file is explicitly reloaded',
     { tags: 'long' },
     async () => {
       const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
@@ -89,7 +89,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   const paused = { status: 'Paused' }
 
   it(
-    'restores campaigns that were paused or removed only by the file of an earlier restart, even that of another node',
+    'restores campaigns that were paused or removed only because another node had restarted with a different file',
     { tags: 'long' },
     async () => {
       const { admin, restart, listed } = await start(fileOf('tea back other'))
@@ -101,7 +101,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   )
 
   it(
-    "resumes a campaign that this node's own file reload had paused, even if another node restarted with the new file first",
+    'resumes a campaign that was paused by an earlier file reload on this node, even if another node restarted with the new file first',
     { tags: 'long' },
     async () => {
       const { restart, reload, listed } = await start(fileOf('tea'))
@@ -112,7 +112,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   )
 
   it.each(['before', 'after'])(
-    "does not resume a campaign that both an earlier file and the admin API paused (API pause %s the file's pause)",
+    'does not resume a campaign that was paused by both an earlier file and the admin API (the API call came %s that file)',
     { tags: 'long' },
     async (when) => {
       const { admin, restart, listed } = await start(fileOf('tea'))
@@ -131,7 +131,7 @@ describe('an ad server node that restarts with a catalog file', () => {
     [[], 'tea Active 5'],
     [['unknown'], 'tea Paused 5'],
   ])(
-    'resumes a campaign that an older release stored as paused only if no takedown is stored (takedowns: %j; result: %s)',
+    'resumes a campaign that an older release stored as paused, unless a takedown is also stored (takedowns: %j; result: %s)',
     async (takedowns, expected) => {
       const catalog = new Uint8Array(gzipSync(JSON.stringify(fileOf('tea', paused))))
       const state = { current: { revision: 1, catalog, takedowns }, imported: catalog }

@@ -4,7 +4,7 @@ import type { Line } from '../../apps/ad-server/src/shared/budget-protocol.ts'
 import { SpendJournal } from '../../apps/ad-server/src/shared/spend-journal.ts'
 import { JOURNAL, LEASE_ID, MIXED, SPEND, startBooks } from '../compat/ad-books.ts'
 
-it("SpendJournal immediately writes a lease's spend per creative and site if a member's older release cannot read a bare total", async () => {
+it("SpendJournal writes a lease's spend per creative and site at once if a member runs an older release that cannot read totals alone", async () => {
   await using t = await startBooks()
   const members = { ...MIXED }
   const journal = new SpendJournal(t.nodes[0].data, members)
@@ -91,7 +91,7 @@ it.each([
   },
 )
 
-it("SpendJournal also writes a lease's spend per creative and site once three writes of its total are unconfirmed", async () => {
+it("SpendJournal starts writing a lease's spend per creative and site after three unconfirmed writes of the lease's total", async () => {
   await using t = await startBooks()
   const journal = new SpendJournal(t.nodes[0].data, { ...MIXED, state: HEALTHY })
   journal.forgetSettled(t.clock.now())

@@ -230,7 +230,7 @@ it('an auctioneer repeats an auction with exponential backoff while a campaign d
 })
 
 it(
-  'ServeIndex removes a paused campaign from all of 450 slots, although that takes more than one batch',
+  'ServeIndex removes a paused campaign from all 450 slots that hold it, although that takes more than one batch',
   { tags: 'long' },
   async () => {
     await using t = await start([450])
@@ -283,7 +283,7 @@ it(
 )
 
 it(
-  'the index holds only as many top bids as candidatesMax allows, but a lower bid is served once those cannot pay',
+  'the serve index holds only the candidatesMax highest bids, but a lower bid is served once those campaigns cannot pay',
   { tags: 'long' },
   async () => {
     const poor = ['a', 'b'].map((id) =>

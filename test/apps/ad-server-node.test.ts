@@ -356,7 +356,7 @@ it(
 )
 
 it.each([true, false])(
-  'an ad server node that is cut off from its peers and the store is ready only if the readyWhenCutOff option is true (%s)',
+  'an ad server node that is cut off from its peers and from the store reports ready only if readyWhenCutOff is true (value: %s)',
   { tags: 'long' },
   async (readyWhenCutOff) => {
     const options = { arbiter: true, readyWhenCutOff }

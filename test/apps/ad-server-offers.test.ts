@@ -45,7 +45,7 @@ async function start(catalog = catalogWith(), nodes = 1) {
 }
 
 it(
-  'after a campaign is edited, each node that runs auctions requests one new bid from that campaign, and none from the others',
+  'after a campaign is edited, each node that runs auctions requests one new bid from that campaign, and none from other campaigns',
   { tags: 'long' },
   async () => {
     await using t = await start(catalogWith(), 3)
@@ -111,7 +111,7 @@ it.each([
   },
 )
 
-it('a node requests a new bid from a campaign as soon as its catalog entry changes, before its replicated record does', async () => {
+it("a node requests a new bid as soon as a campaign's catalog entry changes, without waiting for the campaign's replicated record", async () => {
   await using t = await start()
   vi.spyOn(t.node.directory, 'observe').mockReturnValue()
   await t.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
@@ -212,7 +212,7 @@ it(
   },
 )
 
-it("if a changed campaign's bid is lost, auctions finish without requesting it again, and a later retry gets the new price", async () => {
+it("if an edited campaign's bid is lost, the current auctions finish without it, and a later retry gets the new price", async () => {
   await using t = await start()
   const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
   t.node.load(catalogWith({ maxCpmMicros: 8e6 }))
@@ -244,7 +244,7 @@ it.each([
   ['category', { categories: ['food', 'sport'] }, { categories: ['sport'] }],
   ['site', { siteAllowlist: PAGES.map((_, i) => `site-${i}`) }, { siteAllowlist: ['site-3'] }],
 ])(
-  "a campaign's ad stays on a site that the campaign still targets when an edit narrows its targeting by %s",
+  "after an edit narrows a campaign's targeting by %s, its ad stays on a site that the campaign still targets",
   async (_, before, after) => {
     await using t = await start(catalogWith(before))
     // A campaign's record reaches the auctions after its entry in the catalog.

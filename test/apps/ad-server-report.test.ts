@@ -165,7 +165,7 @@ it(
   },
 )
 
-it('the report includes daily spend that a campaign charged under release 0.2.0, although that release stores no ledger', async () => {
+it('GET /reports includes spend that was charged under release 0.2.0, although that release stores no itemized ledger', async () => {
   const { admin, cluster } = await startAds(SHOES)
   const fresh = freshCampaign('adv|hats', 'x', 9)
   let state: CampaignState = {

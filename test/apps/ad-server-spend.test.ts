@@ -79,7 +79,7 @@ it.each([
   ['is still active', { status: 'Active', outstandingMicros: 1 }, 0],
   ['has an open lease', { outstandingMicros: 6_000 }, 4],
 ] as const)(
-  'after a campaign changes its advertiser, budget is held back while its entity under the old advertiser %s',
+  "after a campaign moves to a new advertiser, the campaign's spending is restricted while its entity under the old advertiser %s",
   async (_, reply, served) => {
     const ads = await startAds(scenarioOf(shoesOf('old')))
     await visit(ads, 20)
@@ -107,7 +107,7 @@ it('budget pacing counts the amount that a campaign spent under its previous adv
   expect(before + (await visit(ads))).toBeLessThanOrEqual(54)
 })
 
-it("a deleted campaign's reported spend includes its spend under a previous advertiser at once, and then stays constant", async () => {
+it('the spend reported for a deleted campaign includes what it spent under a previous advertiser, and does not change afterward', async () => {
   const ads = await startAds(scenarioOf(shoesOf('old')))
   await visit(ads, 5)
   await rename(ads, 'new')

@@ -56,7 +56,7 @@ it(
 )
 
 it(
-  'tombstones of settled leases and of removed index entries are not pruned while a member behaves like release 0.6',
+  'tombstones of settled leases and of removed index entries are not pruned while any member emulates release 0.6',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES)
@@ -190,7 +190,7 @@ it(
   },
 )
 
-it("a deleted campaign's record is dropped the day after its deletion, and the campaign is served if it is created again", async () => {
+it("a deleted campaign's replicated record is dropped the next day, and the campaign is served again if it is recreated", async () => {
   const ads = await startAds(SHOES)
   const { admin, node, wait } = ads
   const records = () => [0, 1, 2].map((i) => node(i).directory.size)

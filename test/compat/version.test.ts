@@ -10,7 +10,7 @@ import { COMMITS, isAtLeast } from './releases/releases.ts'
 const manifest = readFileSync(join(root, 'package.json'), 'utf8')
 
 // Otherwise two different tarballs would have the release's version.
-it("the checkout has a later version than the latest release, unless its packed files equal that release's", () => {
+it('the version in package.json is later than the latest release, unless no packed file has changed since that release', () => {
   const { version } = JSON.parse(manifest)
   const [release, commit] = Object.entries(COMMITS).at(-1)!
   const cure = 'run: npm run set-version -- X.Y.0-dev'

@@ -15,7 +15,7 @@ it('docs/reference/errors.md has one section for each union type of error codes'
 })
 
 it.each(unions)(
-  'docs/reference/errors.md gives a cause and an action for exactly the error codes of $heading',
+  'docs/reference/errors.md lists exactly the error codes that $heading defines, each with a cause and an action',
   ({ heading, codes }) => {
     const section = sections.find((each) => each.startsWith(`${heading}\n`)) ?? ''
     const explained = section.match(/(?<=^\| `)[A-Z_]+(?=` \| .{16,} \| .{11,} \|$)/gm)

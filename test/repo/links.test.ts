@@ -45,11 +45,11 @@ describe('the documentation pages', () => {
     }
   })
 
-  it('still exist if a released error message or tooltip links to them', () => {
+  it('still include every page that an error message or tooltip of a past release links to', () => {
     expect(RELEASED_LINKS.filter((target) => isBroken(target, 'README.md'))).toEqual([])
   })
 
-  it('exist if the source code or the project template links to them', () => {
+  it('include every page that the source code or the project template links to', () => {
     const template = readdirSync(join(root, 'packages/troupe/template'), {
       recursive: true,
       withFileTypes: true,

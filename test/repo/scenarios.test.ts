@@ -30,7 +30,7 @@ describe.each([
 ])('the scenario table in %s', (file, scenarios) => {
   const rows = rowsOf(file)
 
-  it('has more rows than the minimum that is set for that file', () => {
+  it('has more rows than the expected minimum', () => {
     expect(rows.length).toBeGreaterThan(scenarios)
   })
 

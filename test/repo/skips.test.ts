@@ -9,7 +9,7 @@ it.each([
   ['meets all requirements', true, [NAMESPACES, POSTGRES]],
   ['lacks the requirements that cannot be installed', false, [POSTGRES]],
 ])(
-  'CI accepts a skipped test only if it needs something that cannot be installed on the host (the host %s)',
+  'CI accepts a skipped test only if the test needs a feature that cannot be installed, such as user namespaces (case: the host %s)',
   (_, isMet, expected) => {
     const needs = NEEDS.map((need: object) => ({ ...need, isMet: () => isMet }))
     expect(unexcused([NAMESPACES, POSTGRES], needs)).toEqual(expected)

@@ -12,7 +12,7 @@ describe('the repository', () => {
     expect(violations(files)).toEqual([])
   })
 
-  it('creates PostgreSQL pools in test/ only in the shared pool helper and in three listed files that contain sample apps', () => {
+  it('constructs a PostgreSQL Pool under test/ only in the shared pool helper and in three sample apps', () => {
     const creators = files.filter(
       ({ path, text }) => path.startsWith('test/') && /new (pg\.)?Pool\(/.test(text),
     )
@@ -135,7 +135,7 @@ describe('the repository rules in tidy-rules.ts', () => {
     ['packages/actor/src', 1],
     ['packages/actor/src/cell', 0],
   ])(
-    'report a cycle of type imports except inside the actor cell folder (folder: %s; violations: %i)',
+    'report a cycle of type imports, except inside packages/actor/src/cell (folder: %s; violations: %i)',
     (folder, count) => {
       const found = violations([
         { path: `${folder}/actor-cell.ts`, text: "import type { B } from './turn.ts'\n" },

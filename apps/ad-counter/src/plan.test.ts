@@ -17,7 +17,7 @@ describe("the ad counter's request plan", () => {
     expect(new Set(plan.map(({ client }) => client))).toEqual(new Set(options.clients))
   })
 
-  it('for the offline round starts with two clients offline; one reconnects midway, and the other after the last request', () => {
+  it('starts the offline round with two clients offline; one reconnects midway, and the other after the last request', () => {
     const plan = offlinePlan(options)
     const [first, second] = plan
     const back = plan.flatMap((step, at) => (step.type === 'GoOnline' ? [[step.client, at]] : []))

@@ -64,7 +64,7 @@ const counted = (...counts: number[]): Played => ({
 })
 
 describe("the ad counter's round report", () => {
-  it("totals the ad views that were shown, counted, and shown beyond an ad's view limit", () => {
+  it("totals the ad views that were shown, those that were counted, and those that exceeded an ad's view limit", () => {
     expect(roundReport(round, played)).toMatchObject({
       requests: 5,
       shown: 4,

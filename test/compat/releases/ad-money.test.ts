@@ -141,7 +141,7 @@ describe.concurrent(
     })
 
     for (const { killed, other, isIdle, state } of crashesOf('current', 'released'))
-      it(`is recovered by a surviving ${other} node, to within about a second of traffic, after a ${killed} node crashes while ${state}`, async ({
+      it(`is recovered by a surviving node on the ${other} code, losing at most about 1.5 s of spend, after a ${killed} node crashes while ${state}`, async ({
         expect,
       }) => {
         const cluster = await openCluster(expect)
@@ -152,7 +152,7 @@ describe.concurrent(
       })
 
     for (const { killed, other, isIdle, state } of crashesOf('released', 'current'))
-      it(`is recovered by a new ${other} node, to within about a second of traffic, after all ${killed} nodes crash while ${state}`, async ({
+      it(`is recovered by a new node on the ${other} code, losing at most about 1.5 s of spend, after all ${killed} nodes crash while ${state}`, async ({
         expect,
       }) => {
         const cluster = await openCluster(expect)

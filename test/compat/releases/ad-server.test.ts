@@ -127,7 +127,7 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
   )
 
   it(
-    'forms one cluster with a node on the current code, which keeps the spend and serves ads after the old node stops',
+    'forms a cluster with a node on the current code, and that new node keeps the spend and serves ads after the old node stops',
     { timeout: 400_000 },
     async () => {
       const store = await newStore('PostgreSQL')
@@ -160,23 +160,19 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
     },
   )
 
-  it(
-    'prints only --json fields that the current version also prints',
-    { timeout: 400_000 },
-    async () => {
-      async function run({ checkout, project }: Side, flags: string) {
-        const command = join(checkout, 'apps/ad-server/bin/troupe-ad-server.js')
-        return await program(project, [process.execPath, command, ...flags.split(' ')]).ended
-      }
-      async function figuresOf(side: Side) {
-        const { code, output } = await run(side, '--nodes 1 --page-port 0 --rate 0 --for 1s --json')
-        expect(code, output).toBe(0)
-        return fieldsOf(JSON.parse(/^\{.*"campaigns".*/m.exec(output)![0]))
-      }
+  it('prints no field with --json that the current code omits', { timeout: 400_000 }, async () => {
+    async function run({ checkout, project }: Side, flags: string) {
+      const command = join(checkout, 'apps/ad-server/bin/troupe-ad-server.js')
+      return await program(project, [process.execPath, command, ...flags.split(' ')]).ended
+    }
+    async function figuresOf(side: Side) {
+      const { code, output } = await run(side, '--nodes 1 --page-port 0 --rate 0 --for 1s --json')
+      expect(code, output).toBe(0)
+      return fieldsOf(JSON.parse(/^\{.*"campaigns".*/m.exec(output)![0]))
+    }
 
-      expectKept(await figuresOf(released), await figuresOf(current), 'figures')
-      expect((await run(current, '--unknown')).code).toBe(2)
-      expect((await run(current, '--page-port 0 --catalog missing.json')).code).toBe(1)
-    },
-  )
+    expectKept(await figuresOf(released), await figuresOf(current), 'figures')
+    expect((await run(current, '--unknown')).code).toBe(2)
+    expect((await run(current, '--page-port 0 --catalog missing.json')).code).toBe(1)
+  })
 })

@@ -66,7 +66,7 @@ describe.each(Object.values(sidesOf('0.7.0')))(
       return (...args: string[]) => run([...args, '--url', url])
     }
 
-    it('sslrootcert=system reads a CA file that is literally named "system"', async () => {
+    it('sslrootcert=system in the store URL reads a CA file that is literally named "system"', async () => {
       const [port] = await freePorts(1)
       const server = await startPostgres(postgresPrograms()!, 'off', '127.0.0.1', port)
       onTestFinished(() => server.stop())
@@ -112,7 +112,7 @@ describe.each(Object.values(sidesOf('0.7.0')))(
       },
     )
 
-    it('troupe call follows a 308 redirect, and reaches the app once with its arguments and token', async () => {
+    it('troupe call follows a 308 redirect, and the app receives the call once, with the original arguments and token', async () => {
       const calls: unknown[] = []
       const url = await proxy((request, response) => {
         if (!request.url?.startsWith('/moved/'))

@@ -57,7 +57,7 @@ async function cluster(
   return { t, disks, data: (i: number) => DistributedData.get(t.nodes[i]!.system) }
 }
 
-it('an expired ORSet can be restored by merging its saved state, and also keeps an element added in the same update', async () => {
+it('an expired ORSet can be restored by merging its saved state, and an element added in the same update is kept too', async () => {
   const Cart = ORSetKey.create<string>('cart')
   const { t, data } = await cluster({ expireAfterMs: { cart: 10_000 } })
   let saved: Uint8Array = new Uint8Array()
@@ -133,7 +133,7 @@ it('grantOnDemand works when it is passed a Proxy that wraps DistributedData', a
   end()
 })
 
-it("a leaving node's share of a BoundedCounter (its rights) passes to the youngest node if all nodes use grantOnDemand", async () => {
+it("a leaving node's spendable share of a BoundedCounter passes to the youngest node if all nodes use grantOnDemand", async () => {
   const t = await TestCluster.start({
     start: ({ system }) => void grantOnDemand(DistributedData.get(system), Stock),
   })
@@ -149,7 +149,7 @@ it.each([
   ['the default', undefined],
   ['a custom backoff', SupervisorStrategy.restartWithBackoff({ minMs: 50, maxMs: 500 })],
 ])(
-  'a subscriber to replicated data that throws during an outage gets the current value soon afterward (supervision: %s)',
+  'a subscriber that throws on a replicated value during an outage gets that value again soon after the outage (supervision: %s)',
   async (_, strategy) => {
     let [isDown, applied] = [true, '']
     const Pricer = actor<{ value: { value?: string } }>('pricer', ({ data }) => {

@@ -136,7 +136,7 @@ describe('a request with `attempts` above 1, as in release 0.7.0', () => {
     expect(await reply).toBe('rate')
   })
 
-  it('takes the same virtual time as in release 0.7.0, and so do majority writes and reads', async () => {
+  it('takes the same virtual time as in release 0.7.0 when it is followed by a majority write and a majority read', async () => {
     const Visits = GCounterKey.create('visits')
     const desk = EntityType.create('desk', () => worker(() => 1))
     await using t = await testApp(defineApp({ name: 'shop', entities: { desk } }), { seed: 7 })
@@ -175,7 +175,7 @@ it('a reply can contain the same remote actor ref twice, and both copies equal t
 })
 
 describe('a CRDT', () => {
-  it('ignores an assignment to `value` in sloppy mode, and throws a TypeError if Object.assign sets `value`', () => {
+  it('silently ignores an assignment to `value` in non-strict JavaScript, but throws a TypeError if Object.assign sets `value`', () => {
     const register = LWWRegister.create<number>(clock('a'))
     runInThisContext('(register) => register.set(register.value = 2)')(register)
     expect(register.value).toBe(2)
@@ -262,7 +262,7 @@ describe('exploreApp with randomRuns', () => {
     expect(result).toEqual({ runs: 2 })
   })
 
-  it('finds a race condition in the same run ("random-4") as release 0.7.0 did', async () => {
+  it('finds a race condition in the run named "random-4", just as release 0.7.0 did', async () => {
     const search = exploreApp(
       app,
       { nodes: 1, faults: [], randomRuns: 50 },

@@ -7,7 +7,7 @@ import { crdtTypes, GCounter, HybridClock } from 'troupe/crdt'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 
-it('a test in strict mode is not failed by a partition that has no effect, or by an awaitAssert callback that returns false', async () => {
+it("a test with strict: 'warnings' still passes if a partition has no effect or an awaitAssert callback returns false", async () => {
   await using t = await testApp(defineApp({ name: 'shop' }), { nodes: 1, strict: 'warnings' })
   t.network.partition(['a'])
   expect(await t.createProbe().awaitAssert(() => false)).toBe(false)

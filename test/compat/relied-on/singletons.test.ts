@@ -136,7 +136,7 @@ it('a singleton that polls endlessly with pipeToSelf stops within about half of 
   expect(isInTime).toBe(true)
 })
 
-it('a node buffers 1,000 messages for a singleton while no member has the required role, and the rest become dead letters', async () => {
+it('a node buffers 1,000 messages for a singleton while no member has the required role, and further messages become dead letters', async () => {
   await using office = await started(() => Behaviors.empty as Behavior<number>, { role: 'clerk' })
   const { counts } = office.t.nodes[1].system.deadLetters
   for (let n = 0; n < 1_500; n++) {

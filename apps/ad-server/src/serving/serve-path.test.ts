@@ -156,7 +156,7 @@ function shown(decision: Decision): (string | undefined)[] | string {
 }
 
 it(
-  "NodeServing does not let a new campaign that reuses a removed campaign's table index spend that campaign's lease",
+  "NodeServing does not let a new campaign spend a removed campaign's lease, even if the new campaign reuses the same table index",
   { tags: 'long' },
   () => {
     const node = new Fixture(false).show('top', view('a')).pay('adv|a', 100_000)
@@ -224,7 +224,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
       expect(node.decide().type).toBe('NoContent')
     })
 
-    it('charges the floor price when the only rival has lowered its bid below the floor', () => {
+    it('charges the floor price when the only competing campaign has lowered its bid below the floor', () => {
       const node = fixture().show('top', view('a'), view('b')).pay('adv|a', 100_000)
       node.directory.observe(record('adv|b', { maxCpmMicros: 999_999, revision: 2 }))
 
@@ -272,7 +272,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
       expect(shown(node.decide())).toEqual(['rich'])
     })
 
-    it('returns no ad, with the reason "warmup" while the first budget lease is pending and "budget" after it is refused', () => {
+    it('returns no ad, with the reason "warmup" while the first budget lease is pending, and "budget" once that lease is refused', () => {
       const node = fixture().show('top', view('a'))
       expect(shown(node.decide())).toBe('warmup')
 
@@ -282,7 +282,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
       expect(shown(node.decide())).toBe('budget')
     })
 
-    it('charges the floor price without a rival, and no more than the bid with a rival', () => {
+    it("charges the floor price if there is no competing bid, and otherwise no more than the winner's bid", () => {
       const alone = fixture().show('top', view('a')).pay('adv|a', 100_000).decide()
       const rivals = fixture()
         .show('top', view('a', { cpmMicros: 5_000_000 }), view('b', { cpmMicros: 5_000_000 }))
@@ -361,7 +361,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
     ['paced', { spentMicros: 500_000_000 }],
     ['budget', { isExhausted: true }],
   ])(
-    'neither serves a campaign that is paced or out of budget nor lets it set the price (reason: %s)',
+    'does not serve a campaign that is throttled by pacing or out of budget, and its bid does not affect the price (reason: %s)',
     (reason, state) => {
       const node = fixture()
         .show('top', view('a', { cpmMicros: 90_000_000 }))
@@ -391,7 +391,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
     expect([price(node.decide()), price(node.decide())]).toEqual([2_000, 4_500])
   })
 
-  it("counts the node's own spend since the last campaign record when it decides whether to pace a campaign", () => {
+  it("includes what this node has spent since the campaign's last published record when it decides whether to throttle the campaign", () => {
     const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
     node.directory.observe(record('adv|a', { budgetMicros: 10_000, revision: 2 }))
     // The plan allows 11.6 % of the budget by now, and an ad costs 10 %.

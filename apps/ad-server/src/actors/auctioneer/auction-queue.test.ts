@@ -23,7 +23,7 @@ it('AuctionQueue runs at most two auctioneers at once, and starts the next waiti
   expect(started()).toBe('abcd')
 })
 
-it('AuctionQueue moves a waiting auctioneer to the front when it joins again as urgent, and starts it only once', () => {
+it('AuctionQueue moves a waiting auctioneer to the front if it is enqueued again as urgent, and starts it only once', () => {
   const { join, leave, started } = queueOf('abcd')
   for (const name of 'abcd') join(name)
   join('d', true)

@@ -40,7 +40,7 @@ describe('runAuction', () => {
     expect(winners(bids, { floorCpmMicros: 0 })).toEqual(['at', 'below'])
   })
 
-  it("accepts a bid only if its creative fits the slot's size and its category is among the page's top three", () => {
+  it("accepts a bid only if the creative fits the slot's size and the bid's category is one of the page's top three", () => {
     expect(
       winners([
         bid('third', 9_000, { category: 'c' }),

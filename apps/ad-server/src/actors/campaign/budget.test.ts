@@ -152,7 +152,7 @@ describe('Budget leases', () => {
     ).toBe(1)
   })
 
-  it('reserve leases (isReserve) together take at most half of the remaining budget, and last for reserveTtlMs', () => {
+  it('leases requested with isReserve together take at most half of the remaining budget, and last for reserveTtlMs', () => {
     const budget = budgetOf(600_000)
     const reserve = (nodeId: string, leastMicros = PRICE) =>
       wish({ nodeId, wantMicros: 1e6, leastMicros, servingNodes: 3, isReserve: true })
@@ -167,7 +167,7 @@ describe('Budget leases', () => {
     expect(next.recoverLeases(end, nobodyLives).reply.leases).toBe(3)
   })
 
-  it('each reserve lease (isReserve) takes half of the budget that is still free, so some budget always remains', () => {
+  it('each lease requested with isReserve takes half of the budget that is still free, so some budget always remains', () => {
     const budget = budgetOf(800_000)
     const reserve = (nodeId: string) =>
       wish({ nodeId, wantMicros: 1e6, servingNodes: 1, isReserve: true })
@@ -177,7 +177,7 @@ describe('Budget leases', () => {
     ])
   })
 
-  it('reported spend is charged to its creative and site once, and spend without itemized lines is charged to an empty id', () => {
+  it('reported spend is charged once to its creative and site, and spend that is not itemized is charged to empty creative and site ids', () => {
     const charges: unknown[] = []
     const open = (state: BudgetState) =>
       new Budget(state, 0, undefined, (charge) => charges.push(Object.values(charge).slice(1)))
@@ -295,7 +295,7 @@ describe('Budget', () => {
   )
 })
 
-it('Budget treats the beaconedMicros field of an open lease stored by release 0.1.0 as already spent', () => {
+it('Budget counts the beaconedMicros amount as already spent when it loads an open lease that release 0.1.0 stored', () => {
   const lease = {
     leaseId: 'inc~1',
     nodeId: 'n',

@@ -144,7 +144,7 @@ describe('planPut', () => {
     expect(views.get('a')?.cpmMicros).toBe(2_000_000)
   })
 
-  it('rewrites an entry only if it has changed or half of its TTL has passed', () => {
+  it("rewrites an entry only if the candidate has changed or half of the entry's TTL has passed", () => {
     const fresh = bucketsOf(view('a', { expiresAtMs: 351 }))
     const aging = bucketsOf(view('a', { expiresAtMs: 350 }))
 
@@ -216,7 +216,7 @@ describe('planRemove', () => {
     expect([...after(current, planRemove(current, seen)).keys()]).toEqual(['b'])
   })
 
-  it('keeps an entry that was rewritten after the version given in the request, even by a node whose clock is behind', () => {
+  it('keeps an entry that is newer than the version in the removal request, even if a node whose clock is behind wrote it', () => {
     const versions = new VersionClock()
     versions.observe(5)
     const current = bucketsOf(view('a', { version: versions.next(1) }))

@@ -11,7 +11,7 @@ function started() {
   return schedule
 }
 
-it('TombstoneSchedule.takeDue returns each bucket once a minute, with a cutoff time that does not depend on the call rate', () => {
+it('TombstoneSchedule.takeDue returns each bucket once a minute, with the same pruning cutoff however often takeDue is called', () => {
   const [steady, stalled] = [started(), started()]
   const calls = Array.from({ length: 120 }, (_, i) => steady.takeDue(START_MS + 500 * (i + 1)))
 
@@ -25,7 +25,7 @@ it('TombstoneSchedule.takeDue returns each bucket once a minute, with a cutoff t
   expect(Math.max(...calls.map((due) => due.length))).toBeLessThan(30)
 })
 
-it('TombstoneSchedule makes a bucket due again within two seconds, with the same cutoff time, when it is added again', () => {
+it('TombstoneSchedule.add makes a bucket that was just taken due again within two seconds, with the same pruning cutoff', () => {
   const schedule = started()
   const [name, cutoffMs] = schedule.takeDue(START_MS + 1_000)[0]!
   schedule.add(name)

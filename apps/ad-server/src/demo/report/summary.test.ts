@@ -83,7 +83,7 @@ describe("the demo's summary of all nodes", () => {
     expect(summary.decisionMs.p99 / 100).toBeCloseTo(1, 1)
   })
 
-  it("takes each campaign's spend and budget from the running node that has the highest revision", () => {
+  it("takes each campaign's spend and budget from the running node that reports the campaign's highest revision", () => {
     const summary = summaryOf(
       node('node-1', {
         stats: stats({

@@ -119,7 +119,7 @@ describe('replayDrive', () => {
     expect(urls).toEqual([...walk, ...walk])
   })
 
-  it("sets a campaign's hourly bids to the exchange's recorded CPM for that hour", () => {
+  it("sets a campaign's bid for each hour to the CPM that the ad exchange recorded for that hour", () => {
     const friday = Date.UTC(2015, 1, 27)
     const bidsOn = (at: number) => drive.scenarioOn(at).campaigns[0]?.cpmMicrosByHour
 

@@ -131,7 +131,7 @@ describe('spending from a budget lease', () => {
     expect(leases.leftMicros).toBe(0)
   })
 
-  it('stops marginMs before the lease expires', () => {
+  it('stops once the lease is within marginMs of its expiry', () => {
     const leases = purseWith(4)
 
     expect(leases.spend(PRICE, TTL - settings.marginMs - 1)).toBe('L1')

@@ -19,7 +19,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 90 * MINUTE)).toEqual([0, 0])
   })
 
-  it('records a click under the minute when it arrives, so the click is still counted after its impression has expired', () => {
+  it('records a click at the time of the click, so it is still counted after its impression has expired', () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.click('a', 50 * MINUTE)
