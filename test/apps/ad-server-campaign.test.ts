@@ -196,10 +196,10 @@ describe('CampaignEntity', () => {
   })
 
   it.each([
-    ['not while the node keeps reporting', 'reports', 1_000],
-    ["when the node's reports stop", 'silent', 3_000],
-    ['immediately when the node leaves the cluster', 'lost', 3_000],
-    ['before the day ends', 'midnight', 3_000],
+    ['the journal is ignored while the node keeps reporting', 'reports', 1_000],
+    ["the journal is used when the node's reports stop", 'silent', 3_000],
+    ['the journal is used at once when the node leaves the cluster', 'lost', 3_000],
+    ['the journal is used when the day ends', 'midnight', 3_000],
   ])(
     "charges a lease from the spend journal only when it cannot wait for the node's next spend report: %s",
     async (_, event, expectedMicros) => {

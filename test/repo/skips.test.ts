@@ -7,7 +7,7 @@ const POSTGRES = 'test/processes/stores/postgres-store.test.ts > PostgreSQL > op
 
 it.each([
   ['meets all requirements', true, [NAMESPACES, POSTGRES]],
-  ['lacks the requirements that cannot be installed', false, [POSTGRES]],
+  ['lacks a feature that cannot be installed', false, [POSTGRES]],
 ])(
   'CI accepts a skipped test only if the test needs a feature that cannot be installed, such as user namespaces (case: the host %s)',
   (_, isMet, expected) => {

@@ -44,10 +44,10 @@ it.each(['a handover', 'a throw'])(
 )
 
 it.each([
-  ['it stops just within stopTimeoutMs', 9_500, false],
-  ['it stops a second after a forced stop', 1_000, true],
-  ['it stops two seconds after a forced stop', 2_000, true],
-  ['it stops after 20 s', 20_000, false],
+  ['the child stops just within stopTimeoutMs', 9_500, false],
+  ['the child stops a second after a forced stop', 1_000, true],
+  ['the child stops two seconds after a forced stop', 2_000, true],
+  ['the child stops after 20 s', 20_000, false],
 ])(
   "a singleton's PostStop handler can flush its stash during a handover, even if a child is slow to stop: %s",
   async (_, closeMs, hangs) => {

@@ -82,7 +82,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
   })
 
   it.each([
-    ['wrong values', (i: number) => ({ url: `page ${i}`, weight: 0, size: 1 }), 'pages[0].url: '],
+    ['invalid values', (i: number) => ({ url: `page ${i}`, weight: 0, size: 1 }), 'pages[0].url: '],
     ['the same URL', () => page(0), 'pages[1].url: "/0" is already in use'],
   ])(
     'reports only the first ten errors if every page entry in a large catalog has %s',

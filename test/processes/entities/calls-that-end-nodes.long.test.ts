@@ -100,8 +100,8 @@ it('a call whose timer callback crashes nodes of troupe dev is rejected with CAL
 })
 
 it.each([
-  ['its nested call', 'delegate', {}],
-  ["its entity's tags function", 'reset', { 'troupe-retry': '1' }],
+  ['a nested entity call', 'delegate', {}],
+  ["the entity's tags function", 'reset', { 'troupe-retry': '1' }],
 ])(
   'the retry of a call is rejected with CALL_ENDS_NODE if the first attempt crashed a node while running %s',
   async (_, method, firstHeaders) => {
