@@ -7,7 +7,7 @@ const succeeds = (command, ...args) => spawnSync(command, args).status === 0
 /** What no installation can give a host, and the tests that need it. */
 export const NEEDS = [
   {
-    tests: [/\/coordination\/folder-store\.test\.ts > on Windows, /],
+    tests: [/\/coordination\/folder-store\.test\.ts > FolderRecords\.swap on Windows /],
     isMet: () => process.platform === 'win32',
   },
   {
@@ -23,13 +23,13 @@ export const NEEDS = [
     isMet: () => succeeds('unshare', '-Urm', 'true'),
   },
   {
-    tests: [/\/container-folder\.long\.test\.ts > a folder that a node with the same process id /],
+    tests: [/\/container-folder\.long\.test\.ts > .* with the same process ID/],
     isMet: () => succeeds('unshare', '-Urpf', 'true'),
   },
   {
     tests: [
       /\/private-net\.long\.test\.ts > /,
-      /\/troupe-start\.long\.test\.ts > .* with only IPv6/,
+      /\/troupe-start\.long\.test\.ts > .* on an IPv6-only network/,
     ],
     // The kernel may also lack nftables.
     isMet: () =>
@@ -45,7 +45,7 @@ export const NEEDS = [
     isMet: () => process.getuid?.() === 0,
   },
   {
-    tests: [/\/platforms\.long\.test\.ts > gives Temporal\.Now /],
+    tests: [/\/platforms\.long\.test\.ts > Temporal\.Now returns /],
     isMet: () =>
       'Temporal' in globalThis ||
       succeeds(process.execPath, '--harmony-temporal', '-e', 'Temporal'),

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 // @ts-expect-error the scripts have no types
 import { NEEDS, unexcused } from '../../scripts/lib/skips.mjs'
+import { sourcesIn } from './repository.ts'
 
 const NAMESPACES = 'test/processes/cluster/private-net.long.test.ts > three processes > heal'
 const POSTGRES = 'test/processes/stores/postgres-store.test.ts > PostgreSQL > opens'
@@ -15,3 +16,13 @@ it.each([
     expect(unexcused([NAMESPACES, POSTGRES], needs)).toEqual(expected)
   },
 )
+
+it('each pattern for an excusable skip names a test file and a title in it', () => {
+  const files = sourcesIn(['packages', 'test'])
+  const patterns: RegExp[] = NEEDS.flatMap(({ tests }: { tests: RegExp[] }) => tests)
+  const stale = patterns.filter(({ source }) => {
+    const [file, title] = source.split(' > ').map((part) => new RegExp(part))
+    return !files.some(({ path, text }) => file!.test(path) && title!.test(text))
+  })
+  expect(stale).toEqual([])
+})

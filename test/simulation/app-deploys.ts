@@ -86,7 +86,7 @@ export async function simulateDeploys(options: SimulateAppOptions) {
   const reached: Record<string, number> = {}
   const count = (situation: string) => void (reached[situation] = (reached[situation] ?? 0) + 1)
   const releases = [1, 2, 3, 4].map(releaseOf)
-  const name = 'loses no confirmed change in deploys and rollbacks, and find agrees with the states'
+  const name = 'deploys and rollbacks lose no confirmed change'
   await simulateBoth(releases[0]!, { name, logger: complaints().logger, ...options }, async (t) => {
     const { random } = t
     /** By entity, then by operation: the release that has confirmed it, or undefined while it is in doubt. */
