@@ -10,9 +10,9 @@ export interface EdgeOptions<Node = unknown> {
   readonly read?: readonly (AnyKey | EdgeView)[]
   /** The GCounter and PNCounter keys that clients may update. They become durable. Default: none. */
   readonly write?: readonly AnyKey[]
-  /** Decides a new connection's access, within 10 seconds. */
+  /** Decides a new connection's access. Must finish within 10 seconds. */
   authorize(client: EdgeCredentials, node: Node): EdgeAccess | Promise<EdgeAccess>
-  /** The origins of other sites whose pages may connect, or `'*'` for all. Default: none. */
+  /** The origins of other sites whose pages may connect. `['*']` allows all. Default: none. */
   readonly origins?: readonly string[]
   /** The connection limit per node. Default 10,000. */
   readonly clientsMax?: number
@@ -35,7 +35,8 @@ export interface EdgeCredentials {
 }
 
 /**
- * A client's permissions: `false` rejects it, `true` allows all listed keys, and a function decides per read and write.
+ * A client's permissions. `false` rejects the client, `true` allows all keys in `EdgeOptions`, and a function decides
+ * for each read and write.
  */
 export type EdgeAccess = boolean | ((key: string, access: 'read' | 'write') => boolean)
 
@@ -44,7 +45,10 @@ export interface Exposed {
   readonly from?: Derived<unknown>
 }
 
-/** Creates a lookup by name in the `read` or `write` option. An exact name wins, then the longest pattern. */
+/**
+ * Returns a function that finds a key's entry in the `read` or `write` option. An exact name wins, then the longest
+ * pattern.
+ */
 export function exposedBy(
   entries: EdgeOptions['read'] = [],
 ): (name: string) => Exposed | undefined {

@@ -1,9 +1,9 @@
 /**
  * The protocol between an edge replica and a node: one message in each binary WebSocket frame.
  *
- * After Hello and Welcome the client opens a numbered channel for each key that it reads or writes.
- * CRDT state only travels to the client. The client sends the totals of its own counter slots, which is
- * idempotent, and proves that a slot is its own with the secret whose hash is the replica id.
+ * After Hello and Welcome, the client opens a numbered channel for each key that it reads or writes. Only the node
+ * sends CRDT state. The client sends its own counter totals, so uploads are idempotent. The client proves ownership of
+ * its replica id by sending the secret whose hash is that id.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { utf8ToBytes } from '@noble/hashes/utils.js'
@@ -30,7 +30,7 @@ export const FRAMES_PER_SECOND = 1_000
 export const FRAME_BURST = 5_000
 export const READS_MAX = 1_000
 export const WRITES_MAX = 200
-/** The most that one client can count in one key. Far below 2^53, so that sums stay exact. */
+/** The highest count of one client replica in one key. Far below 2^53, so that sums stay exact. */
 export const COUNT_MAX: number = 2 ** 44
 
 export { Close } from '../sockets/platform.ts'
@@ -60,7 +60,8 @@ export type ToNode =
   | (Opening<'OpenRead'> & { readonly cursor: Cursor | undefined })
   | (Opening<'OpenWrite'> & { readonly secret: string })
   /**
-   * Uploads the client's counter total, one at a time per channel. `wasStored` means an earlier upload was confirmed.
+   * Uploads the client's counter total. A channel allows one upload at a time. `wasStored` means that an earlier upload
+   * was confirmed.
    */
   | (OnChannel<'Write'> & { readonly total: Counts; readonly wasStored: boolean })
   | OnChannel<'Close'>
@@ -84,7 +85,7 @@ export type ToClient =
   | OnChannel<'Absent'>
   /** Confirms that a majority has stored the write. `held` is the node's count for this client. */
   | (OnChannel<'Stored'> & { readonly held: Counts })
-  /** Reports that the client's stored count is gone: the key was deleted, or the client's replica retired. */
+  /** Reports that the cluster no longer has the client's confirmed count, for example because the key was deleted. */
   | OnChannel<'Forgotten'>
   | (OnChannel<'Refused'> & { readonly code: Refusal })
 
@@ -102,8 +103,8 @@ export const cursorCodec: Codec<Cursor> = record({
 })
 
 /**
- * Reads and checks the protocol version. It leads Hello and Welcome, so a mismatch fails before other fields are
- * decoded.
+ * The codec of the protocol version. The version comes first in Hello and Welcome, so a mismatch is detected before
+ * other fields are decoded.
  */
 const version: Codec<number> = {
   write: (writer, value) => writer.uint(value),
@@ -148,7 +149,7 @@ export function replicaIdOf(secret: string): string {
   return `edge-${btoa(String.fromCharCode(...sha256(utf8ToBytes(secret)).subarray(0, 12)))}`
 }
 
-/** Checks whether clients may write the key. Only counters keep each replica's writes separate. */
+/** Checks for a type that clients may write. These counters keep each replica's writes separate. */
 export function isWritable({ type }: AnyKey): boolean {
   return type.typeName === 'GCounter' || type.typeName === 'PNCounter'
 }
@@ -159,8 +160,8 @@ export function isKey(value: unknown): value is AnyKey {
 }
 
 /**
- * Returns a checksum that reveals whether a client missed a removal whose tombstone is gone. An LWWMap uses its size,
- * because its digest depends on the node's clock.
+ * Returns a checksum to detect that a client missed a removal whose tombstone was since pruned. An LWWMap's checksum is
+ * its size, because its digest depends on the node's clock.
  */
 export function checkOf(value: Crdt): string {
   return value.compareRemovalsSince && 'size' in value

@@ -1,8 +1,6 @@
 import { hasFields } from '../api/defaults.ts'
 
-/**
- * Calls `onAssign` on the first assignment to each of `fields` or their nested fields, even if the value is unchanged.
- */
+/** Calls `onAssign` the first time that each of `fields`, or a nested field, is assigned, even to an equal value. */
 export function watchAssignments(
   value: unknown,
   fields: readonly string[],

@@ -1,15 +1,15 @@
 /**
- * Detects an overloaded queue, as opposed to a burst or a long queue that meets its deadlines. Pure. Times are
+ * Distinguishes an overloaded queue from a burst, or from a long queue that meets its deadlines. Pure. Times are
  * monotonic.
  *
  * The backlog is *standing* when every call started in the last two seconds had to wait, and more calls arrived
  * meanwhile. Without new arrivals, dropping late calls would not help.
  *
- * It is *shedding* from the first dropped call until two seconds pass without one. Only then does it refuse calls by
- * estimated wait, and it keeps standing even if shedding empties the queue.
+ * The backlog is *shedding* from the first dropped call until two seconds pass without a drop or refusal. Only then are
+ * calls refused by estimated wait. A shedding backlog keeps standing even if the queue empties.
  *
- * It is *growing* when arrivals exceed runs in three periods of at least a second each. A single burst, or a fixed
- * number of callers awaiting replies, can make it stand but not grow.
+ * The backlog is *growing* when arrivals exceed runs in three periods of at least a second each. A single burst, or a
+ * fixed number of callers awaiting replies, does not cause growth.
  */
 export class Backlog {
   /** When the current streak of waiting calls began, or Infinity if there is none. */
@@ -23,7 +23,7 @@ export class Backlog {
   #periodStartedAt = 0
   #periodArrivals = 0
   #periodRuns = 0
-  /** Counts periods in which the queue grew. Any other period halves it, so one lull does not end an overload. */
+  /** Counts periods in which the queue grew. Other periods halve the count, so one lull does not end an overload. */
   #growth = 0
 
   get isGrowing(): boolean {
@@ -39,7 +39,7 @@ export class Backlog {
   /** Records that a call left the queue, to run or be dropped. */
   started(arrivedAt: number, now: number, runs: boolean): void {
     const hasWaited = now - arrivedAt >= WAIT_MS_MIN
-    // A call that arrived after the previous start means that the queue was empty.
+    // If this call arrived after the previous call started, the queue was empty in between.
     const continues = hasWaited && this.#since < Infinity && arrivedAt <= this.#lastStartAt
     if (continues || this.isShedding(now)) {
       const gapMs = now - Math.max(this.#lastStartAt, arrivedAt)
@@ -73,7 +73,7 @@ export class Backlog {
     return this.isStanding(now) && now - arrivedAt >= WAIT_MS_MIN && continues
   }
 
-  /** Decides whether to refuse a new call because waiting behind `calls` others would use nearly all of `leftMs`. */
+  /** While shedding, refuses a new call if waiting behind `calls` others would use most of `leftMs`. */
   refuses(calls: number, leftMs: number, now: number): boolean {
     if (calls === 0 || !this.isShedding(now)) return false
     const waitMs = (calls * this.#runMs) / Math.max(this.#runs, 1)

@@ -12,7 +12,6 @@ import { DeliveryLimit } from './work/delivery-limit.ts'
 
 export interface Resident extends Holder {
   readonly holding: Holding
-  /** The last use, in monotonic time. */
   readonly usedAt: number
   report(now: number): EntityLoad
 }
@@ -63,14 +62,14 @@ export class Budget {
     this.deliveries = new DeliveryLimit(0.75 * this.waitingBytesMax)
   }
 
-  /** Whether the memory of waiting calls has reached `waitingBytesMax`. */
+  /** Whether waiting calls have exhausted their memory budget. */
   get isFull(): boolean {
     return this.#use >= 1
   }
 
   /**
-   * Decides whether to refuse a request for lack of memory. Without `addsToBacklog`, the threshold is higher, and
-   * applies only if the heap is short or the app set `waitingBytesMax`.
+   * Decides whether to refuse a request for lack of memory. If `addsToBacklog` is false, the threshold is higher, and
+   * applies only if the heap is nearly exhausted or the app set `waitingBytesMax`.
    */
   refuses(addsToBacklog: boolean): boolean {
     if (addsToBacklog) return this.isFull
@@ -86,18 +85,16 @@ export class Budget {
   refusesSubscription(): boolean {
     const { heapBytes, heapUsed } = this.#resources
     if (this.subscribedBytes >= this.memory.bytesMax) return this.#isHeapShort()
-    // Also measure the heap, because estimates miss the state copies kept for subscribers.
+    // Also measure the heap, because estimates omit the copies of state that are kept for subscribers.
     return this.subscribedBytes >= heapBytes / 3 && heapUsed() >= NEARLY_FULL * heapBytes
   }
 
-  /** Admits a client's read, or throws OVERLOADED. */
   admit(): void {
     if (!this.refuses(false)) return
     this.shed.budget++
     throw overloaded(NODE_FULL)
   }
 
-  /** Marks an entity as recently used, and records its size. */
   use(entity: Resident, hasState: boolean, bytes: number): void {
     this.memory.lent = Math.max(this.waiting.bytes - this.waitingBytesMax, 0)
     this.memory.use(entity.holding, hasState ? 'Stored' : 'Empty', bytes)
@@ -112,8 +109,8 @@ export class Budget {
   }
 
   /**
-   * Returns a promise for entity loads to await while too many entities are still passivating. Queries and
-   * subscriptions bypass mailboxes, so their loads could otherwise fill the heap.
+   * If too many entities are still passivating, returns a promise that entity loads must await. Loads for queries and
+   * subscriptions bypass mailboxes, and could otherwise fill the heap.
    */
   roomForLoad(): Promise<void> | undefined {
     if (this.#loadsPause === undefined && this.#isPassivationBehind) {
@@ -141,7 +138,6 @@ export class Budget {
     }
   }
 
-  /** Returns the five busiest entities and five longest queues. */
   loads(): { busiest: EntityLoad[]; longestQueues: EntityLoad[] } {
     const now = this.#timers.elapsed()
     const loads: EntityLoad[] = []
@@ -164,7 +160,7 @@ export class Budget {
     return this.#passivatingBytes > this.#resources.heapBytes / 32
   }
 
-  /** The used fraction of `waitingBytesMax`. Entity memory far beyond `memoryBytesMax` also counts. */
+  /** The used fraction of `waitingBytesMax`. Entity memory far above `memoryBytesMax` is added to the usage. */
   get #use(): number {
     const { waiting, memory } = this
     if (waiting.bytes === 0) return 0
@@ -173,7 +169,8 @@ export class Budget {
   }
 
   /**
-   * Checks both estimated and measured heap use: estimates miss app data, and measurements miss the young generation.
+   * Checks whether the heap is running out, by estimate or by measurement. Estimates omit app data, and measurements
+   * omit the young generation.
    */
   #isHeapShort(): boolean {
     const { heapBytes, heapUsed } = this.#resources
@@ -196,7 +193,6 @@ export class Budget {
     })
   }
 
-  /** Periodically passivates idle stateless entities until none are left. */
   async #sweep(): Promise<void> {
     for (let hasMore = true; hasMore && !this.#timers.isStopped;) {
       await this.#timers.idle(EMPTY_MS)
@@ -218,7 +214,7 @@ export function overloaded(reason: string): TroupeError {
 
 export const NODE_FULL = 'too many calls are waiting on the node'
 const REFUSES_ALL = 1.25
-/** The used fractions of the heap at which it counts as short of space or nearly full. */
+/** These three thresholds are fractions of the heap limit. */
 const SHORT_ESTIMATED = 0.55
 const SHORT_MEASURED = 0.75
 const NEARLY_FULL = 0.85
@@ -228,5 +224,5 @@ const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024
 /** A stateless entity is passivated after one to two idle periods of this length. */
 const EMPTY_MS = 3_000
-/** How many recently used entities a load report examines, to keep it fast. */
+/** How many stored entities, and how many stateless ones, a load report examines. This keeps it fast. */
 const REPORTED_MAX = 10_000

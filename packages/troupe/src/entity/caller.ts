@@ -50,7 +50,7 @@ interface OpenCall {
   /** The current attempt's message, or undefined between attempts. */
   message: Call | undefined
   resendAt: number
-  /** Whether the entity has been asked about this call since `resendAt` was set. */
+  /** Whether the entity has been probed for this call since the call was last sent or confirmed. */
   isProbed: boolean
   /** Whether the entity replied that it does not have this call. */
   isMissing: boolean
@@ -58,7 +58,7 @@ interface OpenCall {
   unanswered: number
   /** When the call's client stops waiting. Undefined if the call is exempt from load shedding. */
   expiresAt: number | undefined
-  /** Checks whether the client has disconnected. Cleared once the entity is notified. */
+  /** Checks whether the client has disconnected. Cleared once the entity is told of the disconnection. */
   hasHungUp: (() => boolean) | undefined
   readonly bytes: number
 }
@@ -98,7 +98,10 @@ export class Caller {
     return this.#open.size === 0
   }
 
-  /** Returns an entity's load. `share` is its open calls' memory, relative to the average entity with open calls. */
+  /**
+   * Returns an entity's load. `share` is the memory of its open calls, divided by the average over entities with open
+   * calls.
+   */
   loadOf(type: string, id: string, now: number): { share: number; isBacklog: boolean } {
     const open = this.#open.get(qualified(this.types.get(type)?.definition.name ?? type, id))
     if (open === undefined) return { share: 0, isBacklog: false }
@@ -129,7 +132,6 @@ export class Caller {
     this.#hasWarnedOfUser = true
   }
 
-  /** Validates a call and builds its request, with the arguments encoded. */
   prepare(
     type: string,
     id: string,
@@ -173,7 +175,7 @@ export class Caller {
   }
 
   /**
-   * Sends a call with retries, and resolves with its durable result, still encoded if `isForwarded`. For a batch of
+   * Sends a call with retries, and resolves with its result, which stays encoded if `isForwarded`. For a batch of
    * sends, resolves with the whole `Reply`.
    */
   async send(request: Request, isForwarded: boolean = false): Promise<unknown> {
@@ -182,7 +184,7 @@ export class Caller {
     const timers = this.#timers
     const isBatch = more !== undefined
     const metrics = isBatch ? undefined : this.#metrics.methods.get(type)?.get(method)
-    // Calls can overtake a batch of sends, so batches are tracked under a separate key.
+    // Track batches of sends separately from calls, because calls can overtake them.
     const target = isBatch ? `${qualified(type, id)}\0` : qualified(type, id)
     const isSetup = request.isSetup ?? this.isInSetup
     const open = this.#open.get(target) ?? noCalls()
@@ -267,19 +269,19 @@ export class Caller {
         leftMs = startedAt + timeoutMs - timers.elapsed()
         let pauseMs = Math.min(10 * 2 ** call.attempts, PAUSE_MS_MAX)
         const isShed = reply?.isShed === true
-        // The only attempt was shed, so the call was certainly not applied.
+        // This node's only attempt was shed without running, so do not count that attempt.
         if (isShed && call.attempts === earlierAttempts + 1) {
           call.attempts = earlierAttempts
           const refusal = origin?.isRefusable ? overloaded(reason as string) : request.onShed?.()
           isRefused = refusal !== undefined
           if (refusal !== undefined) throw refusal
         }
-        // Exempt a nested call's retries from load shedding, because its calling method may already have had effects.
+        // Exempt a nested call's retries from load shedding, because the calling method may already have had effects.
         if (chain !== undefined) call.expiresAt = undefined
         else if ((isShed || this.#budget.isFull) && origin?.hasHungUp?.()) break
         if (isShed) pauseMs = PAUSE_MS_MAX * (1 + this.#system.platform.random.next())
         if (isBatch) {
-          // A batch of sends keeps waiting for a busy target, but fails on a persistent fault.
+          // Keep retrying a batch of sends while its target is busy, but give up on a persistent fault.
           troubleSince = reply?.isBusy ? undefined : (troubleSince ?? timers.elapsed())
           if (timers.elapsed() - (troubleSince ?? Infinity) >= CALL_TIMEOUT_MS)
             throw new Error(reason ?? 'the entity did not reply')
@@ -313,8 +315,9 @@ export class Caller {
   /**
    * Resends unanswered calls, because messages can be lost silently.
    *
-   * Normally the entity is first asked whether it has the call. A needless resend keeps its queue position, but forces
-   * a stored receipt, and during a handoff could rerun a method that stored nothing.
+   * The entity is normally first asked whether it has the call. A needless resend does not lose the call's queue
+   * position, but it forces the entity to store a receipt. During a handoff, it could also rerun a method that stored
+   * nothing.
    */
   async #resend(): Promise<void> {
     this.#isResending = true
@@ -349,7 +352,8 @@ export class Caller {
   }
 
   /**
-   * Checks whether a member runs a release before 0.4.0, which ignores probes and lacks the `ClientSessions` feature.
+   * Checks whether a member runs a release before 0.4.0, and so ignores probes. Such members lack the `ClientSessions`
+   * feature.
    */
   #hasOldMember(): boolean {
     const { state, remoting } = Cluster.get(this.#system)
@@ -373,8 +377,8 @@ export class Caller {
   }
 
   /**
-   * Asks the entity which `silent` calls it still has, and postpones resending those. Also tells it which calls are
-   * `abandoned`.
+   * Asks the entity which of the `silent` calls it has, and postpones resending those. Also reports the `abandoned`
+   * calls, whose clients have disconnected.
    */
   #probe(
     ref: EntityRef<Command>,
@@ -421,7 +425,8 @@ export class Caller {
   }
 
   /**
-   * Delivers a batch of sends from the entity `holder`. Returns how many were delivered, and why the next one failed.
+   * Delivers a batch of sends from the entity `holder`. Returns the number delivered, and why the next send failed, if
+   * it did.
    */
   async deliver(
     batch: Batch,
@@ -469,12 +474,17 @@ export class Caller {
     return { delivered, reason }
   }
 
-  /** Tells a target entity to drop the receipts of delivered sends. If this message is lost, the target asks later. */
+  /**
+   * Lets a target entity expire the receipts of delivered sends. If this message is lost, the target later asks the
+   * sender.
+   */
   release({ type, id, keys }: Release): void {
     detached(() => this.ref(type, id).tell({ type: 'Release', keys }))
   }
 
-  /** Asks an entity which of the ids in `work` are durably finished or cancelled. Returns none if it does not reply. */
+  /**
+   * Asks an entity which ids in `work` are durably finished or cancelled. Returns `[]` if the entity does not reply.
+   */
   async finishedWork({ type, id }: Target, work: readonly string[]): Promise<readonly string[]> {
     try {
       const reply = await this.ref(type, id).ask<Reply>(
@@ -507,7 +517,7 @@ export class Caller {
       const message = `this node has stopped, and ${label(request)} may or may not be applied; call through another node`
       throw new TroupeError('NODE_STOPPED', message, { cause })
     }
-    // MAILBOX_FULL promises "not applied", which only a first attempt can guarantee.
+    // MAILBOX_FULL guarantees that the call was not applied, which is certain only on a first attempt.
     if (cause.code === 'MAILBOX_FULL' && !isRetry) {
       const message = `too many calls are waiting for the entity, so ${label(request)} was not applied; retry later, or raise mailboxCapacity`
       throw new TroupeError('MAILBOX_FULL', message, { cause })
@@ -533,7 +543,10 @@ export class Caller {
   }
 }
 
-/** Converts a failure to an error. Wraps a method's own OVERLOADED, which clients would read as "not started". */
+/**
+ * Converts a failure to an error. Wraps an OVERLOADED error thrown by the method, because clients take that code to
+ * mean "not started".
+ */
 function thrownBy(failure: Failure): Error {
   const error = toError(failure)
   if (!(error instanceof TroupeError) || error.code !== 'OVERLOADED') return error
@@ -567,14 +580,14 @@ const BATCH_WAIT_MS = 3_600_000
 const HOLDS_TIMEOUT_MS = 5_000
 const RESEND_MS = 3_000
 const PAUSE_MS_MAX = 500
-/** How long before a resend the caller checks whether the entity already has the call. */
+/** The lead time before a resend at which the entity is asked whether it already has the call. */
 const PROBE_MS = 1_500
 /** Longer than any interval between probes of an entity, so that a probe is pending throughout a handoff. */
 const PROBE_TIMEOUT_MS = 10_000
 const OVERTAKEN_MS = 250
 const PROBED_MAX = 10_000
 /**
- * An open call's memory besides its arguments. Forwarded calls use `REQUEST_BYTES`, which includes the client's
+ * An open call's memory besides its arguments. Forwarded calls count `REQUEST_BYTES` instead, to include the client's
  * connection.
  */
 const CALL_BYTES = 3 * 1_024

@@ -58,7 +58,8 @@ export function entityType(
   const actors = new WeakMap<object, EntityActor>()
   const behavior = (): Behavior<Command> =>
     Behaviors.setup((context) => {
-      // Use a generous handler timeout: loads, writes and methods have their own, which fail only one call.
+      // Use a generous handler timeout, because loads, writes and methods have their own timeouts, which do not fail
+      // the actor.
       limitHandlers(
         context,
         3 * definition.methodTimeoutMs + environment.persistence.settings.recoveryTimeoutMs,
@@ -98,7 +99,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
   readonly #shedder = new Shedder(this)
   #lanes: SchemaLanes | undefined
   publisher: Publisher | undefined
-  /** Set by sharding when the entity's shard starts moving. New probes and retries then go to the next owner. */
+  /** Whether the entity's shard is stopping, usually to move to another node. Set by sharding. */
   isMoving = false
   #reader: Reader | undefined
   readonly #capacity: number
@@ -107,7 +108,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
   #loading: Promise<StoredEntity> | undefined
   /** An operator's repair in progress, which blocks loads and calls. */
   #repairing: Promise<Reply> | undefined
-  /** Until this time, retried calls are rejected, because a purge may have erased their receipts. */
+  /** Until this time, a retry without a receipt is rejected, because a purge may have erased the receipt. */
   #purgedUntil = 0
   #driver: WorkDriver | undefined
   #sends: OutboxDriver | undefined
@@ -162,10 +163,10 @@ class EntityActor implements TaskHost, Publishing, Resident {
       : undefined
   }
 
-  /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged instead. */
+  /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged into that call. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // An enqueued call updates the memory estimate when it ends, and prevents eviction until then.
+    // Skip the memory estimate for an enqueued call, which prevents eviction and updates the estimate when it ends.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
@@ -246,7 +247,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
       case 'Release':
         this.#work.release(command.keys)
         return false
-      // Drop internal messages, which are never addressed by entity id, and unknown ones from later releases.
+      // Drop unknown messages from later releases, and these internal messages, which are never addressed by entity id.
       case 'Work':
       case 'Commit':
       case 'Stop':
@@ -312,7 +313,6 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.#context.passivate()
   }
 
-  /** Reports the entity's use and size to the node's memory budget. */
   #weigh(): void {
     if (this.#isOver) return
     this.#countPassivating(0)
@@ -366,7 +366,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (this.#entity?.isInDoubt) this.#leaveUnconfirmed()
   }
 
-  /** Records that a write is unconfirmed, so that the entity's next load on this node fences it. */
+  /** Records that a write is unconfirmed, so that the entity's next load on this node fences that write. */
   #leaveUnconfirmed(): void {
     const { unconfirmedWrites, timers } = this.environment
     unconfirmedWrites.add(qualified(this.definition.name, this.id), timers.elapsed())
@@ -400,7 +400,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (isRead) return this.#query(call)
     const isSend = kindOf(call) === 'Send'
     const isFull = inbox.count >= this.#capacity
-    // Sends can wait in their sender's outbox, so batches of them get only half the capacity, but at least one place.
+    // Limit batches of sends to half the mailbox capacity (at least one batch), because they can wait in the sender's
+    // outbox.
     const mustWait =
       isSend &&
       inbox.batches > 0 &&
@@ -474,14 +475,15 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.#serveBeside(replyTo, async (entity) => {
       entity.woken()
       this.plan()
-      // Reply only after the tasks are read, because the scheduler bounds memory by limiting unanswered wakes.
+      // Reply only after the tasks are read, because the scheduler bounds memory use by limiting its unanswered Wake
+      // requests.
       if (this.#tasks !== undefined) await this.#tasks.reads()
       return (await entity.durable()) ?? NOTHING
     })
     this.environment.recorder?.watchLoad(this, this.#loading)
   }
 
-  /** Replies with `view` of the entity, once the data it shows is durable. */
+  /** Replies with the result of `view`, once the entity's changes are durable. */
   #report(
     replyTo: ActorRef<Reply>,
     view: (entity: StoredEntity) => string | Promise<string>,
@@ -521,7 +523,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
       .finally(() => (this.#repairing = undefined)))
     try {
       const entity = await this.load()
-      // Write the entity, to correct its indexes and keep an unconfirmed write of the repair from landing later.
+      // Write the entity to correct its indexes. The write also prevents an unconfirmed repair write from landing
+      // later.
       entity.changed()
       await entity.durable()
     } catch (error) {
@@ -643,7 +646,6 @@ class EntityActor implements TaskHost, Publishing, Resident {
     return settle.then((end) => this.#conclude(entity, arrival, end(), now))
   }
 
-  /** Sets a call aside during asynchronous argument validation, and requeues it afterward. */
   #awaitSchema(entity: StoredEntity, arrival: Arrival, checking: Promise<Checked>): undefined {
     const lanes = (this.#lanes ??= new SchemaLanes())
     lanes.open(arrival)
@@ -671,8 +673,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   }
 
   /**
-   * Checks whether a stopping node may make the client retry this call elsewhere. If so, its result must be stored even
-   * if nothing changed.
+   * Checks whether the client may retry this call on another node, such as during a shutdown. If so, the result must be
+   * stored even if nothing changed.
    */
   #mayBeRepeated({ call }: Arrival): boolean {
     if (!isFromClient(call)) return false
@@ -708,7 +710,6 @@ function purged(id: string): Reply {
   return toFailure(new TroupeError('CALL_EXPIRED', message))
 }
 
-/** Returns, as JSON, the ids in `work` that belong to a pending reminder, send or task. */
 function heldWork({ reminders, outbox, tasks }: LoadedRecord, work: readonly string[]): string {
   const scheduled = [...reminders.all(), ...(tasks?.all() ?? [])]
   const held = new Set([...scheduled.map(({ callId }) => callId), ...outbox.ids()])
@@ -718,15 +719,17 @@ function heldWork({ reminders, outbox, tasks }: LoadedRecord, work: readonly str
 const STARTING = busy('the node is still in the setup of the app')
 const FULL = busy('too many calls are waiting for the entity')
 const BACKLOG = busy('too much stored work is waiting on the node')
-/** The limit on the total length of an entity's queued arguments. Beyond it, callers must retry. */
+/** The limit on the total length of an entity's queued arguments. Further calls must be retried. */
 const MAILBOX_CHARACTERS = 64 * 1024 * 1024
 /** A waiting query's memory besides its arguments. */
 const QUERY_CHARACTERS = 2_048
-/** How many entities per type may wait for a `WorkLimit` permit before further wakes are refused. */
+/**
+ * How many entities per type may wait for a `WorkLimit` permit. Beyond that, unloaded entities refuse Wake requests.
+ */
 const WAITING_ENTITIES_MAX = 2_000
 /** An entity woken for background work stays loaded if more work is due within this time. */
 const STAYS_MS = 60_000
-/** How many waiting calls' receipts are read together. Few, because each may hold a 1 MiB result. */
+/** How many waiting calls have their receipts read together. The number is small because a receipt may hold 1 MiB. */
 const LOOKAHEAD = 48
 /** A reminder due within this time prevents passivation under memory pressure. */
 const DUE_SOON_MS = 1_000

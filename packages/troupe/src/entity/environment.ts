@@ -19,7 +19,7 @@ import type { RecordEnvironment } from '../record/loaded-record.ts'
 /** What the entities of one node share. */
 export interface Environment extends NodeContext, RecordEnvironment, Pick<Transport, 'page'> {
   readonly persistence: Persistence
-  /** Whether the store is trusted with new rows (`trustsRows`). Existing rows are read even if not. */
+  /** Whether the store is trusted to keep new rows (see `trustsRows`). Existing rows are read regardless. */
   readonly keepsRows: boolean
   readonly deps: unknown
   readonly caller: Caller
@@ -31,7 +31,10 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   readonly recorder: Recorder | undefined
   /** Traces actor messages. Undefined in production. */
   readonly tracer: MessageTracer | undefined
-  /** Whether the app's `setup` is running. Meanwhile, entities accept only calls that a `setup` caused. */
+  /**
+   * Whether this node is running the app's `setup`. Meanwhile, entities accept only calls caused by `setup` on some
+   * node.
+   */
   readonly isInSetup: boolean
   readonly workLimit: WorkLimit
   /** A single permit for work suspected of having crashed a node. */

@@ -11,9 +11,7 @@ export interface Arrival {
   hasHungUp: boolean
   /** The result of validating the arguments with an asynchronous schema. */
   checked: (() => readonly unknown[]) | undefined
-  /**
-   * Whether the call arrived at an empty inbox and has not started. It then waits only for CPU or the entity's load.
-   */
+  /** Whether the call arrived at an empty inbox and has not started, so it waits behind no other call. */
   isFirst: boolean
   readonly bytes: number
   /** Whether the call arrived as a retry, so another node may have run it. */
@@ -29,7 +27,7 @@ export class Inbox {
   count = 0
   batches = 0
   characters = 0
-  /** Whether the app's `setup` has called the entity, and so may be waiting for its reminders. */
+  /** Whether the app's `setup` has called the entity. If so, `setup` may be waiting for the entity's reminders. */
   isCalledBySetup = false
   #oldest: Arrival | undefined
   #newest: Arrival | undefined
@@ -59,11 +57,11 @@ export class Inbox {
     return this.count === 0 ? 0 : now - (this.#oldest as Arrival).queuedAt
   }
 
-  /** Merges `repeat` into another attempt of the same call. Returns false if there is none. */
+  /** Merges `repeat` into a waiting or running attempt of the same call. Returns whether such an attempt exists. */
   merge(repeat: Call, queuedAt: number): boolean {
     const arrival = repeat.isRetry || this.#retries > 0 ? this.find(repeat) : undefined
     if (arrival === undefined) return false
-    // Keep the retry's reply address, even if the first attempt arrives after it.
+    // Use the retry's reply address, even if the original attempt arrives later than the retry.
     const { replyTo, deadline } = repeat.isRetry ? repeat : arrival.call
     if (repeat.isRetry) arrival.expiresAt = expiryOf(repeat, queuedAt)
     if (!arrival.call.isRetry) this.#retries++
@@ -175,7 +173,6 @@ export interface Total {
   bytes: number
 }
 
-/** Sets `isInterrupted` on a call if it came from an external client. */
 export function interrupt(call: Call): void {
   if (isFromClient(call)) Object.assign(call, { isInterrupted: true })
 }

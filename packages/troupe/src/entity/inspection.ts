@@ -13,7 +13,10 @@ export interface Inspection extends DataSamples, Partial<ActorInspection> {
   readonly node: string
   /** Whether the entity has stored state. A persistent behavior reports undefined until that is known. */
   readonly isStored: boolean
-  /** The state, omitted above 768 KiB. For `DurableState` and `EventSourced` behaviors, it is text. */
+  /**
+   * The state, omitted if it and its index entries exceed 768 KiB. Text for `DurableState` and `EventSourced`
+   * behaviors.
+   */
   readonly state?: unknown
   /** The encoded size of the state. 0 for a behavior. */
   readonly stateBytes: number
@@ -28,7 +31,7 @@ export interface Inspection extends DataSamples, Partial<ActorInspection> {
   /** The number of undelivered sends. */
   readonly outboxCount: number
   /**
-   * The first 50 task runs: running ones, then failing ones. Absent if the entity has none and its type declares no
+   * The first 50 task runs, running ones first, then failing ones. Absent if there are no runs and the type declares no
    * tasks.
    */
   readonly tasks?: readonly PendingTask[] | undefined
@@ -58,7 +61,7 @@ export interface PendingWork {
 
 /** A run of a task. While it is running, `dueAt` is the start of its attempt. */
 export interface PendingTask extends PendingWork {
-  /** The run's status. `failed` has no attempts left, and awaits `troupe work retry` or `drop`. */
+  /** The run's status. A `failed` run has no attempts left, and awaits `troupe work retry` or `troupe work drop`. */
   readonly status: 'waiting' | 'running' | 'failed'
   /** The number of its latest attempt; 0 before the first. */
   readonly attempt: number

@@ -1,11 +1,14 @@
 /**
- * Under `strict: 'warnings'`, detects state mutated after its method ended. Objects that the method added to the state
- * are not watched.
+ * Under `strict: 'warnings'`, detects mutations of an entity's state after a method has ended. Objects that the method
+ * added to the state are not watched.
  */
 import { mistakeLog } from '@troupe/actor/spi'
 import type { StoredEntity } from './stored-entity.ts'
 
-/** Starts watching `state`, freshly decoded from `text`. Returns a function to call on commit. */
+/**
+ * Starts watching `state`, freshly decoded from `text`. Returns a function to call on commit, or undefined if the state
+ * is not watched.
+ */
 export function watchKeptState(
   entity: StoredEntity,
   state: unknown,

@@ -31,7 +31,6 @@ export class MethodMetrics {
   }
 }
 
-/** A node's entity metrics since it started. */
 export class AppMetrics {
   readonly #sources: MetricSources
   readonly methods: Map<string, ReadonlyMap<string, MethodMetrics>> = new Map()
@@ -44,9 +43,7 @@ export class AppMetrics {
   readonly #log: SparingLog
   readonly #slowCallMs: number
   readonly #logger: Logger
-  /** The methods that `failedAfterNestedChange` has warned about. */
   readonly #resumable = new Set<string>()
-  /** The types that `nestedCallsWait` has warned about. */
   readonly #backlogged = new Set<string>()
 
   constructor(
@@ -117,8 +114,8 @@ function histogramOf({ buckets, totalMs }: MethodMetrics): [string, number][] {
 }
 
 /**
- * Sums failures by code across methods. Only these totals export zero counts; doing so per method would triple the time
- * series.
+ * Sums failures by code across methods. Only these totals export counts of zero, because per-method zeros would
+ * multiply the time series.
  */
 function failuresOf({ methods }: AppMetrics): Map<string, number> {
   const totals = new Map<string, number>()

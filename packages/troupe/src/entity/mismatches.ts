@@ -6,12 +6,11 @@ import { isEntityRecord, unqualified } from '../record/record.ts'
 import { missingFields } from './upgrade.ts'
 
 /**
- * Warns once about each mismatch between the stored data and the app. `troupe check` finds more of them before a
+ * Warns once about each mismatch between the stored data and the app. `troupe check` finds further mismatches before a
  * deploy.
  */
 export class Mismatches {
   readonly #log: Pick<Logger, 'warn'>
-  /** The fields that were reported, as `TYPE.FIELD`. */
   readonly #reported = new Set<string>()
 
   constructor(log: Pick<Logger, 'warn'>) {
@@ -72,7 +71,7 @@ export class Mismatches {
   }
 }
 
-/** The character that sorts after `|`. */
+/** The character directly after `|`. */
 const AFTER_BAR = '}'
 const HEAD_BYTES = 16
 const PAGE = 1_000

@@ -1,4 +1,4 @@
-/** Limits clients' concurrent store reads, round-robin by user. Reads without a user share one turn. Pure. */
+/** Limits clients' concurrent store reads, round-robin by user. Reads without a user count as one user. Pure. */
 export class ReadQueue {
   waiting = 0
   #free: number
@@ -10,7 +10,8 @@ export class ReadQueue {
   }
 
   /**
-   * Queues a read and calls `start` at its turn; call `finished` afterwards. Returns a function that cancels the wait.
+   * Queues a read, and calls `start` when it may run. Call `finished` after the read. Returns a function that cancels
+   * the wait.
    */
   add(user: string, start: () => void): () => void {
     const reads = this.#users.get(user) ?? new Set()

@@ -6,7 +6,7 @@ import { storedName } from '../record/index-entries.ts'
 import { busy, type Command, digest, NOTHING, type Reply } from '../record/protocol.ts'
 import type { StoredEntity } from './stored-entity.ts'
 
-/** Writes the entity's index entries. A `Result` confirms that it is no longer missing from `index`. */
+/** Writes the entity's index entries. A `Result` reply confirms that the entity is no longer missing from `index`. */
 export async function writeEntries(
   entity: StoredEntity,
   { index, storesMigration }: Command & { readonly type: 'Index' },
@@ -28,19 +28,19 @@ export async function writeUpgraded(entity: StoredEntity, shape: string): Promis
   return await write(entity, true)
 }
 
-/** Hashes a type's version and default field names, to tell releases apart. */
+/** Hashes a type's version and the field names of its `defaults`, to tell releases apart. */
 export function shapeOf({ version, defaults }: Definition): string {
   return digest(JSON.stringify([version, defaults.fields.map(([name]) => name).sort()]))
 }
 
-/** Rewrites the entity. Fails if the function of `index` fails, or that of any index if `index` is omitted. */
+/** Rewrites the entity. Fails if an index function fails; if `index` is given, only its function counts. */
 async function write(
   entity: StoredEntity,
   storesMigration: boolean,
   index?: string,
 ): Promise<Reply> {
   const { definition, environment } = entity.owner
-  // Use the crash guard, because indexing is retried on each new owner, so a blocking index function would crash every
+  // Use the crash guard. Each new owner retries indexing, so a blocking index function would otherwise crash every
   // node.
   const attemptId = digest([...definition.indexes.values()].join())
   const execution = { entity: entity.storeId, name: 'indexes', attemptId, isRetry: false }

@@ -10,7 +10,7 @@ import type { Recording } from './timeline/recorder.ts'
 import { Transaction } from './transaction.ts'
 import type { Cause } from './causes/cause.ts'
 
-/** Commits or discards a run's changes. Record the receipt right afterwards, without an `await` in between. */
+/** Commits or discards a run's changes. The caller must then record the call's receipt before any `await`. */
 export type Settle = () => Run
 
 /** One attempt of a call, send or reminder, or a task's commit. */
@@ -74,7 +74,8 @@ export class MethodRun implements Execution {
         cancel()
         resolve(settle)
       }
-      // Jitter breaks deadlocks: one of two mutually waiting entities times out first, and the other finishes.
+      // Add jitter to break deadlocks: if two entities wait for each other, one times out first, and the other can
+      // finish.
       const jitter = environment.system.platform.random.next() / 10
       const cancel = environment.timers.after(definition.methodTimeoutMs * (1 + jitter), () =>
         end(() => this.#timedOut(self)),
@@ -110,8 +111,8 @@ export class MethodRun implements Execution {
   }
 
   /**
-   * Commits under the crash guard, because the app's `tags` function and encoding can block too. The guard does not
-   * track the store write.
+   * Commits under the crash guard, because the app's `tags` function and state encoding can block the event loop. The
+   * store write is not guarded.
    */
   #guarded(commit: () => Run): Run {
     const { entity, name, attemptId } = this
@@ -177,7 +178,7 @@ export class MethodRun implements Execution {
     const reason = `${method} of ${storeId} did not finish within its methodTimeout of ${owner.definition.methodTimeoutMs} ms`
     self.end(reason)
     log.warn({ method, openCalls }, 'method exceeded methodTimeout; its changes were discarded')
-    // Retry if nested calls are pending, because their target may be failing over, or waiting for this entity.
+    // Ask for a retry if nested calls are pending, because their target may be failing over or waiting for this entity.
     const error = new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`)
     const reply: Reply =
       openCalls > 0

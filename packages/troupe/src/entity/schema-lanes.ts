@@ -1,11 +1,11 @@
 import type { Arrival } from './inbox.ts'
 
 /**
- * Holds a user's calls outside the mailbox while an asynchronous schema checks the first of them. The entity serves
- * other callers meanwhile, and the calls of that user keep their order. Pure.
+ * Holds a user's calls outside the mailbox while an asynchronous schema validates that user's oldest call. The entity
+ * serves other callers meanwhile, and the user's calls keep their order. Pure.
  */
 export class SchemaLanes {
-  /** Each user's calls, oldest first. The first is being checked, or is back in the mailbox. */
+  /** Each user's calls, oldest first. The oldest is being validated, or is back in the mailbox. */
   readonly #lanes = new Map<string | undefined, Arrival[]>()
 
   get isEmpty(): boolean {
@@ -17,7 +17,7 @@ export class SchemaLanes {
     if (!this.#lanes.has(arrival.call.user)) this.#lanes.set(arrival.call.user, [arrival])
   }
 
-  /** Queues the call behind its user's earlier one, if any. Returns whether it was queued. */
+  /** Queues the call if an earlier call of its user is held. Returns whether it queued the call. */
   holds(arrival: Arrival): boolean {
     const lane = this.#lanes.get(arrival.call.user)
     if (lane === undefined || lane[0] === arrival) return false

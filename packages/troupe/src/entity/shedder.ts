@@ -13,8 +13,8 @@ interface Owner {
 }
 
 /**
- * Decides which of an entity's calls to refuse on arrival or drop from the front of its queue. It sheds only calls with
- * `leftMs`, and only under sustained overload or beyond the node's memory budget. Times are monotonic.
+ * Decides which of an entity's calls to refuse on arrival or drop before they run. Only calls with `leftMs` are shed,
+ * and only under sustained overload or beyond the node's memory budget. Times are monotonic.
  */
 export class Shedder {
   readonly #owner: Owner
@@ -36,8 +36,8 @@ export class Shedder {
     if (leftMs === undefined) return undefined
     const { budget, system } = this.#owner.environment
     const { inbox } = this.#owner
-    // Check only calls from other nodes against the memory budget, because local calls were checked on entering this
-    // node.
+    // Check only calls from other nodes against the memory budget. Requests from this node's clients are checked on
+    // arrival at the node.
     if (
       caller !== system.uid &&
       budget.refuses(budget.isBacklog(inbox.bytes, inbox.waitedMs(now)))
@@ -69,7 +69,6 @@ export class Shedder {
     this.#startedAt = undefined
   }
 
-  /** Decides whether to drop a call before `step`. Returns the reply if so. */
   dropBefore(step: 'Load' | 'Run', arrival: Arrival): Reply | undefined {
     const { budget, timers } = this.#owner.environment
     const { call, queuedAt, expiresAt, isFirst } = arrival

@@ -1,8 +1,8 @@
 import { inspect } from 'node:util'
 
 /**
- * Formats a behavior's state on one line. Unlike `util.inspect`, it stops reading at `lengthMax` characters. It calls
- * no getter, and never throws.
+ * Formats a behavior's state on one line. Unlike `util.inspect`, it stops traversing at `lengthMax` characters. It
+ * shows getters as `[Getter]`, and never throws.
  */
 export function stateText(state: unknown, lengthMax: number): string {
   let text = ''
@@ -56,7 +56,7 @@ function isOpaque(value: object): boolean {
   return inspect.custom in value || value instanceof Date || ArrayBuffer.isView(value)
 }
 
-/** Lists an object's keys. Caches a large object's first keys, because listing all is slow. */
+/** Lists an object's keys. For a large object, caches the first keys, because listing is slow. */
 function keysOf(value: object): readonly string[] {
   const known = firstKeys.get(value)
   if (known?.every((key) => key in value)) return known

@@ -48,7 +48,7 @@ export interface Listener {
   written(committed: Committed, rows: Changes | undefined): void
 }
 
-/** The method or reminder that an entity is running. */
+/** The method, reminder or commit that an entity is running. */
 export interface Running {
   readonly name: string
   readonly startedAt: number
@@ -58,15 +58,15 @@ export interface Running {
   interrupt(reason: string): void
 }
 
-/** A callback for a write. It gets no argument on success, and the reply for callers on failure. */
+/** A callback for a write's outcome. If the write failed, `failure` is the reply for callers. */
 type Waiter = (failure?: Reply) => void
 
 /**
- * A loaded entity, which reads the rows of its `LoadedRecord` and writes it to the store.
+ * A loaded entity. It reads rows into its `LoadedRecord`, and writes that record to the store.
  *
- * Memory may be ahead of the store. One write is in flight at a time, and changes made meanwhile share the next.
- * Replies that have seen a change wait for `whenDurable`. If a read or write fails, all waiters fail and this object is
- * discarded.
+ * The record in memory may be ahead of the store. One write is in flight at a time, and changes made meanwhile share
+ * the next write. Replies that depend on a change wait for `whenDurable`. If a read or write fails, all waiters fail
+ * and this object is discarded.
  */
 export class StoredEntity {
   readonly owner: Owner
@@ -76,9 +76,12 @@ export class StoredEntity {
   isErasing = false
   /** Set while an async method or reminder runs. */
   running: Running | undefined
-  /** Why this object was discarded. Once set, it must not be used. */
+  /** Why this object was discarded, after which it must not be used. */
   failure: Reply | undefined
-  /** Whether an unconfirmed write from an earlier load may still land. This object's first write prevents that. */
+  /**
+   * Whether an unconfirmed write from an earlier load may still reach the store. This object's first write fences it
+   * off.
+   */
   #isFencing = false
   #isUnanswered = false
   #generation: number | undefined
@@ -161,7 +164,6 @@ export class StoredEntity {
     return this.owner.environment.timers.now()
   }
 
-  /** Schedules a write of the entity's changes. */
   changed(): void {
     if (this.#next !== undefined || this.failure !== undefined) return
     this.#next = []
@@ -174,7 +176,7 @@ export class StoredEntity {
     this.changed()
   }
 
-  /** Calls `waiter` once all changes are durable, or with the failure. `bytes` is the size of the waiting reply. */
+  /** Calls `waiter` once all changes are durable or a write has failed. `bytes` is the size of the waiting reply. */
   whenDurable(waiter: Waiter, bytes = 0): void {
     const waiters = this.#next ?? this.#writing
     if (waiters === undefined) return waiter(this.failure)
@@ -193,7 +195,6 @@ export class StoredEntity {
     if (!this.isErasing && this.record.hasStaleListing(this.now())) this.changed()
   }
 
-  /** Loads the receipts with these ids into `record.history`. */
   async lookUp(ids: Iterable<string>): Promise<void> {
     const { rows } = this.record.history
     const keys = rows.lookUp(ids)
@@ -220,7 +221,10 @@ export class StoredEntity {
     return (await this.#read(read, (rows) => rows)) ?? []
   }
 
-  /** Runs a store read for application code. If it fails, the call is retried, even if the method catches the error. */
+  /**
+   * Runs a store read for application code. A failed read makes the caller retry the call, even if the method catches
+   * the error.
+   */
   async readRows<T>(read: () => Promise<T>): Promise<T> {
     const value = await this.#read(read, (rows) => rows)
     if (this.failure !== undefined)
@@ -228,8 +232,8 @@ export class StoredEntity {
         'CALL_ENDED',
         `${this.storeId} has lost its store or moved, so the call will be retried`,
       )
-    // Without a node lease, a newer owner may have written these rows. Force a write, which then fails and blocks the
-    // reply.
+    // If this node is fenced, a newer owner may have written these rows. Force a write: if a newer owner exists, the
+    // write fails and the reply is withheld.
     if (this.owner.environment.cluster.isFenced) this.changed()
     return value as T
   }
@@ -240,8 +244,8 @@ export class StoredEntity {
   }
 
   /**
-   * Reads a page of reminders. If a read is in progress, awaits that instead, so callers must recheck which page they
-   * need.
+   * Reads a page of reminders, or joins a read in progress. That read may be for another page, so callers must check
+   * again afterward.
    */
   readReminderPage(page: Page): Promise<unknown> {
     const { persistence } = this.owner.environment
@@ -274,7 +278,6 @@ export class StoredEntity {
     ).then(() => this.proceed()))
   }
 
-  /** Finishes the pending writes, then discards this object. */
   async close(): Promise<void> {
     if (this.record.isUntidy || this.record.history.needsDowngrade(this.now())) this.changed()
     await this.durable()
@@ -342,8 +345,8 @@ export class StoredEntity {
         const write = this.record.nextWrite(this.owner.epoch, this.#fence, this.now())
         this.#isUnanswered = true
         let outcome = await persistence.write(write)
-        // Removing another entity advanced the shard's generation. This entity is still not stored, so retry with the
-        // new generation.
+        // A conflict with a `generation` means that another entity of the shard was removed. This entity is still not
+        // stored, so retry with the new generation.
         for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
           if (outcome.generation === undefined || this.failure !== undefined) break
           this.#generation = outcome.generation
@@ -382,7 +385,7 @@ export class StoredEntity {
 export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Loaded' }> {
   const { persistence, keepsRows, mayUseRows } = owner.environment
   const id = qualified(owner.definition.name, owner.id)
-  // Members on release 0.2.0 ignore shard fences, so also fence the entity's id while any may exist.
+  // Nodes on release 0.2.0 ignore shard fences, so also fence the entity's id while such nodes may be members.
   const fence = keepsRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
   const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
   if (loaded.type === 'Loaded') return loaded
@@ -404,7 +407,7 @@ export async function* rowPages(
   }
 }
 
-/** A page of the reminder index, and the rows that it points to. */
+/** A page of the index of reminders or task runs, and the rows that it points to. */
 type IndexPage = [index: readonly Row[], values: readonly (Uint8Array | undefined)[]]
 
 export async function readIndexPage(
@@ -417,7 +420,7 @@ export async function readIndexPage(
   return [index, keys.length === 0 ? [] : await persistence.getRows(id, keys)]
 }
 
-/** Returns the name of the shard's fence, which protects its entities that are not stored yet. */
+/** Returns the name of the shard's fence, which stops an earlier owner from creating entities. */
 export function groupOf({ definition, shard }: Owner): string {
   return qualified(definition.name, String(shard))
 }

@@ -14,7 +14,7 @@ export function socketUrls(addresses: string | readonly string[]): string[] {
       if (/^(http|ws)s?:$/.test(protocol) && search + username === '')
         return `${protocol.replace('http', 'ws')}//${host}${pathname.replace(/(\/_troupe\/edge)?\/*$/, '')}${EDGE_PATH}`
     } catch {
-      // Reported below, without the address: it may hold a password.
+      // The error thrown below omits the address, which may hold a password.
     }
     throw invalid(
       'url must be like http://localhost:7070, without query or credentials; in a page, use location.origin',
@@ -43,7 +43,7 @@ export function checkWait(options: EdgeWaitOptions): void {
 
 export function checkKey(key: AnyKey): void {
   if (!isKey(key)) throw invalid("expected a key, such as GCounterKey.create('views')")
-  // Fail early: a name that cannot be encoded would also fail the storage transaction shared with other keys.
+  // Fail early, because a name that cannot be encoded would fail the storage transaction that other keys share.
   encode(nameCodec, key.name)
 }
 
@@ -68,7 +68,6 @@ export function amountOf(key: AnyKey, modify: (counter: never) => unknown): Coun
   return counter.countsOf(READER.id)
 }
 
-/** Validates option names and types. Numbers must be valid timer delays. */
 function checkTypes(options: object, types: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(options)) {
     const type = types[name]

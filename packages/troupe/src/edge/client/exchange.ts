@@ -4,7 +4,7 @@ import { exceeds, type Refusal, type ToClient, type ToNode, WRITES_MAX, ZERO } f
 import { type Slot, slotId } from './ledger.ts'
 import type { Mirror } from './mirror.ts'
 
-/** What a channel carries: a subscribed key's `Mirror` (reads), or a `Slot`'s id (writes). */
+/** A channel's subject: the `Mirror` of a subscribed key, or the id of a counter `Slot` to upload. */
 type Subject = Mirror | string
 
 interface Channel {
@@ -18,8 +18,8 @@ interface Channel {
 export type Outcome =
   | { readonly type: 'Received'; readonly mirror: Mirror }
   /**
-   * A write's result. `held` is the cluster's counts, or undefined if it has dropped the slot. Call `recorded`
-   * afterwards.
+   * A write's result; call `recorded` after storing it. `held` is the cluster's count for the slot, or undefined if the
+   * cluster dropped the slot.
    */
   | { readonly type: 'Written'; readonly slot: Slot; readonly held: Counts | undefined }
   | { readonly type: 'Refused'; readonly error: EdgeError }
@@ -47,7 +47,7 @@ export class Exchange {
     this.#refusals.clear()
   }
 
-  /** Yields the messages to send. The caller may stop at any point. */
+  /** Yields the messages to send. The caller may stop iterating at any point. */
   *outgoing(mirrors: Iterable<Mirror>, pending: ReadonlyMap<string, Slot>): Generator<ToNode> {
     yield* this.#closings()
     for (const mirror of mirrors) {
@@ -79,7 +79,7 @@ export class Exchange {
       this.close(subject)
       const [access, name] =
         typeof subject === 'string' ? ['write', sent?.name] : ['read', subject.key.name]
-      // The key's name is unknown until a write is sent, so leave reporting the refusal to the next attempt.
+      // Without a write in flight, the key's name is unknown here. The next upload attempt reports the refusal.
       if (name === undefined) return undefined
       const error = new EdgeError(
         message.code,

@@ -3,8 +3,8 @@ import type { FileHandle } from 'node:fs/promises'
 import type { EdgeStorage } from './storage.ts'
 
 /**
- * Opens an edge storage with one atomically replaced file per record. Each file ends with its inode number and creation
- * time, to detect copies and restored backups.
+ * Opens an edge storage that keeps each record in an atomically replaced file. The file's inode number and creation
+ * time are appended to its content, to detect copies and restored backups.
  */
 export async function folderStorage(path: string): Promise<EdgeStorage> {
   const fs = process.getBuiltinModule('node:fs/promises')
@@ -56,8 +56,8 @@ async function identityOf(file: FileHandle): Promise<Uint8Array> {
 
 function isSameFile(stored: Uint8Array, identity: Uint8Array): boolean {
   const [ino = 0n] = new BigInt64Array(identity.buffer)
-  // On NTFS, compare only the file id, whose top 16 bits count its reuses. The creation time is unreliable, because a
-  // renamed file may inherit that of the file it replaces ("tunneling").
+  // On NTFS, compare only the file id, whose top 16 bits are a reuse count. Creation times are unreliable there: a
+  // renamed file may inherit the replaced file's time ("tunneling").
   const countsReuse = process.platform === 'win32' && ino >> 48n > 0n
   return identity.subarray(0, countsReuse ? 8 : 16).every((byte, i) => byte === stored[i])
 }

@@ -65,7 +65,7 @@ export function indexedDbStorage(name: string): EdgeStorage {
 
 const STORE = 'records'
 
-// The parts of IndexedDB used here, declared locally because TypeScript's DOM library would change the whole package's
+// The parts of IndexedDB used here. Importing TypeScript's DOM library instead would change the whole package's
 // globals.
 declare const indexedDB: { open(name: string): Request<Database> }
 

@@ -40,9 +40,9 @@ export const ledgerCodec: Codec<LedgerRecord> = record({
 /**
  * An edge client's own counter totals, during one storage transaction.
  *
- * The secret determines the client's replica id. Only slots of the current secret grow, and totals are stored before
- * being sent, so the cluster never holds more than the local storage. If that is in doubt, the secret is replaced.
- * Older slots are still sent, which is safe because the cluster keeps the maximum.
+ * A secret determines the client's replica id, and updates go to the current secret's slots. Totals are stored locally
+ * before they are sent, so the cluster should never hold a higher count. If the storage may be a copy or rolled back,
+ * the secret is replaced. Slots of older secrets are still sent, which is safe because the cluster keeps the maximum.
  */
 export class Ledger {
   readonly #stored: LedgerRecord
@@ -114,7 +114,10 @@ export class Ledger {
     this.#put({ ...slot, total })
   }
 
-  /** Records that the cluster stored `sent`. Returns false if the cluster holds more than this storage counted. */
+  /**
+   * Records that the cluster stored `sent`. If the cluster's count under the current replica id exceeds the local
+   * total, switches ids and returns false.
+   */
   confirm(sent: Slot, held: Counts): boolean {
     const slot = this.#slots.get(slotId(sent))
     if (slot === undefined) return true
@@ -125,7 +128,7 @@ export class Ledger {
     return false
   }
 
-  /** Moves the unconfirmed counts of a slot that the cluster dropped into a new slot. */
+  /** Replaces a slot that the cluster has dropped with a new slot holding the unconfirmed counts. */
   restart(sent: Slot): void {
     const slot = this.#slots.get(slotId(sent))
     if (slot === undefined) return

@@ -50,8 +50,8 @@ export const cacheCodec: Codec<ReadonlyMap<string, Cached>> = map(
 )
 
 /**
- * An edge client's copy of one replicated key, plus its own counts. Nodes forget old removals and departed replicas, so
- * the copy is never sent back, and snapshots replace it instead of merging.
+ * An edge client's copy of one replicated key, plus the client's own counts. Because nodes forget old removals and
+ * departed replicas, the copy is never uploaded, and a snapshot replaces it instead of being merged.
  */
 export class Mirror {
   readonly key: AnyKey
@@ -62,8 +62,8 @@ export class Mirror {
   #snapshot: Crdt | undefined
   #own: readonly (Slot & { readonly replica: string })[] = []
   /**
-   * This client's replica ids that the node's value must have included. If one is missing from `#copy`, the cluster has
-   * dropped it.
+   * This client's replica ids whose counts have reached the cluster. If `#copy` lacks such an id, the cluster has
+   * dropped its counts.
    */
   #covered: readonly string[] = []
   #confirmedAtOpen: readonly string[] = []
@@ -106,8 +106,8 @@ export class Mirror {
   }
 
   /**
-   * Starts a subscription. Remembers which of this client's slots are confirmed, because the node's majority read must
-   * include them.
+   * Starts a subscription. Remembers this client's confirmed slots, because the value that the node reads from a
+   * majority must include them.
    */
   open(): void {
     this.#snapshot = undefined

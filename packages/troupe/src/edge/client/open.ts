@@ -9,8 +9,8 @@ import type { EdgeStorage } from './storage.ts'
 import type { Edge, OpenEdgeOptions } from './types.ts'
 
 /**
- * Opens an edge replica of the app at `url`; several URLs are tried in turn. Resolves when the storage is
- * loaded, also without a network. Rejects with STORAGE_DAMAGED, STORAGE_TOO_NEW or STORAGE_FAILED.
+ * Opens an edge replica of the app at `url`; several URLs are tried in turn. Resolves when the storage is loaded, even
+ * without a network. Rejects with INVALID_SETTING, STORAGE_DAMAGED, STORAGE_TOO_NEW or STORAGE_FAILED.
  */
 export async function openEdge(
   url: string | readonly string[],

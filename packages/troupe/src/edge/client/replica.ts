@@ -14,7 +14,7 @@ import type { Edge, EdgeStatus, EdgeWaitOptions, OpenEdgeOptions } from './types
 /** The key of a throttle timer: a fixed name, or a status listener's observer function. */
 type Pause = 'frames' | 'upload' | 'cache' | (() => unknown)
 
-/** The driver of an edge replica: after each event, `#advance` sends what is due and notifies observers. */
+/** Implements `Edge`. After each event, `#advance` sends due messages and notifies observers. */
 export class EdgeReplica implements Edge {
   readonly #saved: SavedState
   readonly #platform: EdgePlatform
@@ -145,8 +145,8 @@ export class EdgeReplica implements Edge {
       if (status !== last?.status) pauseMs = ERROR_PAUSE_MIN_MS
       else if (cause === last.cause) return undefined
       else if (status === 'offline') {
-        // Throttle error notifications, or a listener that calls connect() on each one would bypass the reconnect
-        // backoff.
+        // Throttle error notifications, because a listener that responds by calling connect() would bypass the
+        // reconnect backoff.
         if (this.#pauses.has(observer)) return undefined
         if (error) {
           this.#pause(observer, pauseMs)
@@ -310,7 +310,7 @@ export class EdgeReplica implements Edge {
       this.#linkError = undefined
     } else if (message.type === 'Pong') {
       exchange?.retryRefused()
-      // Reload in case a tab was killed between committing and notifying.
+      // Reload the storage, because another tab may have died between committing a change and announcing it.
       if (this.#saved.storage.watch) this.#reload()
     } else if (exchange) {
       const outcome = exchange.receive(message)
@@ -338,7 +338,6 @@ export class EdgeReplica implements Edge {
     }
   }
 
-  /** Schedules a single `#advance` for all write replies that were stored in one transaction. */
   #advanceSoon(): void {
     if (this.#isAdvanceQueued) return
     this.#isAdvanceQueued = true
@@ -398,7 +397,7 @@ export class EdgeReplica implements Edge {
     return this.#saved.saveCache(entries).catch((error: EdgeError) => this.#reportOnce(error))
   }
 
-  /** Waits until `awaited` returns undefined instead of a list of outstanding subscriptions and writes. */
+  /** Waits until `awaited` returns undefined. Until then, `awaited` lists the outstanding subscriptions and writes. */
   async #wait(
     failure: string,
     options: EdgeWaitOptions,

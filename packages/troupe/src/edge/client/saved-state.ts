@@ -5,7 +5,7 @@ import { cacheCodec, type Cached } from './mirror.ts'
 import { type EdgePlatform, within } from './platform.ts'
 import { decodeRecord, type EdgeStorage, encodeRecord } from './storage.ts'
 
-/** An edge client's stored records, cached in memory. Transactions run serially, and queued changes share one. */
+/** An edge client's stored records, cached in memory. Transactions run serially, and queued changes are batched. */
 export class SavedState {
   readonly storage: EdgeStorage
   readonly cache: Map<string, Cached> = new Map()
@@ -49,7 +49,9 @@ export class SavedState {
     return this.#ledger as LedgerRecord
   }
 
-  /** Applies `step` to the ledger and resolves once it is stored. If `step` throws, the rest of its batch proceeds. */
+  /**
+   * Applies `step` to the ledger and resolves once the ledger is stored. A step that throws does not fail its batch.
+   */
   async change<T>(step: (ledger: Ledger) => T): Promise<T> {
     const { steps, done } = (this.#batch ??= {
       steps: [],
@@ -101,7 +103,6 @@ export class SavedState {
       : decodeRecord(cacheCodec, stored, `"cache" in ${this.#place}`)
   }
 
-  /** Decodes the ledger, or reuses the last one written if the bytes match. */
   #readLedger(stored: Uint8Array): LedgerRecord {
     const last = this.#encoded
     if (
@@ -151,7 +152,6 @@ export class SavedState {
   }
 }
 
-/** Adds entries to the cache, evicting the least recently written. */
 function addLatest(cache: Map<string, Cached>, entries: Iterable<readonly [string, Cached]>): void {
   for (const [name, cached] of entries) {
     cache.delete(name)

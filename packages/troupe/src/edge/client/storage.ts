@@ -7,8 +7,8 @@ import { asEdgeError, EdgeError } from '../errors.ts'
 export interface EdgeStorage {
   /**
    * Reads a record and replaces it with the result of `change`, atomically among all users of the storage. Writes
-   * nothing if `change` throws or returns undefined. Resolves when the write is durable. `isCopy` marks a copied or
-   * restored record, whose replica id another client may share.
+   * nothing if `change` throws or returns undefined. Resolves when the write is durable. `isCopy` means that the record
+   * was copied or restored, so another client may have the same replica id.
    */
   update(
     record: 'counts' | 'cache',

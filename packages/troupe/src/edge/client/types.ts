@@ -5,11 +5,11 @@ import type { EdgeStorage } from './storage.ts'
 
 /** Options of `openEdge`. */
 export interface OpenEdgeOptions {
-  /** The name of an IndexedDB database in a browser, a folder in Node.js, or your own storage. */
+  /** The storage: an IndexedDB database name (browsers), a folder path (Node.js), or your own `EdgeStorage`. */
   readonly storage: string | EdgeStorage
-  /** The token for the app's `edge.authorize`. A function is called for each connection. */
+  /** The token for the app's `edge.authorize`, or a function that returns it for each connection. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined
-  /** The shortest time between two uploads. `whenSynced` does not wait for it. Default 100. */
+  /** The minimum interval between uploads, except during `whenSynced`. Default 100. */
   readonly syncIntervalMs?: number | undefined
   /** Stays offline until `connect()`. Default false. */
   readonly offline?: boolean | undefined
@@ -18,8 +18,8 @@ export interface OpenEdgeOptions {
 }
 
 /**
- * A replica's sync status. `synced` means that a majority has stored every update, and every subscription has caught
- * up.
+ * A replica's sync status. `synced` means that a majority of nodes has stored this replica's updates, and its
+ * subscriptions have caught up.
  */
 export type EdgeStatus = 'offline' | 'syncing' | 'synced'
 
@@ -33,7 +33,9 @@ export interface EdgeWaitOptions {
 
 /** A replica outside the cluster. It reads and updates locally, and syncs while it has a connection. */
 export interface Edge extends AsyncDisposable {
-  /** The id under which this replica counts. It can change, as when the storage is cleared or copied. */
+  /**
+   * The id under which this replica's counts are stored. It changes if, for example, the storage is cleared or copied.
+   */
   readonly replicaId: string
   /** The current sync status. */
   readonly status: EdgeStatus
@@ -57,17 +59,23 @@ export interface Edge extends AsyncDisposable {
     listener?: (change: { readonly name: string; readonly value: View }) => unknown,
     options?: { readonly onDeleted?: (name: string) => void },
   ): () => void
-  /** Subscribes to a key and resolves with its local value once that satisfies or includes `threshold`. */
+  /**
+   * Subscribes to a key, and resolves with the first local value that satisfies a `threshold` predicate or includes a
+   * `threshold` value.
+   */
   whenReached<T extends Crdt, View>(
     key: Key<T, View>,
     threshold: NoInfer<View> | ((value: View) => boolean),
     options?: EdgeWaitOptions,
   ): Promise<View>
-  /** Resolves when the updates and subscriptions made before this call are synced. Rejects if a node refuses one. */
+  /**
+   * Resolves when the updates and subscriptions made before this call are synced. Rejects if a node refuses any of
+   * them.
+   */
   whenSynced(options?: EdgeWaitOptions): Promise<void>
   /**
-   * Calls `listener` immediately and whenever `status` or `error` changes. While offline, error changes are delayed by
-   * up to 15 s. Returns the unsubscribe function.
+   * Calls `listener` immediately and whenever `status` or `error` changes. While offline, only changes of `error.code`
+   * count, and they are delayed by up to 15 s. Returns the unsubscribe function.
    */
   onStatus(listener: (status: EdgeStatus) => unknown): () => void
   /** Returns the total size of this client's unsynced updates to a key. Decrements count as positive. */

@@ -20,7 +20,6 @@ import { type Cause, keyedCallId, lastRunEndsAt } from './cause.ts'
 /** A finished schema check: returns the validated arguments, or throws the validation error. */
 export type Checked = () => readonly unknown[]
 
-/** The `Cause` of a transaction started by a method call or send. */
 export class CallCause implements Cause {
   readonly name: string
   readonly isStoredWork: boolean
@@ -36,8 +35,8 @@ export class CallCause implements Cause {
   failureEndedAt: number | undefined
 
   /**
-   * `earlier` is an earlier attempt's stored reply. If the access rule allows the call, it is returned without running
-   * the method.
+   * `earlier` is the stored reply of an earlier attempt. If the access rule allows the call, `invoke` returns that
+   * reply without running the method.
    */
   constructor(entity: StoredEntity, call: Call, earlier?: Reply) {
     this.#entity = entity
@@ -96,7 +95,7 @@ export class CallCause implements Cause {
     return checked instanceof Promise ? checked.then(run) : run(checked)
   }
 
-  /** Validates a user's arguments and returns the value for `checked`, as a promise if the schema is asynchronous. */
+  /** Validates a user's arguments. The caller stores the result, once resolved, in `checked`. */
   check(execution: Execution): Checked | Promise<Checked> {
     const { entity, name, attemptId, isRetry } = execution
     const use = { entity, name, attemptId, isRetry, user: new Frozen(this.user as string) }
@@ -148,7 +147,7 @@ function refused(error: unknown): Checked {
 }
 
 /**
- * Rethrows a method's error. Wraps the errors of nested calls whose codes would wrongly blame the user's request or
+ * Rethrows a method's error. Wraps two error codes from nested calls, which would wrongly blame the user's request or
  * expose another entity's schema.
  */
 function rethrowNested(error: unknown): never {

@@ -14,13 +14,13 @@ export interface Cause {
   /** Identifies the run for the crash guard. */
   readonly attemptId: string
   /**
-   * The reminder, send or task that may repeat this run indefinitely. Receipts of nested calls are kept until it
+   * The reminder, send or task that may repeat this run indefinitely. Receipts of nested calls are kept until that work
    * finishes.
    */
   readonly holder: Pick<CallKey, 'holder' | 'work'> | undefined
-  /** The latest time at which a retry of this run can repeat its nested calls, unless there is a `holder`. */
+  /** The latest time at which a retry of this run can repeat its nested calls. A `holder` can repeat them later. */
   readonly retriedUntil: number
-  /** Whether this is a send, reminder or task, which has no waiting caller and continues a stored `trace`. */
+  /** Whether the cause is a send, reminder or task, and so continues a stored `trace`. */
   readonly isStoredWork: boolean
   /** Whether the app's `setup` may have caused this run, and so may be waiting for it. */
   readonly isSetup: boolean
@@ -28,19 +28,19 @@ export interface Cause {
   readonly message: { readonly trace?: Trace | undefined }
   /** The encoded `self.caller`, if a user made the call. */
   readonly user?: string | undefined
-  /** Whether `callId` derives from a user-chosen id. */
+  /** Whether an end user made this call or an outer call, and so may control `callId`. */
   readonly isForUser?: boolean
   /** The hash of method and arguments, for a call with an idempotency key. */
   readonly fingerprint?: string | undefined
   /**
-   * If the call reruns after its stored failure expired, the time of that expiry. It gives the nested calls new ids.
+   * When the call's stored failure expired, if the call is rerun afterward. Including this time gives nested calls new
+   * ids.
    */
   readonly failureEndedAt?: number | undefined
   /** A call's client deadline, and whether the client has disconnected. */
   readonly arrival?: Pick<Arrival, 'expiresAt' | 'hasHungUp'> | undefined
   /** The running reminder, which the commit removes or reschedules. */
   readonly reminder?: Reminder
-  /** Begins the run's entry in the call timeline, if the node records one. */
   record(): Recording | undefined
   /** Runs the application's code under the crash guard. */
   invoke(self: Self<unknown>, execution: Execution, recording: Recording | undefined): unknown
@@ -51,7 +51,9 @@ export function keyedCallId({ storeId }: StoredEntity, key: string): string {
   return digest(`${storeId}\0${key}`)
 }
 
-/** Returns when a call's last possible retry ends. Retries can start until `deadline` or `keyUntil`. */
+/**
+ * Returns when a call's last possible retry ends. Retries can start until `keyUntil`, or `deadline` plus clock skew.
+ */
 export function lastRunEndsAt(entity: StoredEntity, deadline: number, keyUntil = 0): number {
   const startsBy = Math.max(keyUntil, deadline + SKEW_MS)
   return startsBy + Math.ceil(1.1 * entity.owner.definition.methodTimeoutMs)

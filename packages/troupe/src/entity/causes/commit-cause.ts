@@ -6,7 +6,8 @@ import type { Recording } from '../timeline/recorder.ts'
 import { type Cause, keyedCallId, lastRunEndsAt } from './cause.ts'
 
 /**
- * The `Cause` of a task's transaction. `task.commit` is never retried; the `failed` handler is, with the same call id.
+ * The `Cause` of a task's transaction. A `task.commit` is never retried. The task's `failed` handler is retried with
+ * the same call id.
  */
 export class CommitCause implements Cause {
   readonly isStoredWork = true

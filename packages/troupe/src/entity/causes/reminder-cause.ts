@@ -6,7 +6,6 @@ import type { StoredEntity } from '../stored-entity.ts'
 import type { Recording } from '../timeline/recorder.ts'
 import type { Cause } from './cause.ts'
 
-/** One occurrence of a reminder. */
 export class ReminderCause implements Cause {
   readonly isStoredWork = true
   readonly name: string
@@ -22,7 +21,8 @@ export class ReminderCause implements Cause {
     this.reminder = this.message = reminder
     this.name = reminder.name
     this.callId = reminder.callId
-    // Use the reminder's key, not its call id, because a callback from an earlier occurrence may crash the node.
+    // Use the reminder's key, which all occurrences share, because a callback left by an earlier occurrence may crash
+    // the node.
     this.attemptId = `reminder/${reminder.key}`
     this.holder = { holder: entity.storeId, work: reminder.callId }
   }
@@ -31,7 +31,7 @@ export class ReminderCause implements Cause {
     return this.#entity.now() + KEY_RETENTION_MS
   }
 
-  /** Whether the app's `setup` is running. If so, only entities that `setup` has called run reminders. */
+  /** Whether the app's `setup` is running. Meanwhile, an entity runs reminders only if `setup` has called it. */
   get isSetup(): boolean {
     return this.#entity.owner.environment.isInSetup
   }

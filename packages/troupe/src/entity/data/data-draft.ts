@@ -49,9 +49,9 @@ export class DataDraft implements DataChange {
   bytes = 0
   readonly #entity: StoredEntity
   readonly #owner: DraftOwner
-  /** The entity's existing rows. Undefined if it has none, or this transaction deleted it. */
+  /** The entity's existing rows. Undefined if there are none, or this transaction deleted the entity. */
   #base: EntityData | undefined
-  /** The latest reads, as a ring buffer. Each read waits for the one `READS_MAX` earlier. */
+  /** A ring buffer of the latest reads. Each read waits for the read whose position it takes. */
   readonly #reads: Promise<unknown>[] = []
   #readCount = 0
 
@@ -167,7 +167,7 @@ export class DataDraft implements DataChange {
       const { storeId, owner } = this.#entity
       const keys = [eraPrefix(base?.era as string) + path]
       const [bytes] = await this.#read(() => owner.environment.persistence.getRows(storeId, keys))
-      // Throw before caching the row if this transaction has ended, because a later one may have changed the row.
+      // If this transaction has ended, throw instead of caching the row, which a later transaction may have changed.
       this.#owner.checkOpen()
       text = bytes === undefined ? null : textOf(bytes)
       base?.found(path, text)

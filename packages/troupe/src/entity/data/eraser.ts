@@ -13,7 +13,7 @@ interface Erasing {
 
 /**
  * Erases an entity's deleted or trimmed rows, one page per write, until done or the entity is discarded. Transactions
- * cannot see these rows, so they can run meanwhile.
+ * can run meanwhile, because these rows are invisible to them.
  */
 export async function eraseGarbage(
   entity: Erasing,

@@ -88,6 +88,6 @@ function shortened(text: string): string {
 
 const SHOWN = 20
 const LENGTH_MAX = 200
-/** The total row limit of all samples, so that they fit into one reply with the entity's state. */
+/** The row limit of all samples together, so that one reply can hold them and the entity's state. */
 const ROWS_MAX = 60
 const READ_BYTES = 256 * 1024

@@ -23,7 +23,7 @@ import {
 
 type Request = Omit<StreamRequest, 'kind'>
 
-/** A page of encoded entries following sequence number `after`. `before` ends the requested range. */
+/** A page of encoded entries after sequence number `after`. `before` is the requested range's exclusive end. */
 interface Entries {
   readonly era: string | undefined
   readonly after: number
@@ -94,8 +94,8 @@ async function readStored(
       bytesMax: PAGE_BYTES,
     }
     const rows = await persistence.rowRange(storeId, range)
-    // A concurrent trim or deletion can remove rows. Without `request.after`, start at the oldest remaining row.
-    // Otherwise the next attempt rereads the record and reports the trim or deletion.
+    // A concurrent trim or deletion may have removed rows. If `request.after` is unset, start at the oldest remaining
+    // row. If it is set, the next attempt reports the trim or deletion.
     const [first] = rows
     const after = request.after === undefined && first ? seqOf(first.key) - 1 : window.after
     const gap = rows.findIndex(({ key }, i) => seqOf(key) !== after + 1 + i)

@@ -4,13 +4,13 @@ import { unqualified } from '../../record/record.ts'
 export type FillStep =
   | { readonly type: 'Scan'; readonly after: string }
   | { readonly type: 'Visit'; readonly ids: readonly string[] }
-  /** Ends the round. The index is complete if `problem` is undefined. */
+  /** Ends the round of filling the index. The index is complete if `problem` is undefined. */
   | { readonly type: 'Finish'; readonly problem: string | undefined }
   | { readonly type: 'Wait' }
 
 /**
- * Plans one round of adding existing entities to an index. The round completes once every entity found missing has
- * confirmed a write. Scanning pauses while too many entities fail.
+ * Plans one round of adding existing entities to an index. The round succeeds once every entity missing from the index
+ * has confirmed a write. Scanning pauses while too many entities fail.
  */
 export class Fill {
   readonly round: string
@@ -27,7 +27,7 @@ export class Fill {
     this.round = round
   }
 
-  /** Returns the next step. The same step is returned until its result is recorded. */
+  /** Returns the next step. Record its result with `scanned`, `visited` or `finished`. */
   next(now: number): FillStep {
     if (this.#isReported && now >= this.#retryAt) {
       this.#isReported = false

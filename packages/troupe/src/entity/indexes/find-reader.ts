@@ -43,8 +43,8 @@ export async function readFindPage(
       let size = hit.bytes.length
       let state =
         hit.version === definition.version ? definition.defaults.fill(plainStateOf(hit)) : undefined
-      // A later release wrote this state. Its index entry is valid under the same `indexVersion`, but the state is
-      // unreadable here.
+      // A state written by a later release is unreadable here. Its index entry is still valid, because `indexVersion`
+      // is the same.
       const isTooNew = hit.version > definition.version
       if (state === undefined && !isTooNew) {
         const encoded = await currentState(environment, definition, hit)
@@ -60,7 +60,8 @@ export async function readFindPage(
     }
     if (hits !== undefined && stale.length === 0)
       return { found, hasMore: found.length === limit || bytes >= PAGE_BYTES }
-    // `migrate` changed these entities' index entries, so make them store their migrated states.
+    // Migration changes the index entries of the `stale` entities, so ask those entities to store their migrated
+    // states.
     await Promise.all(stale.map((id) => filler.visit(index, id, true)))
     if (attempt < ATTEMPTS_MAX && (hits !== undefined || (await filler.wait(known)))) continue
     let problem = hits
@@ -74,7 +75,6 @@ export async function readFindPage(
   }
 }
 
-/** Returns a hit's encoded state, migrated to the declared version. */
 async function currentState(
   { guard }: Environment,
   definition: Definition,

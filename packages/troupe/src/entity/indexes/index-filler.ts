@@ -119,7 +119,7 @@ export class IndexFiller {
     const { timers } = this.#environment
     const { index } = state
     const deadline = timers.elapsed() + WAIT_MS
-    // If a one-page scan finds no entity missing, mark the index complete without waiting for the leader.
+    // If the scan fits in one page and finds no missing entity, mark the index complete without waiting for the leader.
     const isWhole = async (): Promise<boolean> => {
       const { ids, next } = await this.#store.missing(index, '', PAGE)
       return ids.length === 0 && next === undefined
@@ -148,7 +148,6 @@ export class IndexFiller {
     }
   }
 
-  /** Advances each index by one step. Returns whether more work is ready. */
   async #turn(): Promise<boolean> {
     const rounds = await this.#store.rounds()
     let hasMore = false
@@ -256,8 +255,8 @@ const POLL_MS = 1_000
 const WAIT_MS = 5_000
 const VISIT_MS = 10_000
 /**
- * The timeout for indexing one entity. It outlasts a failover, because timed-out requests stay buffered and would load
- * extra entities.
+ * The timeout for indexing one entity. It outlasts a failover, because timed-out requests stay buffered and would later
+ * load too many entities at once.
  */
 const FILL_VISIT_MS = 60_000
 const VISITS_MAX = 64

@@ -68,8 +68,8 @@ export async function repairEntity(
 }
 
 /**
- * Discards the loaded entity, after a grace period for a running method. If the method is still running, a `Retry`
- * repair fails instead.
+ * Discards the loaded entity, after giving a running method time to finish. If the method does not finish and the
+ * action is `Retry`, returns a failure instead.
  */
 async function setAside(entity: StoredEntity, { action }: Repair): Promise<Reply | undefined> {
   const { timers } = entity.owner.environment
@@ -122,7 +122,8 @@ async function edit(
   const { record, rows, work } = edited
   // Log before the write, because the store may apply it without confirming.
   if (action === 'Drop') logOf(owner).warn({ workId, work }, 'stored work dropped by an operator')
-  // Only a loaded entity computes exact due and expiry times. Make a stateless one due now, so that it removes itself.
+  // Only a loaded entity can compute exact due times. Make an entity without state due now, so that it loads and
+  // removes itself.
   const dueAt = record.state === undefined ? now : edited.dueAt
   const hasReceipts = (record.hasReceipts ?? record.receiptRows) !== undefined
   const ownTags = tags.filter((tag) => tag !== DUE_TAG)

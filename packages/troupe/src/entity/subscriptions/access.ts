@@ -14,8 +14,8 @@ export function encodeUser(user: User): string {
 }
 
 /**
- * Throws FORBIDDEN unless `name` is listed under `access`. Throws INVALID_ARGUMENTS if it gets arguments but has no
- * schema.
+ * Throws FORBIDDEN unless `name` is listed under `access`. Throws INVALID_ARGUMENTS if there are arguments but `name`
+ * has no schema.
  */
 export function checkListed(definition: Definition | undefined, name: string, args: string): void {
   if (definition?.access.has(name) !== true) throw forbidden(name)

@@ -11,7 +11,8 @@ import {
 import { RecentEntries } from './recent-entries.ts'
 
 /**
- * The entity's side of a feed: the channel for one node's subscriptions to it. Tracks sent and pending updates. Pure.
+ * The entity's side of a feed, the channel for one node's subscriptions to that entity. Tracks sent and pending
+ * updates. Pure.
  */
 export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | 'args'>> {
   readonly id: number
@@ -21,7 +22,9 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
   #seen = 0
   #sent = 0
   #acked = 0
-  /** The number of the last non-empty update, which must be acknowledged before the next. */
+  /**
+   * The number of the last non-empty update, whose acknowledgment must arrive before the next non-empty update is sent.
+   */
   #awaited = 0
   #owesReply = false
   #ended: [number, Failure][] = []
@@ -42,7 +45,8 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
   }
 
   /**
-   * Accepts the subscribing node's next request and extends the feed's expiry. Returns false if it is out of sequence.
+   * Accepts a request from the subscribing node, and extends the feed's expiry. Returns false if the request is out of
+   * sequence.
    */
   receive({ number, ack, wantsReply }: FeedRequest, now: number): boolean {
     if (number !== this.#seen + 1) return false
@@ -64,7 +68,6 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     this.#streams.set(member.name, stream)
   }
 
-  /** Removes a subscriber, and reports `failure`, if any, to its node. */
   remove(member: Member, failure?: Failure): void {
     this.members.delete(member.number)
     this.#stale.delete(member)
@@ -99,8 +102,8 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
   }
 
   #news(source: Source<Member> | undefined): Partial<News> | undefined {
-    // Report ended subscriptions first, or the node would share new stream entries with followers whose access was
-    // revoked.
+    // Report ended subscriptions first. Otherwise the subscribing node would pass new stream entries to followers whose
+    // access was revoked.
     if (source !== undefined && this.#ended.length === 0) {
       const admitted = this.#admitted.splice(0, ADMITTED_MAX)
       const room = { bytes: UPDATE_BYTES }
@@ -129,7 +132,8 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     const queries = new Set<string>()
     let [count, isFull] = [0, false]
     for (const member of this.#stale) {
-      // A full update still takes watchers of queries already in it, so that their results are sent only once.
+      // Even when the update is full, add watchers of queries that it already includes, to avoid sending those results
+      // twice.
       if (isFull && !queries.has(member.name + member.args)) continue
       const outcome = source.evaluate(member)
       if (outcome === undefined) continue
@@ -183,7 +187,8 @@ function isSame(one: StreamEnd | undefined, other: StreamEnd): boolean {
 /** The durable state of the entity. */
 export interface Source<Member> {
   /**
-   * Runs a watcher's query; equal results may share an object. On failure, removes the member and returns undefined.
+   * Runs a watcher's query. Watchers with equal results may get the same object. On failure, removes the watcher and
+   * returns undefined.
    */
   evaluate(member: Member): (Outcome & { readonly type: 'Result' }) | undefined
   endOf(stream: string): StreamEnd

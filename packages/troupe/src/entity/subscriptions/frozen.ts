@@ -1,6 +1,6 @@
 import { decode } from '../../values.ts'
 
-/** An encoded value that many readers share. It is decoded once and frozen, unless it contains binary data. */
+/** An encoded value that many readers share. Unless it contains binary data, it is decoded once and frozen. */
 export class Frozen {
   readonly text: string
   /** The decoded value's approximate memory, or 0 if none is cached. */
@@ -23,7 +23,7 @@ export class Frozen {
   }
 }
 
-/** Deep-freezes `value` and adds its memory to `size`. Returns false if it contains binary data. */
+/** Deep-freezes `value` and adds its memory to `size`. Returns false if `value` contains binary data. */
 function freeze(value: unknown, size: { bytes: number }): boolean {
   size.bytes += 16
   if (typeof value !== 'object' || value === null) return true

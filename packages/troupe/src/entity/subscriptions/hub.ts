@@ -32,7 +32,6 @@ export class Hub {
     this.#environment = environment
   }
 
-  /** Opens a subscription. Throws if the request is invalid or forbidden. */
   subscribe(request: SubscribeRequest): Subscription {
     const environment = this.#environment
     const { caller, timers } = environment

@@ -42,14 +42,14 @@ export class Publisher {
   #size = 0
   #subscribedBytes = 0
   /**
-   * The entity size that the memory budget last accepted. Kept when a node's connection is lost, because its
-   * subscribers return.
+   * The entity's size when the memory budget last accepted it. It is not reset on a lost connection, because the
+   * subscribers will reconnect.
    */
   #grantedBytes = 0
   readonly #userSizes = new Map<string, number>()
   #published: Committed | undefined
   #presence = 0
-  /** The state against which access rules were last checked. Cleared at the next publication. */
+  /** The state against which access rules were last checked. Cleared when a newly durable state is published. */
   #checked: { readonly state: string | undefined } | undefined
   #isFlushing = false
   #loadAt = 0
@@ -101,7 +101,10 @@ export class Publisher {
     return this.hasFeeds
   }
 
-  /** Rechecks access after each state change, so that a later change in the same write cannot hide a revocation. */
+  /**
+   * Rechecks access after each state change, because a later change in the same write could undo a revocation
+   * unnoticed.
+   */
   changed(entity: StoredEntity): void {
     this.#checked = { state: entity.record.state }
     for (const member of this.#admitted) this.#checkAhead(entity, member)
@@ -158,7 +161,10 @@ export class Publisher {
     }
   }
 
-  /** Ends the subscriptions of a new or grown entity if the node lacks memory for it. */
+  /**
+   * Ends the entity's subscriptions if the node lacks memory. Checks at the first subscription, and whenever the entity
+   * has grown substantially.
+   */
   #checkMemory(): void {
     const { environment, holding } = this.#host
     if (holding.bytes <= GROWTH_MAX * this.#grantedBytes) return
@@ -184,7 +190,7 @@ export class Publisher {
   }
 
   #sourceOf(committed: Committed): Source<Member> {
-    // Share query results among watchers. The cache is limited, because there may be many distinct, large results.
+    // Share query results among watchers. Limit the cache, because there may be many distinct, large results.
     const shared = new Map<string, Evaluation>()
     return {
       endOf: (stream) => endOf(committed, stream),
@@ -220,7 +226,7 @@ export class Publisher {
     this.#remove(member, toFailure(new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)))
   }
 
-  /** Adds `size` to the subscriptions' memory. Returns false if the entity or user exceeds its limit. */
+  /** Adds `size` to the subscriptions' memory. Returns false if that exceeds the entity's or the user's limit. */
   #count({ user }: Member, size: number): boolean {
     this.#size += size
     let userSize = 0
@@ -267,7 +273,8 @@ export class Publisher {
     }
     member.status = 'Validating'
     const blame = member.isRetry ? environment.guard.blame(member) : undefined
-    // Clear `isRetry`, which makes the crash guard track async callbacks. Queries and access rules are synchronous.
+    // With `isRetry` set, the crash guard tracks async callbacks. Clear the flag, because queries and access rules are
+    // synchronous.
     Object.assign(member, { isRetry: false })
     const pending =
       blame === undefined
@@ -282,7 +289,8 @@ export class Publisher {
   }
 
   /**
-   * Checks access against the state that is not yet durable. A denial ends the subscription once that state is stored.
+   * Checks access against the in-memory state, which is not yet durable. A denial ends the subscription once that state
+   * is stored.
    */
   #checkAhead(entity: StoredEntity, member: Member): void {
     if (member.status !== 'Admitted' || this.#host.reader.allows(member, entity.record.state))
@@ -331,7 +339,8 @@ export class Publisher {
       this.#loadAt =
         timers.elapsed() +
         (failure ? backoffMs(this.#loadFailures, system.platform.random.next()) : 0)
-      // Fail only new subscriptions. Resumed ones wait, because a rolling deploy may have caused the load failure.
+      // Fail only new subscriptions. Resumed subscriptions keep waiting, because a rolling deploy may have caused the
+      // load failure.
       if (failure?.type === 'Failure')
         for (const member of this.#joining) if (!member.isRetry) this.#remove(member, failure)
       this.flushSoon()
@@ -362,7 +371,7 @@ const LOST = { number: 0, seen: 0 }
 const GROWTH_MAX = 1.25
 const SHARED_MAX = 64
 const MEMBER_BYTES = 600
-/** The memory limit of an entity's subscriptions: about 100,000 with short arguments. */
+/** The memory limit of an entity's subscriptions. About 100,000 subscriptions with short arguments fit. */
 const MEMBERS_BYTES_MAX = 64 * 1024 * 1024
 /** The memory limit of one user's subscriptions to an entity, so that no user can crowd out others. */
 const USER_BYTES_MAX = 1024 * 1024

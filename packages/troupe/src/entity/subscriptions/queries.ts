@@ -13,7 +13,10 @@ import { type StreamEnd, streamOf } from '../../record/feed-protocol.ts'
 import type { Use } from './reader.ts'
 import type { Committed } from '../../record/loaded-record.ts'
 
-/** Checks whether a call is a query. The entity's node decides, so a method can become a query in a rolling deploy. */
+/**
+ * Checks whether a call is a query. The entity's node decides this, so that a rolling deploy can turn a method into a
+ * query.
+ */
 export function isQuery({ queries }: Definition, call: Call): boolean {
   if (call.user !== undefined && streamOf(call.method) !== undefined) return true
   return queries.size > 0 && queries.has(call.method) && kindOf(call) !== 'Send'

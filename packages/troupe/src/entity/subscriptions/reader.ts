@@ -19,7 +19,7 @@ interface Owner {
   readonly id: string
 }
 
-/** A use of a query, method or stream, with validated arguments. */
+/** A request for a query, method or stream, with validated arguments. */
 export interface Use extends Execution {
   readonly values: readonly unknown[]
   readonly user: Frozen | undefined
@@ -27,18 +27,16 @@ export interface Use extends Execution {
 
 export interface Evaluation {
   readonly outcome: Outcome
-  /** Whether the query read the caller. If not, the outcome holds for all callers. */
+  /** Whether the query read `self.caller` or `self.hasCaller`. If not, all callers can share the outcome. */
   readonly readsCaller: boolean
   readonly readsWatchers: boolean
 }
 
-/**
- * Runs one entity's queries and access rules. Its `state` parameters are encoded, or undefined if no state is stored.
- */
+/** Runs one entity's queries and access rules. Its methods take the encoded state, or undefined if none is stored. */
 export class Reader implements Holder {
   readonly presence: Presence = new Presence()
   readonly #owner: Owner
-  /** The two most recently decoded states, typically the durable one and the one awaiting a write. */
+  /** The two most recently decoded states: typically the durable state and the state awaiting a write. */
   #views: readonly Frozen[] = []
   readonly #holding = new Holding(this)
 

@@ -4,7 +4,6 @@ export class RecentEntries {
   #characters = 0
   #last = 0
 
-  /** Appends `entries`, which end at sequence number `last`. */
   add(entries: readonly string[], last: number): void {
     if (last - entries.length !== this.#last) this.clear()
     this.#last = last
@@ -16,7 +15,7 @@ export class RecentEntries {
     if (dropped > 0) this.#entries = this.#entries.slice(dropped)
   }
 
-  /** Returns the entries after sequence number `after`, or none if any of them was evicted. */
+  /** Returns the entries after sequence number `after`, or `[]` if any of them was evicted. */
   since(after: number): readonly string[] {
     const count = this.#last - after
     if (count === this.#entries.length) return this.#entries

@@ -72,7 +72,10 @@ export abstract class LocalSubscription implements Subscription, Listener {
     this.#wake?.()
   }
 
-  /** Returns whether the subscription still awaits the entity's acceptance, and fails it after the timeout. */
+  /**
+   * Returns whether the entity has yet to accept the subscription. After the timeout, fails the subscription and
+   * returns false.
+   */
   isStarting(now: number): boolean {
     if (this.#hasStarted) return false
     if (now < this.startedAt + CALL_TIMEOUT_MS) return true
@@ -132,7 +135,7 @@ export class Follower extends LocalSubscription {
     const { after, last } = this.#options
     const entries = after === undefined || last !== undefined ? [] : recent.since(after)
     if (entries.length > 0) return this.#eventOf(end.era, after as number, entries)
-    // A client that has read the store can be ahead of the entity's last update.
+    // A client that has read entries from the store can be ahead of the entity's last update.
     if ((after ?? 0) > end.last) return this.#catchUp(tail)
     const window = windowOf(end, this.#options, this.#label)
     return window.after + 1 < window.before
@@ -150,7 +153,7 @@ export class Follower extends LocalSubscription {
     const page = { type, id, name, as, ...this.#options, before: end.last + 1, era: end.era }
     try {
       const { after, entries } = await readEntries(this.#environment, page)
-      // A trim removed all selected entries, so wait for the entity's update about that trim.
+      // A trim removed all selected entries, so wait until the entity reports that trim.
       if (entries.length === 0 && this.#options.after === undefined) return undefined
       if (entries.length > 0) this.notify()
       return this.#eventOf(end.era, after, entries)

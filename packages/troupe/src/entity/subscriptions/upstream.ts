@@ -27,7 +27,7 @@ export interface StreamTail {
 
 export type Outgoing = Omit<FeedRequest, 'type' | 'node' | 'replyTo'>
 
-/** A node's side of a feed: the channel for all its subscriptions to one entity. Pure. */
+/** The subscribing node's side of a feed, the channel for all that node's subscriptions to one entity. Pure. */
 export class Upstream {
   readonly listeners: Map<number, Listener> = new Map()
   readonly tails: Map<string, StreamTail> = new Map()
@@ -37,7 +37,7 @@ export class Upstream {
   #sent = 0
   #received = 0
   #owesAck = false
-  /** The deadline of the pending request's reply. Nothing else is sent meanwhile. */
+  /** When the reply to the pending request is due. No other request is sent meanwhile. */
   #replyBy: number | undefined
   #renewAt = 0
   #startedAt = -Infinity
@@ -61,7 +61,7 @@ export class Upstream {
     if (this.listeners.delete(number) && !this.#adding.delete(listener)) this.#removing.push(number)
   }
 
-  /** Applies an update from the entity, or resubscribes everything if one was missed. */
+  /** Applies an update from the entity. If an earlier update was missed, resubscribes all listeners instead. */
   receive(update: Update, now: number): void {
     if (update.number !== this.#received + 1) return this.#restart()
     const { ended = [], admitted = [], results = [], tails = [] } = update

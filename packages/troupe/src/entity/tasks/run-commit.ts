@@ -13,7 +13,8 @@ export type Applied =
   | { readonly type: 'Ended'; readonly reason: string }
 
 /**
- * Runs a task's commit function. Resolves with a callback that applies its changes, unless the task attempt has ended.
+ * Runs a task's commit function. Resolves with a callback that applies the commit's changes, provided that the task
+ * attempt is still running.
  */
 export async function runCommit(commit: Commit): Promise<() => Applied> {
   const { attempt } = commit
