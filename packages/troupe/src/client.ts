@@ -17,7 +17,8 @@ export type { ConnectionStatus } from './client/socket-client.ts'
 /** The `connect` options common to services and users. */
 export interface ClientOptions {
   /**
-   * Closes the client when aborted. Calls reject with its reason; watches and followed streams end without an error.
+   * Closes the client when aborted. Calls reject with the abort reason; watches and followed streams end without an
+   * error.
    */
   readonly signal?: AbortSignal | undefined
   /** Called when the WebSocket's status changes. HTTP calls and idle clients report no status. */
@@ -94,8 +95,8 @@ export function connect(url: string | URL, options: ConnectOptions | UserOptions
   const client: unknown = byName((type) => {
     const entities = entityClient(transport, type)
     if (type !== 'getter') return entities
-    // Fastify's `decorate` calls any `getter` property without arguments, as an accessor, so return the client in that
-    // case.
+    // Fastify's `decorate` treats a `getter` property as an accessor and calls it without arguments, so return the
+    // client in that case.
     const getter = (...args: [] | Parameters<typeof entities>): unknown =>
       args.length === 0 ? client : entities(...args)
     return Object.assign(getter, entities)

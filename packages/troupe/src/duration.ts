@@ -3,7 +3,6 @@ import { TroupeError } from './errors.ts'
 /** Milliseconds, or a number with a unit: `'250ms'`, `'10s'`, `'30m'`, `'2h'`, `'7d'`. */
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 
-/** Converts a duration to whole milliseconds. `name` identifies the setting in errors. */
 export function durationMs(duration: Duration, name: string, minMs = 0): number {
   const ms = typeof duration === 'number' ? duration : parseDuration(duration)
   if (ms >= minMs && ms <= DURATION_MS_MAX) return Math.ceil(ms)

@@ -7,7 +7,7 @@ import { checkRole } from './roles.ts'
 
 /** Options of `actor`. */
 export interface ActorOptions {
-  /** Runs one instance in the cluster, on its oldest node. Default false: one instance on each node. */
+  /** Runs one instance in the cluster, on the oldest eligible node. Default false: one instance on each node. */
   readonly singleton?: boolean | undefined
   /** The role that a node needs to run this actor. Default: any node. */
   readonly role?: string | undefined
@@ -19,8 +19,8 @@ export interface ActorOptions {
    */
   readonly stopTimeoutMs?: number | undefined
   /**
-   * For a singleton: the most messages that each node buffers while no instance runs. Default 50,000, or 1,000 after 30
-   * s.
+   * The most messages that each node buffers for a singleton while no instance runs. Default 50,000, usually lowered to
+   * 1,000 after 30 s without an instance.
    */
   readonly bufferSize?: number | undefined
 }
@@ -44,8 +44,8 @@ export interface ActorDefinition<in M> {
 }
 
 /**
- * Defines an actor that runs on each node, or once in the cluster. It starts after the app's dependencies and before
- * its `setup`. After a failure it restarts: `create` runs again, and the ref and mailbox stay.
+ * Defines an actor that runs on each node, or once in the cluster. A per-node actor starts between the app's `deps` and
+ * `setup`. After a failure the actor restarts: `create` runs again, and the ref and mailbox stay.
  * List it in {@link defineApp}, and reach it with {@link refOf}.
  *
  * @example

@@ -66,7 +66,7 @@ export interface EntityClient<Methods, S extends Shape = Shape> {
   (id: string, options?: CallOptions<S['caller']>): Handle<Methods>
   /** Lists the ids of stored entities, optionally only those with a tag. */
   list(query?: ListQuery): AsyncIterable<string>
-  /** Watches an entity's queries. Each query yields its current result, then each changed result. */
+  /** Watches an entity's queries. Each query yields its current result, then the latest result after changes. */
   watch(id: string, options?: WatchOptions<S['caller']>): Watched<S['queries']>
   /** Yields a stream's committed entries, oldest first. */
   stream<Name extends keyof S['streams'] & string>(
@@ -74,7 +74,7 @@ export interface EntityClient<Methods, S extends Shape = Shape> {
     name: Name,
     options?: FollowOptions<S['caller']>,
   ): AsyncIterable<StreamEntry<S['streams'][Name]>>
-  /** Yields the entities whose index entry starts with `prefix`, in index order, without activating them. */
+  /** Reads the entities whose index entry starts with `prefix` from the store, in index order. */
   find<Name extends keyof S['indexes'] & string>(
     index: Name,
     prefix?: IndexPrefix<S['indexes'][Name]>,
@@ -120,7 +120,10 @@ export interface App<E = Entities, Deps = unknown> {
   readonly defaults?: ActorSystemOptions['defaults']
   /** Types from `entity`, and behavior-based `EntityType`s. One type may be listed under several keys. */
   readonly entities: E
-  /** The app's `actor()` definitions. A stopping node hands over its shards, then stops these in reverse order. */
+  /**
+   * The app's `actor()` definitions. A stopping node hands over its shards, then stops its per-node actors in reverse
+   * order.
+   */
   readonly actors?: readonly ActorDefinition<never>[]
   /** A factory for each dependency, called once per node. Disposable dependencies are disposed when the node stops. */
   readonly deps?: { readonly [K in keyof Deps]: (node: NodeContext) => Deps[K] | Promise<Deps[K]> }
@@ -128,7 +131,7 @@ export interface App<E = Entities, Deps = unknown> {
   readonly durableKeys?: readonly string[]
   /** Opens replicated keys to `troupe/edge` clients. Default: closed. */
   readonly edge?: EdgeOptions<AppNode<NoInfer<E>, NoInfer<Deps>>>
-  /** How many reminders and `self.send` deliveries a node runs at once. Default 256. */
+  /** How many reminders and incoming `self.send` calls a node runs at once. Default 256. */
   readonly workConcurrency?: number
   /** The logger, tracing, limits and other settings of every node. */
   readonly settings?: AppSettings
@@ -140,11 +143,11 @@ export interface App<E = Entities, Deps = unknown> {
     credentials: { readonly token: string },
     node: AppNode<NoInfer<E>, NoInfer<Deps>>,
   ): CallerOf<NoInfer<E>> | undefined | Promise<CallerOf<NoInfer<E>> | undefined>
-  /** Runs on each node after its actors have started, and before it takes its share of the shards. */
+  /** Runs on each node after the node has started its actors, and before the node takes its share of shards. */
   setup?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): unknown
   /**
-   * Returns the app's own routes, which `troupe dev` and `troupe start` serve. Both pass `server`, for a
-   * WebSocket library: it emits `upgrade` for every path outside `/_troupe/`.
+   * Returns the app's own HTTP routes. `troupe dev` and `troupe start` serve them, and pass `server` for a WebSocket
+   * library. `server` emits `upgrade` for every path outside `/_troupe/`.
    */
   http?(
     node: AppNode<NoInfer<E>, NoInfer<Deps>>,
@@ -190,13 +193,13 @@ export function defineApp<
   // oxlint-disable-next-line typescript/no-explicit-any
   E extends Readonly<Record<string, any>> = Entities,
   Deps extends RequiredDeps<E> = RequiredDeps<E>,
-  // The names of the options passed. If it is not inferred, as in `Parameters<typeof defineApp>`, `entities` is
+  // The names of the options passed. If `Given` is not inferred, as in `Parameters<typeof defineApp>`, `entities` is
   // required.
   Given extends keyof App = keyof App,
 >(
   app: Omit<App<E, Deps>, 'entities'> &
-    // This type is always `unknown`, but lets TypeScript infer `Deps` exactly from an `App` argument, which `Omit`
-    // alone prevents.
+    // This type is always `unknown`. Without it, `Omit` would keep TypeScript from inferring `Deps` exactly from an
+    // `App` argument.
     (Given extends never ? App<E, Deps> : unknown) & {
       readonly [K in Given]?: unknown
     } & ('entities' extends Given ? { readonly entities: E } : unknown) & {
@@ -273,7 +276,7 @@ export interface Listing {
 }
 
 /**
- * Returns an app's `entities`, unwrapping `entity()` types listed with a role. Prefer it to reading `entities`
+ * Returns an app's `entities`, unwrapping `entity()` types listed with a role. Use this instead of reading `entities`
  * directly.
  */
 export function listingsOf({ entities }: Pick<App, 'entities'>): readonly Listing[] {
@@ -304,8 +307,8 @@ export function rolesOf(app: App): ReadonlyMap<string, readonly string[]> {
 }
 
 /**
- * Returns a test or `troupe dev` node's roles: `own` (from its settings) plus `given`. With neither, returns all the
- * app's roles, so that the app runs without role configuration.
+ * Returns a node's roles in tests and `troupe dev`: `own` (from its settings) plus `given`. If neither is set, returns
+ * all the app's roles, so that the app runs without role configuration.
  */
 export function localRoles(
   app: App,

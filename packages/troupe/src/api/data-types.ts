@@ -2,7 +2,7 @@
 export interface Collection<Value> {
   /** Returns a copy of the value, or undefined. To change the stored value, call `set`. */
   get(key: string): Promise<Value | undefined>
-  /** Stores a copy of the value. A key has at most 900 bytes in UTF-8, and a value 1 MiB. */
+  /** Stores a copy of the value. Keys are limited to 900 UTF-8 bytes, and values to 1 MiB. */
   set(key: string, value: Value): void
   /** Deletes the value, if there is one. */
   delete(key: string): void
@@ -34,7 +34,7 @@ export interface StreamEntry<Entry> {
 
 /** Selects stream entries, returned oldest first. Default: all untrimmed entries. */
 export interface StreamOptions {
-  /** Only entries with a higher sequence number. Fails with STREAM_TRIMMED if one of them is gone. */
+  /** Only entries with a higher sequence number. Fails with STREAM_TRIMMED if a selected entry was trimmed. */
   readonly after?: number | undefined
   /** Only entries with a lower sequence number. */
   readonly before?: number | undefined

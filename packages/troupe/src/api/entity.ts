@@ -48,9 +48,7 @@ export interface Self<
   readonly id: string
   /** The call's id, stable across retries. Use it as an idempotency key for external effects. */
   readonly callId: string
-  /**
-   * The calling user. Throws NO_CALLER if there is none: in service calls, nested calls, reminders, sends and tasks.
-   */
+  /** The calling user. Throws NO_CALLER in reminders, sends and tasks, and in service or nested calls without `as`. */
   readonly caller: P['caller']
   /** Whether a user is calling. */
   readonly hasCaller: boolean
@@ -66,13 +64,13 @@ export interface Self<
   now(): number
   /** Returns a random UUID. */
   uuid(): string
-  /** Schedules a reminder after a delay or at a date. Replaces one with the same name and key. */
+  /** Schedules a reminder after a delay or at a date. Replaces any reminder with the same name and key. */
   remind(name: Reminder, when: Duration | Date, options?: ReminderOptions): void
   /** Cancels a reminder, if it is scheduled. */
   cancelReminder(name: Reminder, options?: Pick<ReminderOptions, 'key'>): void
   /** Calls another entity. That call is its own transaction: a later throw here does not undo it. */
   call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods>
-  /** Queues a call to another entity in the outbox. It is applied once after the commit, in order per target. */
+  /** Queues a call in this entity's outbox. After the commit, the call is applied once, in order per target. */
   send<Methods>(type: Entity<Methods>, id: string): Sender<Methods>
   /** Returns one of the entity's `collections`. */
   collection<Name extends keyof P['collections'] & string>(
@@ -134,7 +132,7 @@ export interface Task<
   readonly taskId: string
   /** The attempt number, from 1. Restarts after a failover or deploy also count. */
   readonly attempt: number
-  /** Aborts when this attempt cannot commit: after `cancelTask`, another `start`, a timeout or a failover. */
+  /** Aborts when this attempt ends, for example after `cancelTask`, another `start`, a timeout or a failover. */
   readonly signal: AbortSignal
   /** A copy of the state at the start of this attempt. Use `commit` to change the entity. */
   readonly state: State
@@ -149,7 +147,9 @@ export interface Task<
     name: Name,
     options?: StreamOptions,
   ): AsyncIterable<StreamEntry<P['streams'][Name]>>
-  /** Runs a transaction and resolves when it is durable. Rejects with CALL_ENDED once `signal` has aborted. */
+  /**
+   * Runs a transaction and resolves when it is durable. Rejects with CALL_ENDED if called after `signal` has aborted.
+   */
   commit<Result>(change: (self: Self<State, Reminder, Deps, P>) => Result): Promise<Awaited<Result>>
 }
 
@@ -167,7 +167,7 @@ export interface CallOptions<Caller = User> {
   readonly idempotencyKey?: string | undefined
   /** How long the call is retried. Default 60 s. */
   readonly timeout?: Duration | undefined
-  /** Aborts the wait and retries. The call may still be applied. */
+  /** Aborting stops waiting and retrying. The call may still be applied. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -204,7 +204,7 @@ export interface EntityOptions<
   readonly state: State
   /** Values for the top-level fields that a stored state lacks. List each field that you add to `state` later. */
   readonly defaults?: NoInfer<Partial<State>>
-  /** The methods. Each call is a transaction, and an entity runs one at a time. */
+  /** The methods. Each call is a transaction, and an entity runs one call at a time. */
   readonly methods: Methods &
     MethodTable<
       NoInfer<State>,
@@ -221,7 +221,7 @@ export interface EntityOptions<
         PartsOf<Collections, Streams, Task, Caller>
       >
     >
-  /** Handlers for `self.remind`. One that throws is retried with backoff. */
+  /** Handlers for `self.remind`. A handler that throws is retried with backoff. */
   readonly reminders?: {
     readonly [K in Reminder]: (
       self: Self<
@@ -272,7 +272,7 @@ export interface EntityOptions<
   readonly tags?: (state: NoInfer<State>) => readonly string[]
   /**
    * Validates the arguments of each method or query: one Standard Schema for the whole argument list, or one per
-   * argument. Unannotated parameters get their types from it.
+   * argument. Unannotated parameters are typed by their schemas.
    */
   readonly schemas?: Schemas &
     NoInfer<CheckedSchemas<Schemas, Methods & Queries>> &
@@ -280,8 +280,8 @@ export interface EntityOptions<
   /** The version of the state's shape. Stored state with a higher version is refused. Default 1. */
   readonly version?: number
   /**
-   * The last `version` whose `migrate` changed an index entry. While it is unchanged, indexes are not rebuilt, so
-   * `find` works during a deploy. Default: `version`.
+   * The last `version` whose `migrate` changed an index entry. Indexes are not rebuilt while `indexVersion` stays the
+   * same, so `find` works during a deploy. Default: `version`.
    */
   readonly indexVersion?: number
   /** Converts stored state of an earlier version. Required when `version` is above 1. */
@@ -294,15 +294,16 @@ export interface EntityOptions<
   /** How long an async method or reminder may run. Default 30 s. */
   readonly methodTimeout?: Duration
   /**
-   * What happens on retrying a call with an `idempotencyKey` that failed after using `self.call`. `true` returns the
+   * Applies when a call with an `idempotencyKey` fails after using `self.call`, and is repeated. `true` returns the
    * same failure. `false` reruns the method, and nested calls that were already applied return their original results.
-   * Default: `false`, with a warning.
+   * Default: `false`; leaving it unset may log a warning.
    */
   readonly keepsFailures?: boolean
   /**
-   * Whether an overloaded entity rejects a `self.call` whose reply would miss the outer call's timeout. The calling
-   * method then ends without a commit, and its caller retries or gets `OVERLOADED`. Methods that have changed another
-   * entity or read `self.callId` are exempt. Default: `false`, with a warning when such calls pile up.
+   * Whether an overloaded entity rejects an incoming `self.call` whose reply would miss the outer call's timeout. The
+   * calling method then ends without a commit, and the outer call is retried or fails with `OVERLOADED`. Calling
+   * methods that have changed another entity or read `self.callId` are exempt. Default: `false`, with a warning when
+   * nested calls pile up.
    */
   readonly shedsNestedCalls?: boolean
 }
@@ -320,8 +321,8 @@ export interface PartsOf<Collections, Streams, Task extends string, Caller> {
 }
 
 /**
- * Gives `self` its type in `methods`. The `any` return type stops the compiler from resolving results, so it can infer
- * entities that call each other.
+ * Gives `self` its type in `methods`. The `any` return type stops the compiler from resolving method results, so that
+ * it can infer the types of entities that call each other.
  */
 export interface MethodTable<State, Reminder extends string, Deps, P extends Parts = AnyParts> {
   // oxlint-disable-next-line typescript/no-explicit-any

@@ -17,7 +17,7 @@ export type IndexPrefix<Index> = Index extends (state: never) => infer Parts
 export interface ReadOptions {
   /** How long reading each page may take. By default, a `connect` client retries a page for 60 s. */
   readonly timeout?: Duration | undefined
-  /** Aborts the wait and retries. The iteration throws the abort reason. */
+  /** Aborting stops waiting and retrying. The iteration throws the abort reason. */
   readonly signal?: AbortSignal | undefined
 }
 

@@ -9,11 +9,11 @@ export interface User {
 
 /** The first parameter of queries and access rules. */
 export interface View<State, Caller = User> {
-  /** The read-only state; changing it throws. A query sees the last durable state. */
+  /** The read-only state, frozen except for binary data. A query sees the last durable state. */
   readonly state: State
   /** The id of this entity. */
   readonly id: string
-  /** The calling user. Throws NO_CALLER in a service call. */
+  /** The calling user. Throws NO_CALLER in a service call without `as`. */
   readonly caller: Caller
   /** Whether a user is calling. False for service calls without `as`. */
   readonly hasCaller: boolean

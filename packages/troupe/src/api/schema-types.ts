@@ -3,8 +3,8 @@
 import type { StandardSchema } from '@troupe/cluster'
 
 /**
- * Constrains the `schemas` option. Recognized schemas are left unconstrained, because TypeScript 5 cannot intersect
- * ArkType's tuples.
+ * Constrains the `schemas` option. An entry that is already a Standard Schema is left unconstrained, because TypeScript
+ * 5 cannot intersect ArkType's tuples.
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam Names - The names of the methods and queries.
@@ -62,7 +62,7 @@ export type CheckedSchemas<Schemas, Methods> =
     : unknown
 
 /**
- * The methods as callers see them: where a schema converts an argument, its input is accepted too.
+ * The methods as callers see them: an argument that a schema converts also accepts the schema's input type.
  *
  * @typeParam Methods - The methods or queries.
  * @typeParam Schemas - The `schemas` option.
@@ -77,8 +77,7 @@ export type WithSchemaInputs<Methods, Schemas> =
     : Methods
 
 /**
- * The function that calls a method. Where a schema checks an argument, it also accepts a wider type, such as
- * `string` for an enum.
+ * The function that calls a method. An argument with a schema also accepts a wider type, such as `string` for an enum.
  *
  * @typeParam Method - A member of `WithSchemaInputs`.
  * @typeParam Args - Its parameters after `self`.
@@ -205,7 +204,7 @@ type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceT
 
 /**
  * The input type of a schema that converts its value, else `never`. An `unknown` input does not prove a conversion,
- * because schemas annotated as `ZodType<T>` also have one.
+ * because schemas annotated as `ZodType<T>` also have `unknown` input.
  */
 type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never

@@ -24,8 +24,8 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
   /** The memory limit for a node's `entity()` instances and their caches. Default: 40 % of the heap limit. */
   readonly memoryBytesMax?: number | undefined
   /**
-   * The memory limit for a node's waiting calls, above which it rejects calls that add to a backlog. Default: an eighth
-   * of the heap limit.
+   * The memory limit for a node's waiting calls. Above it, the node rejects calls that add to a backlog. Default: an
+   * eighth of the heap limit.
    */
   readonly waitingBytesMax?: number | undefined
   /** The threshold in milliseconds for logging a method, reminder or send as slow. Default 1,000. */
@@ -69,8 +69,8 @@ export function replicatorSettingsOf(
 }
 
 /**
- * Rejects replicator settings of the wrong type, because `DistributedData.start` must tolerate them. The replicator
- * itself checks the ranges.
+ * Rejects replicator settings of the wrong type, some of which `DistributedData.start` tolerates. The replicator checks
+ * value ranges itself.
  */
 function checkReplicator(settings: NonNullable<AppSettings['replicator']>): void {
   const optional = { writeBehindMs: 0, probeIntervalMs: 0, areNeighbours: () => true }

@@ -1,4 +1,3 @@
-/** The subcommands for actors and replicated data. */
 import {
   type ActorInspection,
   type ActorsReport,
@@ -61,8 +60,8 @@ export async function inspectAny(
     report = await clientOf(options)
       .request<ActorsReport>(withQuery('actors', { name, id }))
       .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
-    // During a deploy, an entity() type may be known only to other nodes. Fail then, because the report has only its
-    // running ids.
+    // During a deploy, an entity() type may be known only to other nodes. Rethrow then, because the report lists only
+    // running entities, not stored ones.
     if (report.groups.some(({ kind }) => kind === 'entity')) throw error
   }
   const result = inspected(report, name, id)

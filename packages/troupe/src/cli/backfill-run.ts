@@ -22,8 +22,8 @@ export class BackfillRun {
   /** The visits started since the resume point, in order. */
   readonly #window: { readonly id: string; isDone: boolean }[] = []
   /**
-   * Reports the timed-out visit as failed. Called only once another reply rules out an outage, or no other visit can
-   * run.
+   * Reports a timed-out visit as failed. The report is deferred until another visit's reply rules out an outage, or no
+   * other visit can run.
    */
   #reportTimeout: (() => void) | undefined
   readonly #steps: BackfillSteps
@@ -113,5 +113,5 @@ const GENERAL_CODES: ReadonlySet<string> = new Set([
   'UNKNOWN_METHOD',
   'UNREACHABLE',
 ])
-/** The most visits that may start ahead of the oldest unfinished one. */
+/** The maximum number of visits started since the oldest unfinished visit. */
 const WINDOW_MAX = 10_000

@@ -42,7 +42,7 @@ export async function followTls(
     try {
       const next = (await readTls(flags)) as TlsSettings
       if (!isDeepStrictEqual(next, current)) {
-        // Wait until all three files are replaced: a new certificate with the old CA would break connections.
+        // Wait until the files stop changing: a new certificate with the old CA would break connections.
         await sleep(SETTLE_MS, undefined, { ref: false })
         if (!isDeepStrictEqual(await readTls(flags), next)) continue
         cluster.reloadTls(next)

@@ -92,7 +92,6 @@ const NOTES: ReadonlySet<FindingCode> = new Set([
   'LIMIT_REACHED',
 ])
 
-/** For each finding code, the lines that explain its consequence and any remedy. */
 const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string[]>> = {
   TYPE_MISSING: ({ type }) => [
     'The app lacks this type. No call would reach these entities, and their stored work would not run.',

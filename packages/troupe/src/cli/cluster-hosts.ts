@@ -31,8 +31,8 @@ export function clusterHosts(
 }
 
 /**
- * Picks this machine's address, preferring IPv4. Link-local addresses are a last resort, because IPv6 ones need a zone,
- * and IPv6-only hosts often have a link-local IPv4 address.
+ * Picks this machine's address, preferring IPv4. Skips link-local IPv6 addresses, which need a zone. A link-local IPv4
+ * address is a last resort, because IPv6-only hosts often have one.
  */
 function ownAddress(addresses: readonly Address[]): string {
   const external = addresses.filter(({ internal }) => !internal).map(({ address }) => address)

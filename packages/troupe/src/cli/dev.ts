@@ -78,7 +78,7 @@ function holdersOf(texts: readonly string[]): Record<string, number[]> {
 function defaultInspectPort(inspect = false): number | undefined {
   const own = inspectorPort()
   if (own === undefined && !hasInspectFlag()) return inspect ? INSPECT_PORT : undefined
-  // If an inspect flag is set but this process has no debugger port, npm has taken 9229.
+  // If an inspect flag is set but this process has no debugger port, assume that npm took port 9229.
   return (own ?? INSPECT_PORT) === INSPECT_PORT ? INSPECT_PORT + 1 : 0
 }
 
@@ -131,7 +131,6 @@ function describe(event: LaunchEvent, hasStarted: boolean, isVerbose: boolean): 
   }
 }
 
-/** Formats a JSON log line as text, or returns undefined if the line should be hidden. */
 function readable(event: LaunchEvent & { event: 'log' }, isVerbose: boolean): string | undefined {
   const { line } = event
   if (!isVerbose && INSPECTOR_NOTICE.test(line)) return undefined

@@ -118,8 +118,8 @@ program
   .addOption(fromEnv('--tls-key <file>', 'its private key'))
   .addOption(fromEnv('--tls-ca <file>', 'the authority that signs the certificates of all nodes'))
   .addOption(
-    // At most 90 s, because startup after a crash waits 1.1 times this pause for old node leases, and times out at 120
-    // s.
+    // At most 90 s: after a crash, startup waits 1.1 times this value for old node leases to expire, and startup times
+    // out after 120 s.
     fromEnv(
       '--acceptable-pause-ms <ms>',
       'how long a node may pause before it is evicted; failover grows with it',
@@ -321,8 +321,8 @@ function lazy<Args extends unknown[]>(
 }
 
 /**
- * Creates the `call` or `watch` action, accepting `TYPE ID` or `TYPE/ID`. If ambiguous, it tries `TYPE ID` first,
- * because types may contain slashes.
+ * Creates the `call` or `watch` action, which accepts `TYPE ID` or `TYPE/ID`. Ambiguous arguments are tried as `TYPE
+ * ID` first, because type names may contain slashes.
  */
 function onEntity(action: 'call' | 'watch') {
   return async (

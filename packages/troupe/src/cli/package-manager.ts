@@ -19,8 +19,8 @@ interface Settings {
 }
 
 /**
- * Detects the package manager from the nearest package.json or lock file that names one, or else from
- * `npm_config_user_agent`.
+ * Detects the package manager from the nearest package.json, lock file or pnpm workspace that identifies one, or else
+ * from `npm_config_user_agent`.
  */
 export function packageManagerOf(folder: string): PackageManager {
   const agent = process.env['npm_config_user_agent'] ?? ''

@@ -1,4 +1,3 @@
-/** The subcommands that talk to a running app. */
 import { inspect as show } from 'node:util'
 import type { CallOptions } from '../api/entity.ts'
 import type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'

@@ -34,7 +34,6 @@ interface StartFlags extends TlsFlags {
   isGiven(flag: 'clusterPort' | 'acceptablePauseMs' | 'logLevel'): boolean
 }
 
-/** Runs one production node. `signal` aborts on SIGTERM or SIGINT. */
 export async function start(file: string, flags: StartFlags, signal: AbortSignal): Promise<void> {
   const { store, port, host, drainMs, keepAliveMs } = flags
   const name = flags.name || `${hostname()}-${port || process.pid}`
@@ -149,8 +148,8 @@ function exitSoon(runsListeners: boolean): void {
 }
 
 /**
- * Runs `beforeExit` listeners (where tracing agents export spans) and flushes output, both of which `process.exit`
- * skips, then exits.
+ * Flushes output and exits. With `runsListeners`, first runs the `beforeExit` listeners, which `process.exit` skips, so
+ * that tracing agents can export spans.
  */
 async function flushAndExit(runsListeners: boolean): Promise<void> {
   const listeners = (runsListeners ? process.rawListeners('beforeExit') : []) as ((
@@ -162,5 +161,5 @@ async function flushAndExit(runsListeners: boolean): Promise<void> {
   process.exit()
 }
 
-/** The exit deadline. It is below 5 s, when `terminateOnSignals` would report open handles. */
+/** The exit deadline. It is below 5 s, after which `terminateOnSignals` would report open handles. */
 const EXIT_WAIT_MS = 4_500

@@ -4,7 +4,7 @@ import { TroupeError, UserError } from '../errors.ts'
 export interface CallNumber {
   readonly session: string
   readonly sequence: number
-  /** An acknowledgement: the client has this entity's replies to all lower sequence numbers of this session. */
+  /** Acknowledges replies: this session's calls to the entity with sequence numbers below `floor` all have a reply. */
   readonly floor: number
 }
 
@@ -32,8 +32,8 @@ export class CallIds {
   }
 
   /**
-   * Runs a call's attempts under one new call id. Acknowledgements are tracked by entity id alone, because one type may
-   * have several names.
+   * Runs a call's attempts under one new call id. Acknowledgements are tracked by entity id, ignoring the type, because
+   * one type may have several names.
    */
   async run<T>(entityId: string, attempts: (callId: string) => Promise<T>): Promise<T> {
     const session: Session = (this.#session ??= { id: this.#secret(), calls: 0, open: new Map() })
@@ -45,7 +45,8 @@ export class CallIds {
     try {
       return await attempts(formatCallId({ session: session.id, sequence, floor }))
     } catch (error) {
-      // Start a new session: the call may still be in flight, and a later acknowledgement would stop it from running.
+      // Start a new session, because the call may still be in flight. A later acknowledgement in the old session would
+      // stop the call from running.
       if (!isReply(error) && this.#session === session) this.#session = undefined
       throw error
     } finally {

@@ -18,7 +18,7 @@ export interface FindPage {
   readonly hasMore: boolean
 }
 
-/** A `find` result whose state a later app release stored. `tooNew` is the error message. */
+/** A `find` result whose state was stored by a later app release. `tooNew` is the error message. */
 interface TooNew extends Omit<Found<unknown>, 'state'> {
   readonly tooNew: string
 }

@@ -28,7 +28,7 @@ export interface EntityCall {
   readonly options?: CallOptions | undefined
 }
 
-/** A request for one page of stored data. It activates no entity. */
+/** A request for one page of a stream or of `find` results. */
 export type PageRequest = StreamRequest | FindRequest
 
 export interface Transport {
@@ -51,7 +51,10 @@ export function lacksUser(options: Pick<CallOptions, 'as'> | undefined): boolean
   return !!options && options.as === undefined && Object.hasOwn(options, 'as')
 }
 
-/** Creates a proxy whose properties come from `get`, except `then` and `toJSON`. Serializing it in a message fails. */
+/**
+ * Creates a proxy whose properties come from `get`, except `then` and `toJSON`. Serializing the proxy in a message
+ * fails.
+ */
 export function byName<T>(get: (name: string) => unknown): T {
   return new Proxy(
     {},
@@ -103,7 +106,8 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
       return read(request, { ...limits, onRetry: (error) => (outage = error) }).catch(
         (error: unknown) => {
           if (!signal?.aborted) throw error
-          // An abort ends the iteration quietly, but a timeout during an outage must not look like an empty stream.
+          // An abort normally ends the iteration quietly. Throw if the signal timed out during an outage, or the stream
+          // would look empty.
           if (outage && (signal.reason as Error | null)?.name === 'TimeoutError') throw outage
           return { entries: [] }
         },

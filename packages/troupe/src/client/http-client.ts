@@ -10,7 +10,6 @@ import { refusalPauseMs } from './refusal-pause.ts'
 import { decode, encode } from '../values.ts'
 import { ACCEPT_WITH_PLACEHOLDER, pathWithId } from './http-ids.ts'
 
-/** The part of `fetch` that the client uses. */
 export type Send = (
   url: URL,
   init: { method?: string; headers: Record<string, string>; body?: string; signal: AbortSignal },
@@ -31,16 +30,15 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   readonly #aborts = new Set<() => void>()
   readonly #abortAll = (): void => this.#aborts.forEach((abort) => abort())
   #wasReached = false
-  /** The gateway's clock minus this one, as of the latest reply. */
+  /** The gateway's clock minus the local clock, as of the latest reply. */
   #clockOffsetMs = 0
   /**
-   * Whether the `Troupe-Time` header reaches this client. A proxy configured for release 0.2.0 may hide it, or reject
-   * `Troupe-Deadline` in a CORS preflight. In either case, later calls omit their deadline.
+   * Whether the `Troupe-Time` header reaches this client. A proxy configured for release 0.2.0 may hide that header, or
+   * reject `Troupe-Deadline` in a CORS preflight. In either case, later calls omit `Troupe-Deadline`.
    */
   #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
   #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
 
-  /** Aborting `closed` ends all requests. */
   constructor(url: string | URL, token: string | undefined, closed?: AbortSignal) {
     this.#closed = closed
     this.#base = gatewayUrl(url)
@@ -69,7 +67,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // The id's hyphens tell the gateway that this client retries after OVERLOADED, unlike those up to release 0.3.0.
+      // The id's hyphens tell the gateway that this client retries after OVERLOADED, unlike clients up to release
+      // 0.3.0.
       'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),
@@ -89,13 +88,13 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
         // Allow 500 ms extra for the gateway to report why it timed out.
         return await this.request(path, init, leftMs + 500, signal)
       } catch (error) {
-        // An attempt refused with OVERLOADED never started, so the next one is not marked as a retry.
+        // An attempt refused with OVERLOADED never started, so resend without adding `troupe-retry`.
         if (isRefusal(error)) {
           if (await this.#pauseAfterRefusal(deadline, signal)) continue
           if (!('troupe-retry' in headers)) throw error
           throw timedOut(`${type}.${method}`, error)
         }
-        // After a rejected CORS preflight nothing was sent, so the next attempt is not a retry.
+        // If the CORS preflight was rejected, the call was never sent, so resend without adding `troupe-retry`.
         if (
           hasDeadline &&
           isFetchFailure(error) &&
@@ -213,7 +212,6 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return resultOf(response, text) as T
   }
 
-  /** Calls `abort` when `signal` aborts or the client closes. Returns a function that stops listening. */
   #listen(signal: AbortSignal | undefined, abort: () => void): () => void {
     signal?.addEventListener('abort', abort)
     if (this.#aborts.add(abort).size === 1) this.#closed?.addEventListener('abort', this.#abortAll)
@@ -245,8 +243,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   }
 
   /**
-   * Probes whether CORS rejects `Troupe-Deadline`. Browsers report that like a network failure, so it compares harmless
-   * requests with and without the header.
+   * Probes whether CORS rejects `Troupe-Deadline`. Browsers report a CORS rejection like a network failure, so the
+   * probe compares harmless requests with and without the header.
    */
   async #isDeadlineRefused(until: number, signal: AbortSignal | undefined): Promise<boolean> {
     const origin = (globalThis as { location?: { origin: string } }).location?.origin
@@ -298,8 +296,8 @@ function isExpired(error: unknown): error is TroupeError {
 const CLOCK_ERROR_MS_MAX = 15_000
 
 /**
- * The codes of a release 0.2.0 gateway's 429 and 5xx errors. They identify such a gateway, which sends no `Troupe-Time`
- * header.
+ * The codes of a release 0.2.0 gateway's 429 and 5xx errors. Such a gateway is recognized by these codes, because it
+ * sends no `Troupe-Time` header.
  */
 const GATEWAY_CODE =
   /^(CALL_(CYCLE|ENDED|EXPIRED|TIMED_OUT)|INTERNAL|INVALID_DEFINITION|(MAIL|OUT)BOX_FULL|METHOD_TIMED_OUT|NODE_STOPPED|START_FAILED|STATE_(REFUSED|TOO_NEW|UNREADABLE)|TOO_MANY_CALL_IDS|UNKNOWN_REMINDER|UNREACHABLE)$/

@@ -42,8 +42,8 @@ export class Identities {
   }
 
   /**
-   * Checks only for a sign-out, ignoring new tokens, so that a source that mints one per call causes no extra
-   * server-side checks.
+   * Checks only for a sign-out. New tokens are ignored, so that a source that creates a token on every call causes no
+   * extra server-side checks.
    */
   noticeSignOut(): void {
     if (!this.isWatched) return
@@ -79,8 +79,8 @@ export class Identities {
   }
 
   /**
-   * Checks whether this identity predates the first accepted one, with no sign-out or user change since, as when a
-   * stale token is refreshed at page load.
+   * Checks whether this identity's token was replaced before a node first accepted a token, as when a stale token is
+   * refreshed at page load. False after a sign-out or user change.
    */
   wasRefreshedAtLoad({ order }: Identity): boolean {
     return order < (this.#first?.order ?? 0)
@@ -115,7 +115,6 @@ export class Identities {
   }
 }
 
-/** Returns the token, or '' for a non-string, which nodes reject with UNAUTHENTICATED. */
 function textOf(given: unknown): string {
   return typeof given === 'string' ? given : ''
 }

@@ -1,8 +1,8 @@
 import type { WorkItem, WorkPage } from './repair-reports.ts'
 
 /**
- * The entities already seen while listing stored reminders, sends and tasks. It prevents duplicates, because each retry
- * moves an entity later in the store's index. Pure; runs in browsers too.
+ * The entities already seen while listing stored reminders, sends and tasks. Prevents duplicates, because each retry
+ * moves an entity later in the store's due-time index. Pure; runs in browsers too.
  */
 export class Listed {
   readonly #ids = new Set<string>()
@@ -12,8 +12,8 @@ export class Listed {
   }
 
   /**
-   * Records a page's entities, up to `ENTITIES_MAX`. The earliest matter most: their work is running, so they may
-   * reappear.
+   * Records a page's entities, up to `ENTITIES_MAX` in total. Entities listed first are likeliest to reappear, because
+   * their work is running.
    */
   add({ work, unreadable }: WorkPage): void {
     for (const { type, id } of [...work, ...unreadable])

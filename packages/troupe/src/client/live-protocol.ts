@@ -49,8 +49,8 @@ export type ToNode =
   /** Acknowledges received frames of this total length. */
   | { readonly t: 'got'; readonly length: number }
   /**
-   * Asks the node which user a token belongs to. If it is the connection's user and `isNewer` is set, later requests
-   * run with this token's caller, unless a check with a higher `ref` came first.
+   * Asks the node which user a token belongs to. If that is the connection's user and `isNewer` is set, the token
+   * supplies `self.caller` for later requests, unless a check with a higher `ref` already did.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }

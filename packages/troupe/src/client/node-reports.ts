@@ -157,7 +157,6 @@ export interface MemberReport {
 export interface TypeReport {
   readonly name: string
   readonly shards: readonly number[]
-  /** The number of active entities on this node. */
   readonly entities: number
   /** Call statistics by method. Absent for behavior-based types. */
   readonly methods: readonly MethodReport[] | undefined

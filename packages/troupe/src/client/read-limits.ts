@@ -3,7 +3,6 @@ import type { ReadOptions } from '../api/index-types.ts'
 import { durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 
-/** The limits for reading one page. */
 export interface ReadLimits {
   readonly timeoutMs?: number | undefined
   readonly signal?: AbortSignal | undefined

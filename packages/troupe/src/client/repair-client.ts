@@ -93,7 +93,7 @@ async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
 }
 
 function pathOf({ type, id }: Entity, ...rest: string[]): string {
-  // Reject '', '.' and '..' here: they would match no route, which would be misreported as an outdated node.
+  // Reject the type names '', '.' and '..' here. They match no route, so the node would be misreported as outdated.
   if (/^\.{0,2}$/.test(type))
     throw new TroupeError('UNKNOWN_ENTITY', `${JSON.stringify(type)} is not an entity type`)
   return pathWithId(['repair', type], id, ...rest)

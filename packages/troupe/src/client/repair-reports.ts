@@ -78,8 +78,8 @@ export type RawPage = readonly (readonly [key: string | number, value: RawBytes]
 
 export interface Repaired {
   /**
-   * Whether this request changed anything. False if an earlier request already did, or the reminder, send or task has
-   * finished.
+   * Whether this request changed anything. False if an earlier request already made the change, or the reminder, send
+   * or task has finished.
    */
   readonly isApplied: boolean
 }

@@ -58,7 +58,9 @@ interface OpenCall {
   end(error: unknown, result?: unknown): void
 }
 
-/** Carries calls and subscriptions over one WebSocket, which is open while there are any. Runs in browsers too. */
+/**
+ * Carries calls and subscriptions over one WebSocket, which opens on demand and closes when idle. Runs in browsers too.
+ */
 export class SocketClient {
   readonly #platform: LivePlatform
   readonly #connection: Connection<TroupeError>
@@ -81,13 +83,12 @@ export class SocketClient {
   #welcome: Welcome | undefined
   /** The user of the latest connection. Empty for a service. */
   #user: string | undefined
-  /** Partly received large frames, by ref. */
   readonly #parts = new Map<number, string>()
   /** The total length of received frames not yet acknowledged. */
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
-  /** Every this many polls, the token is checked for any change. The polls in between only detect sign-outs. */
+  /** The number of polls per full check for a changed token. The other polls only detect sign-outs. */
   #pollStride = 1
   #pollsLeft = 1
   #cancelPoll: (() => void) | undefined
@@ -359,7 +360,7 @@ export class SocketClient {
     }
   }
 
-  /** Sends queued calls in order, stopping at the node's limits or an unchecked token. */
+  /** Sends queued calls in order, until the node's limits are reached or a call's token is unchecked. */
   #sendCalls(limits: Welcome): void {
     if (this.#unsent.size > 0 && this.#clock.hasJumped) this.#askForTime()
     const nodeNow = this.#clock.now
@@ -388,7 +389,10 @@ export class SocketClient {
     this.#send({ t: 'ping' })
   }
 
-  /** Sends a subscription once its token is confirmed for the connection's user. Ends it if the user differs. */
+  /**
+   * Sends a subscription once its token is confirmed for the connection's user. Ends the subscription if the token is
+   * another user's.
+   */
   #sendSubscription(ref: number, subscription: RemoteSubscription): void {
     const { request, identity } = subscription
     if (this.#welcome === undefined || subscription.isSent) return
@@ -478,8 +482,8 @@ export class SocketClient {
     this.#clock.heard(welcome.time)
     this.#report('online')
     if (this.#identities.isWatched) this.#poll()
-    // A node on release 0.3.0 cannot check the earlier tokens of pending requests, so trust them only if the user is
-    // unchanged.
+    // A node on release 0.3.0 cannot check the earlier tokens of pending requests, so trust those tokens only if the
+    // user is unchanged.
     if (!welcome.checksTokens)
       for (const { identity } of [...this.#calls, ...this.#subscriptions.values()])
         if (identity.order < greeted.order) identity.user ??= isSameUser ? user : ''
@@ -496,7 +500,8 @@ export class SocketClient {
     for (identity of this.#checks.keys()) if (identity.order === order) break
     if (identity?.order !== order) throw new Error('no such check is open')
     this.#checks.delete(identity)
-    // A rejected token that was merely replaced by a fresh one at page load counts as the current user's.
+    // If the rejected token was merely a stale one that was refreshed at page load, attribute its requests to the
+    // current user.
     const user = named ?? (this.#identities.wasRefreshedAtLoad(identity) ? this.#user : undefined)
     identity.user = user
     const isLatest = identity === this.#identities.latest
@@ -736,7 +741,7 @@ const APPLIED = '. An earlier attempt may have been applied'
 const SIGNED_OUT = 'userToken has no token any more'
 const OTHER_USER = "the token is now another user's"
 const REFUSED = 'the token is wrong or expired'
-/** How often fetching the token may fail before the first connection gives up: about ten seconds with backoff. */
+/** How many token fetches may fail before the first connection gives up: about ten seconds with backoff. */
 const TOKEN_ATTEMPTS = 7
 const POLL_MS = 1_000
 const POLL_STRIDE_MAX = 30

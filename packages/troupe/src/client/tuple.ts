@@ -1,8 +1,8 @@
 /**
- * Encodes tuples so that the order of their bytes is the order of their parts. Runs in browsers too.
+ * Encodes tuples so that their bytes sort like their parts. Runs in browsers too.
  *
  * A part is a type byte and a value: `10` false, `11` true, `20` a number, `30` a date, `40` a string. Numbers and
- * dates are doubles with the sign bit flipped, and all bits if negative. A string is UTF-8 with NUL as `00ff`,
+ * dates are doubles with the sign bit flipped, or all bits flipped if negative. A string is UTF-8 with NUL as `00ff`,
  * followed by `00`. A stored key ends with another `00`, so no key is a prefix of another.
  */
 import { TroupeError } from '../errors.ts'

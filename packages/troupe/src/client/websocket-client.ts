@@ -1,4 +1,3 @@
-/** The transports of `connect`, for browsers and Node.js. */
 import { TroupeError } from '../errors.ts'
 import { GatewayClient, gatewayUrl } from './http-client.ts'
 import { MISSING_USER, type Transport } from './handles.ts'
@@ -50,7 +49,7 @@ export function serviceTransport(
     })
   const socket = create(lifetime)
   const { signal } = lifetime
-  // Derive a signal per extra socket, because Node.js warns beyond ten listeners.
+  // Derive a signal per extra socket, because Node.js warns beyond ten listeners per signal.
   const extra = (): SocketClient =>
     create({
       signal: signal instanceof AbortSignal ? (AbortSignal.any?.([signal]) ?? signal) : signal,

@@ -8,7 +8,7 @@ export interface Owner {
   /** The node's number in this process. */
   readonly node: number
   readonly label: string
-  /** The monotonic time until which a retry's callbacks are attributed to it, or 0 if they are not. */
+  /** The monotonic time until which async callbacks are attributed to this execution. 0 except for tracked retries. */
   followedUntil: number
 }
 
@@ -57,7 +57,7 @@ export class Attribution {
   })
   #current: Owner | undefined
   #written: Owner | undefined
-  /** The owner of the `queueMicrotask` callback that just ended, if any. */
+  /** The execution whose `queueMicrotask` callback just ended, if any. */
   #lastMicrotask: Owner | undefined
   #token = 0
 
@@ -70,7 +70,7 @@ export class Attribution {
     return this.#current ?? this.#ownerOfResource()
   }
 
-  /** The execution that threw an uncaught exception, even from a microtask that Node.js has already left. */
+  /** The execution that threw an uncaught exception, even if the throwing microtask has already ended. */
   get thrower(): Owner | undefined {
     return this.owner ?? this.#lastMicrotask
   }
@@ -129,8 +129,8 @@ export class Attribution {
   }
 
   /**
-   * Publishes `owner` to the watchdog thread. Clearing the token and incrementing `writes` first stops it from using a
-   * half-written label.
+   * Publishes `owner` to the watchdog thread. First clears the token and increments `writes`, so that the watchdog
+   * ignores a half-written label.
    */
   #show(owner: Owner | undefined): void {
     if (owner === this.#current) return
@@ -165,7 +165,10 @@ type Tagged = { [OWNER]?: Owner; [IS_MICROTASK]?: true }
 
 const LABEL_LENGTH_MAX = 1_024
 const TOKEN_MAX = 2 ** 30 - 1
-/** How long a finished retry stays tracked: its callbacks can still crash the process before its result is stored. */
+/**
+ * How long a finished retry stays tracked, because its callbacks can still crash the process before the result is
+ * stored.
+ */
 const LINGER_MS = 1_000
 /** How long a retry is tracked if its method never settles. */
 const FOLLOW_MS_MAX = 5 * 60_000

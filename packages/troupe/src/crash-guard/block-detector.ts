@@ -1,4 +1,3 @@
-/** The watchdog's snapshot of the guarded thread. */
 export interface Sample {
   readonly now: number
   /** A counter that advances while the event loop runs. */
@@ -13,19 +12,19 @@ export interface Sample {
 }
 
 /**
- * The stages of a blocked event loop, each reported once. `Slow`: preload the store driver. `Blocked`: store the
- * incident. `Stuck`: log it directly from the watchdog thread.
+ * The stages of a blocked event loop, each reported once. The watchdog thread preloads the store driver on `Slow`,
+ * stores the incident on `Blocked`, and logs it on `Stuck`.
  */
 export type Verdict = 'Slow' | 'Blocked' | 'Stuck'
 
 /**
  * Creates a detector that decides, from a sample every `intervalMs`, whether one execution blocks the event loop. Pure.
  *
- * A process pause counts as at most two intervals. The execution must also have spent some time computing or in a
- * blocking call, rather than waiting for a CPU. That minimum is low enough to catch an endless loop on an eighth of a
- * CPU before its node is evicted.
+ * A process pause counts as at most two intervals. The execution must also have spent a minimum time (`ownMs`)
+ * computing or in a blocking call, rather than waiting for a CPU. That minimum is low enough to detect an endless loop
+ * before its node is evicted, even with an eighth of a CPU.
  *
- * The watchdog evaluates this function's source text, so it must not reference this module.
+ * The watchdog evaluates this function's source text, so the function must not reference this module.
  */
 export function blockDetector(intervalMs: number): (sample: Sample) => Verdict | undefined {
   const stages: readonly (readonly [verdict: Verdict, blockedMs: number, ownMs: number])[] = [
@@ -50,7 +49,8 @@ export function blockDetector(intervalMs: number): (sample: Sample) => Verdict |
     const elapsedMs = sample.now - before.now
     const stepMs = Math.min(elapsedMs, 2 * intervalMs)
     suspect.blockedMs += stepMs
-    // Without the thread's state, ignore late samples: they suggest CPU starvation.
+    // Without the thread's state, a late sample does not count toward `ownMs`, because lateness suggests CPU
+    // starvation.
     if (thread === undefined) suspect.ownMs += elapsedMs === stepMs ? stepMs : 0
     else if (thread.state === 'Waiting') suspect.ownMs += stepMs
     else suspect.ownMs += Math.min(stepMs, thread.cpuMs - (before.thread ?? thread).cpuMs)

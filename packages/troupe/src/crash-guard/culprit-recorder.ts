@@ -25,8 +25,8 @@ export async function record(
 }
 
 /**
- * Opens the store's coordination records. Unlike `recordsOf`, it opens a folder without loading the runtime, because an
- * exiting process may be waiting.
+ * Opens the store's coordination records. Unlike `recordsOf`, opens a folder store without loading the runtime, because
+ * an exiting process may be waiting for the write.
  */
 async function recordsAt(store: string): Promise<Records> {
   if (isAbsolute(store)) return new FolderRecords(store)

@@ -6,7 +6,7 @@ export interface Execution {
   readonly name: string
   /** An id shared by all attempts of a call, send or task, or all occurrences of a reminder. It may be a getter. */
   readonly attemptId: string
-  /** Whether an earlier attempt may have run on another node or incarnation. */
+  /** Whether the guard also tracks this attempt's callbacks, because an earlier attempt may have crashed a node. */
   readonly isRetry: boolean
   /** Whether an unfinished retry's callbacks are tracked for hours instead of minutes. */
   readonly isLong?: boolean

@@ -21,7 +21,6 @@ export interface GuardOptions {
   readonly records: Records | undefined
 }
 
-/** Starts a node's crash guard, which stops with the actor system. */
 export function startGuard(
   app: App,
   cluster: Cluster,
@@ -41,8 +40,8 @@ export function startGuard(
 }
 
 /**
- * Logs one node's blocked-loop and crash incidents, withdraws those that it survives, and looks up other nodes'
- * incidents.
+ * Logs one node's blocked-loop and crash incidents, withdraws the incidents that the node survives, and looks up other
+ * nodes' incidents.
  */
 class NodeGuard implements CrashGuard, Watched {
   readonly settings: GuardedNode

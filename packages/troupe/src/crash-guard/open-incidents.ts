@@ -9,7 +9,9 @@ export interface Written {
   readonly since: number
 }
 
-/** Tracks a node's recorded incidents, and decides when it has survived them and can withdraw them. Pure. */
+/**
+ * Tracks a node's recorded incidents, and decides when an incident can be withdrawn because the node survived it. Pure.
+ */
 export class OpenIncidents {
   /** The incidents by id. The value is undefined until the store write finishes. */
   readonly #open = new Map<string, Written | undefined>()
@@ -60,7 +62,7 @@ function idOf({ label, cause }: Pick<Incident, 'label' | 'cause'>): string {
 }
 
 const OPEN_MAX = 32
-/** How long after a blocked event loop the node needs to learn whether it was evicted. */
+/** The wait after a blocked event loop, during which the node learns whether it was evicted. */
 const AFTER_BLOCK_MS = 1_000
-/** How long the app's exception handler gets to end the process. */
+/** How long a node must keep running after an uncaught exception to count as having survived. */
 const AFTER_EXCEPTION_MS = 10_000

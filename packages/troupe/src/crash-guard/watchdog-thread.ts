@@ -15,7 +15,6 @@ export interface WatchdogData {
   readonly base: string
   /** The guarded thread's status file, on Linux. */
   readonly statFile: string | undefined
-  /** The log message for a blocked event loop. */
   readonly phrase: string
 }
 
@@ -52,8 +51,8 @@ export type FromWatchdog =
     }
 
 /**
- * Runs the watchdog thread. The worker evaluates this function's source text, so that it also works when Troupe runs
- * from TypeScript. It must not reference this module.
+ * Runs the watchdog thread. The worker evaluates this function's source text, which works even when Troupe runs from
+ * TypeScript. The function must therefore not reference this module.
  */
 export function watch(
   { port, cells, cell, label, base, statFile, phrase }: WatchdogData,

@@ -20,7 +20,7 @@ export interface Watched {
   written(incident: Incident, at: number, failure: string | undefined): void
   /** Called periodically while the event loop runs. */
   heartbeat(): void
-  /** Called on each heartbeat while an open inspector disables block detection. */
+  /** Called on each heartbeat while an unexpected open inspector disables block detection. */
   inspected(): void
   failed(error: unknown): void
 }
@@ -187,5 +187,5 @@ function kindOf(error: unknown): string {
 }
 
 const HEARTBEAT_MS = 500
-/** How long an exit waits for incidents to be stored. It is below the roughly 5 s after which other nodes take over. */
+/** How long an exit waits for incidents to be stored. It is below the default failover time of roughly 5 s. */
 const EXIT_TIMEOUT_MS = 4_000
