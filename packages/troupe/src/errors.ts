@@ -1,4 +1,4 @@
-/** The codes of all failures that the application layer reports. */
+/** The possible values of a `TroupeError`'s `code`. */
 export type TroupeErrorCode =
   | 'BAD_REQUEST'
   | 'CALL_CYCLE'

@@ -75,8 +75,8 @@ export { serveLive } from './server/live/websocket-server.ts'
 export { start, type StartOptions } from './node/start.ts'
 export type { UpgradeOptions } from './server/upgrade-options.ts'
 
-// Re-exports from the lower packages, so that one import suffices. Classes are exported as values, because a type-only
-// export would hide them in a module that re-exports both `troupe` and a lower package.
+// Re-exports from the underlying packages, so that one import suffices. Classes are exported as values, because a
+// type-only export would hide them in a module that re-exports both `troupe` and an underlying package.
 export {
   type ActorContext,
   type ActorRef,

@@ -40,12 +40,12 @@ import { isTag } from '../record/tags.ts'
 import { CommitCause } from './causes/commit-cause.ts'
 import type { Cause } from './causes/cause.ts'
 
-/** The `self` of one run of a method, reminder or commit. It collects changes; only `commit` applies them. */
+/** The `self` of one run of a method, reminder or task commit. Collects changes until `commit` applies them. */
 export class Transaction implements Self<unknown> {
   readonly #entity: StoredEntity
   readonly #cause: Cause
   readonly #chain: readonly string[] | undefined
-  /** Whether an earlier run may have made the same nested calls, one of which may have crashed the node. */
+  /** Whether this work may have run before. If so, its nested calls may be repeats, and may have crashed a node. */
   readonly #isRerun: boolean
   readonly #recording: Recording | undefined
   #draft: unknown = UNREAD
@@ -64,13 +64,12 @@ export class Transaction implements Self<unknown> {
   #excess: Error | undefined
   #abort: AbortController | undefined
   #abortReason: string | undefined
-  /** The number of nested calls, by target entity and method. */
   #callCounts: Map<string, number> | undefined
   /** The number of nested calls that may have changed something. */
   #changingCalls = 0
   #hasReadCallId = false
   openCalls = 0
-  /** A reply that makes the caller retry, whatever the method does. Set when the run cannot continue. */
+  /** Set if the run cannot continue. This reply replaces the method's outcome, and makes the caller retry. */
   retry: Reply | undefined
 
   constructor(
@@ -96,8 +95,8 @@ export class Transaction implements Self<unknown> {
     // Do not check a task commit's state for late mutations, because the task may keep using the returned objects.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
-    // Watch for assignments to fields filled from defaults. Read-only methods must not store the migrated state, which
-    // the previous release could not read.
+    // Store the migrated state if the method assigns a field that was filled from defaults. Read-only methods must
+    // leave the old version stored, so that the previous release can still read it.
     const filled = this.#isDeleted ? undefined : this.#entity.record.unmigrated?.filled
     if (filled) watchAssignments(this.#draft, filled, () => (this.#isAssigned = true))
     return this.#draft
@@ -136,18 +135,15 @@ export class Transaction implements Self<unknown> {
     return { hasCalled, hasReadCallId, hasNestedChange: this.#changingCalls > 0, keepsFailures }
   }
 
-  /** Whether the entity's reminders have to be read before `commit`. */
   get needsReminders(): boolean {
     const changes = this.#isDeleted ? undefined : this.#reminders
     return changes !== undefined && this.#entity.record.reminders.mustRead(changes)
   }
 
-  /** The tasks whose stored runs must be read before `commit`. */
   get unreadTasks(): readonly string[] | undefined {
     return this.#isDeleted ? undefined : this.#tasks?.unread
   }
 
-  /** Whether the rows of earlier transactions have to be written before `commit`. */
   get needsWrite(): boolean {
     return this.#rows?.hasChanges === true && this.#entity.record.data?.isSaturated === true
   }
@@ -291,7 +287,7 @@ export class Transaction implements Self<unknown> {
     this.#abort?.abort(new TroupeError('CALL_ENDED', message))
   }
 
-  /** Applies all changes to the entity in memory, or throws and applies none. Returns whether there were any. */
+  /** Applies all changes to the entity in memory, or none if it throws. Returns whether anything changed. */
   commit(): boolean {
     if (this.#excess !== undefined) throw this.#excess
     const entity = this.#entity
@@ -302,7 +298,8 @@ export class Transaction implements Self<unknown> {
     const text = this.#draft === UNREAD ? base : entity.stateCache.encode(this.#draft, base)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
     const hasRows = this.#rows?.hasChanges === true
-    // An assigned state is stored even if it equals the initial one, which a later release may change.
+    // An assigned state is stored even if it equals the initial state, because a later release may change the initial
+    // state.
     const exists =
       text !== base ||
       this.#isAssigned ||
@@ -324,8 +321,8 @@ export class Transaction implements Self<unknown> {
       this.#sends !== undefined
     if (hasChanged) this.#apply(state)
     else if (record.isUpgraded && record.unmigrated === undefined && this.#draft !== UNREAD) {
-      // Store the state with its defaults. The method may have set a field to its default, which a later release can
-      // change.
+      // Store the state with its defaults filled in. The method may have deliberately set a field to its default, and a
+      // later release may change that default.
       record.storeMigratedState()
       entity.changed()
     }
@@ -425,7 +422,7 @@ export class Transaction implements Self<unknown> {
       const message = `these calls would wait for each other: ${path}; use self.send for one of them`
       throw new TroupeError('CALL_CYCLE', message)
     }
-    // Derive the nested call's id from this call's, so that a retry does not apply it twice.
+    // Derive the nested call's id from the outer call's id, so that a retry does not apply the nested call twice.
     this.#callCounts ??= new Map()
     const count = (this.#callCounts.get(`${target}\0${method}`) ?? 0) + 1
     this.#callCounts.set(`${target}\0${method}`, count)
@@ -462,8 +459,8 @@ export class Transaction implements Self<unknown> {
   }
 
   /**
-   * Passes the client's remaining time to a nested call, so that it can be shed under overload. Shedding aborts this
-   * run, so it is allowed only while the run can have had no effect.
+   * Passes the client's remaining time to a nested call, so that an overloaded entity can drop that call. Dropping it
+   * aborts this run, and so is allowed only while this run has had no outside effect.
    */
   #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
     const { arrival } = this.#cause
@@ -511,5 +508,5 @@ const WAITS_FOR_MEMBERS =
   'collections, streams, indexes and tasks wait until every member of the cluster runs Troupe 0.3 or later'
 const NESTED_SHED = 'an entity that the method calls is overloaded'
 const UNREAD = Symbol('unread')
-/** Reminder delays this long (31 years) are rejected, because they are probably timestamps (from 2001 on). */
+/** Numeric reminder delays of at least this value (31 years) are rejected, because they are probably timestamps. */
 const TIMESTAMP_MIN = 1e12

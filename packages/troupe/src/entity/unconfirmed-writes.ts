@@ -1,7 +1,8 @@
 /**
- * Tracks entities that stopped on this node with a write still in flight. Pure.
+ * Tracks entities that stopped on this node with a write still in flight, so that their next load fences that write.
+ * Pure.
  *
- * A shard keeps its epoch when an entity is passivated, so the next load would not otherwise fence that write.
+ * The shard's epoch cannot fence the write, because passivating an entity does not change the epoch.
  */
 export class UnconfirmedWrites {
   readonly #ids = new Set<string>()
@@ -29,6 +30,7 @@ export class UnconfirmedWrites {
 
 const CHARACTERS_MAX = 1024 * 1024
 /**
- * How long every entity counts as unconfirmed after an overflow. Longer than a connection keeps retransmitting a write.
+ * How long every entity counts as unconfirmed after an overflow. This exceeds the time for which a connection
+ * retransmits a write.
  */
 const OVERFLOW_MS = 3_600_000

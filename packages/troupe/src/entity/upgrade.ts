@@ -9,8 +9,8 @@ import { decodeRecord } from '../record/record.ts'
 import type { Upgraded } from '../record/loaded-record.ts'
 
 /**
- * Returns a function that decodes and migrates `stored`. That function throws if the same `migrate` has blocked or
- * crashed a node on this entity. Rejects if the store cannot be read.
+ * Returns a function that decodes and migrates `stored`. The returned function throws if the same `migrate` code has
+ * blocked or crashed a node for this entity. `upgraderOf` rejects if the store cannot be read.
  */
 export async function upgraderOf(
   guard: CrashGuard,
@@ -36,7 +36,7 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   const before = decode(record.state)
   const { state: decoded, filled, lost } = upgradeState(definition, before, stored.version)
   if (stored.version === definition.version && decoded === before) return { ...record, decoded }
-  // Defaults may push a state over the size limit. It must still load, so that a method can shrink it.
+  // Skip the size limit, which defaults may exceed: the state must still load, so that a method can shrink it.
   const upgraded = {
     ...record,
     state: encode(decoded, 'state', Infinity),
@@ -56,7 +56,9 @@ export interface UpgradedState {
   readonly lost: readonly string[]
 }
 
-/** Applies `migrate`, then the defaults, to a state stored in `version`, which must not exceed the definition's. */
+/**
+ * Applies `migrate` if `version` is older than the definition's, then fills in defaults. `version` must not be newer.
+ */
 export function upgradeState(
   definition: Definition,
   state: unknown,

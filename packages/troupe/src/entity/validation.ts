@@ -49,10 +49,7 @@ export function validate(
 
 type Checked = { value: unknown } | Promise<{ value: unknown }>
 
-/**
- * Throws INVALID_ARGUMENTS if a synchronous schema rejects `args`. Ignores asynchronous schemas, which may accept them
- * later.
- */
+/** Throws INVALID_ARGUMENTS if a synchronous schema rejects `args`. Ignores the results of asynchronous schemas. */
 export function refuseInvalid(schemas: Schemas, args: readonly unknown[], method: string): void {
   try {
     const checked = validate(schemas, args, method)

@@ -12,7 +12,6 @@ import { withoutInspectFlags } from './inspect-flags.ts'
 import type { Grant } from './shared-clock.ts'
 import type { TimelineReport } from './timeline-reporter.ts'
 
-/** The launcher's requests to a node process. */
 export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
   readonly call: RunningNode['callEncoded']
   load(file: string, source: string): Promise<void>
@@ -26,13 +25,14 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   stopped(address: string): void
   cut(ports: readonly number[] | 'all'): void
   /**
-   * Sets this node's link delay, and each node's delay by cluster port. A link uses the larger of its two ends' delays.
+   * Sets the injected network delay of this node, and of every node by cluster port. A link uses the larger delay of
+   * its two nodes.
    */
   delay(ownMs: number, msByPort: ReadonlyMap<number | undefined, number>): void
   suspendDowning(isSuspended: boolean): void
   send(message: ActorMessage): Promise<string>
   /**
-   * Opens the Node.js inspector and returns its port. Also switches the node to the debugging clock that all nodes
+   * Opens the Node.js inspector and returns its port. A subsequent `start` uses the debugging clock that all nodes
    * share.
    */
   openInspector(port: number): number
@@ -69,9 +69,8 @@ export type FromNode =
       readonly failure?: Failure
     }
 
-/** The launcher's handle on a node process. */
 export class Child {
-  /** Resolves with the exit code or signal. */
+  /** Resolves with the exit code, signal or spawn error. */
   readonly exited: Promise<string>
   /** Resolves when the cluster port is open, or the process has ended. */
   readonly listening: Promise<unknown>
@@ -150,7 +149,6 @@ export class Child {
     })
   }
 
-  /** Sends a request and ignores its outcome. */
   tell<Name extends keyof NodeApi>(name: Name, ...args: Parameters<NodeApi[Name]>): void {
     this.request(5_000, name, ...args).catch(() => {})
   }
@@ -174,7 +172,10 @@ function stopped(reason: string): TroupeError {
   return new TroupeError('NODE_STOPPED', `the node process ${reason}`)
 }
 
-/** Returns the flags that nodes inherit: loaders, conditions and limits, but not `--eval`, `--test` or `--inspect`. */
+/**
+ * Returns the Node.js flags that nodes inherit, such as `--import` and `--conditions`, but not `--eval`, `--test` or
+ * `--inspect`.
+ */
 function inheritedFlags(): string[] {
   const isKept = (flag = ''): boolean =>
     /^(-r$|-C$|--(import|require|conditions|enable-source-maps|max-|cpu-prof))/.test(flag)

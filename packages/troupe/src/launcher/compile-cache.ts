@@ -2,10 +2,10 @@ import Module from 'node:module'
 
 /** Caches the compiled code of modules loaded after this call, on Node.js 22 or later. */
 export function useCompileCache(): void {
-  // Skip the cache under coverage, which it makes less precise.
+  // Skip the cache when measuring coverage, because cached code makes coverage less precise.
   if (process.env['NODE_V8_COVERAGE']) return
   const cache = Module as { enableCompileCache?(): void; flushCompileCache?(): void }
   cache.enableCompileCache?.()
-  // Flush early, because Node.js writes the cache at exit, which killed nodes never reach.
+  // Flush early, because Node.js otherwise writes the cache only at exit, and nodes are often killed.
   setTimeout(() => cache.flushCompileCache?.(), 3_000).unref()
 }

@@ -3,12 +3,11 @@ import { webSocketNetwork } from '@troupe/cluster/spi'
 import { DelayedLink } from './delayed-link.ts'
 
 /**
- * The real network of one local node, with injected faults. A node sends only on links that it dialed, so a partition
- * needs a `cut` on both sides.
+ * The real network of one local node, with injected faults. A node sends messages only on links that it dialed, so a
+ * partition needs a `cut` on both sides.
  */
 export class CuttableNetwork implements Network {
   readonly #network = webSocketNetwork()
-  /** The remote port of each outbound link. */
   readonly #dialled = new Map<DelayedLink, number>()
   #isCut: (port: number) => boolean = () => false
   #delayMsTo: (port: number) => number = () => 0

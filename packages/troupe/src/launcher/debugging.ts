@@ -2,21 +2,23 @@ import type { Child } from './child.ts'
 import { firstGrant, type Heartbeat, nextGrant, SLICE_MS, timeOf } from './shared-clock.ts'
 
 interface Follower {
-  /** The node's latest reply to a clock update. The shared clock does not wait for a node without one. */
+  /** The node's latest reply to a clock update. The shared clock ignores the node until its first reply. */
   heartbeat: Heartbeat | undefined
   /** When the unanswered clock update was sent, in `hostMs` time. */
   waitingSince: number | undefined
   isReported: boolean
 }
 
-/** Manages the nodes' inspector ports and shared clock for debugging. */
 export class Debugging {
   readonly #firstPort: number
   readonly #ports: number[] = []
   readonly #followers = new Map<Child, Follower>()
   readonly #report: (child: Child, message: string) => void
   #grant = firstGrant(hostMs())
-  /** Until this time nodes count as busy, so that calls delayed by a breakpoint can start. */
+  /**
+   * Until this time, nodes do not count as idle, so that calls delayed by a breakpoint can start before the wall clock
+   * jumps.
+   */
   #busyUntil = -Infinity
   #ticking: NodeJS.Timeout | undefined
 
@@ -52,7 +54,6 @@ export class Debugging {
     this.#ticking ??= setInterval(() => this.#tick(), SLICE_MS / 4).unref()
   }
 
-  /** Stops the shared clock from waiting for `child`. */
   remove(child: Child): void {
     this.#followers.delete(child)
   }
@@ -75,7 +76,7 @@ export class Debugging {
 
   async #send(child: Child, follower: Follower): Promise<void> {
     follower.waitingSince = hostMs()
-    // The request fails if the process exits or is paused by a fault.
+    // The request fails if it times out, or if the process exits or is paused by a fault.
     const isIdle = await child.request(60_000, 'grant', this.#grant).catch(() => undefined)
     follower.waitingSince = undefined
     if (isIdle === undefined) return

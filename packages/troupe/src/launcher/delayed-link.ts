@@ -2,13 +2,13 @@ import type { Link, LinkHandlers } from '@troupe/actor'
 import { detached } from '@troupe/actor/spi'
 
 /**
- * An outbound link that delays frames and closing in both directions, preserving order. Delayed outgoing frames count
- * in `bufferedBytes`, so backpressure bounds them. Incoming frames are few: only the handshake and periodic receipts.
+ * An outbound link that delays frames and close events in both directions, preserving their order. Delayed outgoing
+ * frames count in `bufferedBytes`, so backpressure bounds them. Incoming frames need no bound, because only the
+ * handshake and acknowledgments arrive.
  */
 export class DelayedLink implements Link {
   readonly #link: Link
   readonly #handlers: LinkHandlers
-  /** Delayed events of both directions, oldest first. */
   readonly #held: { readonly since: number; readonly pass: () => void }[] = []
   #heldBytes = 0
   #delayMs = 0
@@ -63,7 +63,6 @@ export class DelayedLink implements Link {
     this.delay(0)
   }
 
-  /** Sets the delay, also for frames already waiting. */
   delay(delayMs: number): void {
     this.#delayMs = delayMs
     this.#passDue()
@@ -85,7 +84,7 @@ export class DelayedLink implements Link {
       try {
         next.pass()
       } catch (error) {
-        // As on a link without a delay, a handler's exception ends the link, not the process.
+        // A handler's exception closes the link instead of crashing the process, as on an undelayed link.
         this.#link.close(INTERNAL_ERROR, `internal error: ${(error as Error).message}`)
       }
     }

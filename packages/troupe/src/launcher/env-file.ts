@@ -5,9 +5,9 @@ import { decodeText } from './text-encoding.ts'
 import { CONTESTED } from './env-yield.ts'
 
 /**
- * Reads a `.env` file. Variables that a file such as `.env.local` overrides are omitted if the app may load that file
- * itself, because env loaders never replace a set variable. Otherwise they are kept, and the `CONTESTED` variable lists
- * those not in `given`.
+ * Reads a `.env` file. A file such as `.env.local` may override some variables, but env loaders never replace a
+ * variable that is already set. So if the app may load env files itself, the result omits those variables. If not, the
+ * result keeps them, and lists them in the `CONTESTED` variable unless `given` sets them.
  */
 export function readEnvFile(
   path: string | undefined,
@@ -43,7 +43,7 @@ export function readEnvFile(
 }
 
 /**
- * Calls `onChange` when the file or an overriding file is changed, created or deleted. Returns a function that stops
+ * Calls `onChange` when `path` or an overriding file such as `.env.local` changes. Returns a function that stops
  * watching.
  */
 export function watchEnvFile(path: string, onChange: () => void): () => void {
@@ -63,7 +63,7 @@ function layersOf(path: string): string[] {
   return Array.from(endings, (ending) => `${path}.${ending}`)
 }
 
-/** Parses an env file. Ignores a missing or unreadable one, which may belong to another tool. */
+/** Parses an env file. Ignores a missing or unreadable file, which may belong to another tool. */
 function variablesIn(path: string, warn: (message: string) => void): Record<string, string> {
   try {
     // Skip folders, because `.env` is often a Python virtual environment.

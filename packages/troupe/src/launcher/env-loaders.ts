@@ -3,7 +3,6 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ownEntry, packageOf, type Snapshot } from '../loader/snapshot.ts'
 
-/** Checks whether the app's files or imported packages might load an env file themselves. */
 export function mayLoadEnvFile(snapshot: Snapshot): boolean {
   const entries = new Set<string>()
   for (const { format, code, imports, requires } of Object.values(snapshot)) {
@@ -25,8 +24,8 @@ function packageMayLoad(entry: string): boolean {
 }
 
 /**
- * Returns the names of the package containing `path` and its dependencies. Skips nameless package.json files, which
- * only set the module format.
+ * Returns the name of the package that contains `path`, and the names of its dependencies. Skips nameless package.json
+ * files, which usually only set the module format.
  */
 function namesAt(path: string): string[] {
   const folder = packageOf(dirname(path))

@@ -8,15 +8,15 @@ import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /**
- * The name of an environment variable. It lists, by file, the `.env` variables that files such as `.env.local`
- * override.
+ * The name of the environment variable that lists, by file, the `.env` variables overridden in files such as
+ * `.env.local`.
  */
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
- * Unsets the variables listed in `CONTESTED` when this process reads a file that sets them, because env loaders never
- * replace a set variable. Those still unset in the next microtask are restored. Until then, `process.env` inherits the
- * old values, which ordinary reads see and loaders ignore.
+ * Unsets the variables listed in `CONTESTED` when this process reads an env file that sets them, because env loaders
+ * never replace a set variable. A microtask then restores the variables that are still unset. Meanwhile the old values
+ * are on the prototype of `process.env`, where ordinary reads see them but loaders do not.
  */
 export function yieldToEnvLoaders(): void {
   const { env } = process

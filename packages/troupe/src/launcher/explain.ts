@@ -1,5 +1,6 @@
 /**
- * Formats an error for a terminal: the message for the Troupe error classes listed below, otherwise the filtered stack.
+ * Formats an error for a terminal. The Troupe errors listed below show their message, and other errors show a filtered
+ * stack.
  */
 export function explain(error: unknown): string {
   if (!(error instanceof Error)) return String(error)

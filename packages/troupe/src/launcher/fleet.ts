@@ -18,18 +18,21 @@ import { mayLoadEnvFile } from './env-loaders.ts'
 import { setSuspended } from './hold.ts'
 import type { LaunchOptions, LocalNode } from './types.ts'
 
-/** A named node of the local cluster, which persists across process restarts. */
+/** A named node of the local cluster. The slot outlives restarts of the node's process. */
 export interface Slot {
   readonly name: string
   state: LocalNode['state']
   child: Child | undefined
   url: string | undefined
-  /** The latest process's HTTP port. The next process reuses it, so that printed URLs stay valid. */
+  /** The node's latest HTTP port. A restart reuses the port if it is free, so that printed URLs stay valid. */
   httpPort?: number
   isIsolated: boolean
-  /** The injected link delay. Like isolation, it survives restarts. */
+  /** The injected link delay, which survives restarts. */
   delayMs?: number | undefined
-  /** The seed processes that the node joins through. Empty if it starts the cluster, and undefined before it joins. */
+  /**
+   * The seed processes that the node joins through. Empty if the node starts the cluster, and undefined until joining
+   * begins.
+   */
   seeds: readonly Child[] | undefined
   /** The number of consecutive processes that exited soon after starting. */
   failures: number
@@ -50,7 +53,6 @@ const FAULT_EVENTS: Readonly<Record<Fault, string>> = {
   heal: 'was reconnected',
 }
 
-/** Starts, supervises and replaces the processes of a local cluster. */
 export class Fleet {
   readonly slots: Slot[] = []
   readonly timeline: Timeline = new Timeline()
@@ -68,7 +70,7 @@ export class Fleet {
   readonly #names = new MemberNames()
   readonly #spares = new Map<Slot, Child>()
   #version: string | undefined
-  /** The `.env` variables of the running version and the spare processes. */
+  /** The `.env` variables passed to the running and spare processes. */
   #variables: Variables = {}
   readonly #warnings = new Set<string>()
   #isStopped = false
@@ -88,7 +90,7 @@ export class Fleet {
     })
   }
 
-  /** Reads the clock for timeouts, which stops while a node is at a breakpoint. */
+  /** Reads the clock for timeouts. This clock stops while a node is at a breakpoint. */
   now(): number {
     return this.debugging?.now() ?? performance.now()
   }
@@ -200,10 +202,7 @@ export class Fleet {
     this.debugging?.stop()
   }
 
-  /**
-   * Delays the node's links. Unlike other faults, this leaves an `isolate --hold` partition in place, because it needs
-   * no downing.
-   */
+  /** Delays the node's links. A delay needs no downing, so it does not end an `isolate --hold` partition. */
   #slow(delayMs: number, slot: Slot): string {
     slot.delayMs = delayMs
     this.#applyLinkFaults()
@@ -280,14 +279,16 @@ export class Fleet {
         this.#report(slot, 'was reconnected: the held partition has ended')
       }
       this.#applyLinkFaults()
-      // Ignore failures: an unresponsive node has exited, or gets the request later.
+      // Ignore failures: an unresponsive node has either exited or will get the request later.
       this.#released = setSuspended(this.#held, false).catch(() => {})
       this.#held = []
     }
     await this.#released
   }
 
-  /** Returns the named node. By default, returns the last node in the state that the fault needs, or the last node. */
+  /**
+   * Returns the named node. Without a name, returns the last node whose state suits the fault, or else the last node.
+   */
   #find(fault: AnyFault, name: string | undefined): Slot {
     if (name !== undefined) return this.named(name)
     const state = fault === 'resume' ? 'paused' : fault === 'restart' ? 'down' : 'up'
@@ -360,7 +361,6 @@ export class Fleet {
     return child
   }
 
-  /** Starts the node's process. A failure is reported and retried. */
   async #start(slot: Slot): Promise<void> {
     // End any `isolate --hold` partition, because the new process would not have downing suspended.
     void this.#release()
@@ -412,7 +412,6 @@ export class Fleet {
     })
   }
 
-  /** Joins the node to the cluster, or starts a new cluster if there are no members. */
   async #join(slot: Slot, child: Child): Promise<void> {
     const seeds = this.slots.flatMap((each) =>
       each.child && (each.url !== undefined || each.seeds?.length === 0) ? each.child : [],
@@ -494,7 +493,7 @@ function heal(slot: Slot): void {
   slot.delayMs = undefined
 }
 
-/** Parses the delay of `slow`. A bare number, even as text, means milliseconds. */
+/** Parses the delay of the `slow` fault. A number without a unit means milliseconds. */
 function delayMsOf(delay: Duration | undefined): number {
   const text = String(delay)
   const ms = parseDuration(/^[\d.]+$/.test(text) ? `${text}ms` : text)

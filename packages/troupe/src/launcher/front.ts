@@ -14,8 +14,8 @@ import type { Fleet, Slot } from './fleet.ts'
 import type { LaunchedCluster } from './types.ts'
 
 /**
- * Creates the proxy for a local cluster's nodes. Requests wait during a reload; entity calls also survive a node's
- * loss.
+ * Creates the HTTP proxy in front of a local cluster. Requests wait during a reload. Entity calls are retried if their
+ * node stops.
  */
 export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Server {
   let turn = 0
@@ -68,7 +68,8 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
             ...call,
             // Functions cannot be sent over IPC.
             hasHungUp: undefined,
-            // A retry must not fail with OVERLOADED, which means "not started": an earlier attempt may have run.
+            // A retry must not fail with OVERLOADED, because that code means "not started" and an earlier attempt may
+            // have run.
             isRefusable: !isRetry,
             options: { ...options, timeout },
             attempt: { ...attempt, isRetry: attempt.isRetry || isRetry },
@@ -91,7 +92,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
                 sleep(2_000, undefined, { ref: false }),
               ])
             : undefined
-          // Report a node that did not reply as unreachable, or it would be mistaken for an older release.
+          // Report a node that did not reply as unreachable. Otherwise it would look like a node on an older release.
           const isSilent = state === 'up' && answer === undefined && query.type !== 'Status'
           const isHeld = isIsolated && fleet.isHolding
           return {
@@ -128,7 +129,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
   }
   const ownRoutes = gateway(backend, 'local')
   const proxy = createProxyServer({ xfwd: true })
-  // The proxy drops trailers, and Node.js throws if an unchunked message announces any.
+  // Remove the `Trailer` header: the proxy drops trailers, and Node.js throws if an unchunked message announces them.
   proxy.on('proxyRes', (reply) => delete reply.headers.trailer)
   // Flush the headers: Node.js holds them until the body begins, and an event stream may stay silent.
   proxy.on('proxyRes', (_reply, _request, response) =>

@@ -37,7 +37,7 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
   const store = storeOf(options)
   const fleet = new Fleet(file, store, options)
   try {
-    // Start the nodes early, to load their runtime while this process loads its compiler and server.
+    // Start the node processes early, so that they load Troupe while this process loads its compiler and server.
     fleet.prepareStart()
     return await serve(fleet, file, store, options)
   } catch (error) {

@@ -1,6 +1,6 @@
 /** Handles Node.js's `--inspect` flags, which reach the launcher although it runs no app code. */
 
-/** Checks whether this process has an `--inspect` flag, even if its port was taken. */
+/** Checks whether this process has an `--inspect` flag, even if the inspector could not open its port. */
 export function hasInspectFlag(): boolean {
   const flags = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
   return /(^|\s)"?--inspect(-brk|-wait)?([=\s"]|$)/.test(flags)

@@ -1,6 +1,6 @@
 import type { LaunchEvent } from './types.ts'
 
-/** A local cluster's node names by member address. Keeps exited members, which logs still mention. */
+/** A local cluster's node names by member address. Keeps exited members, because logs still mention them. */
 export class MemberNames {
   readonly #names = new Map<string, string>()
 
@@ -14,7 +14,9 @@ export class MemberNames {
     return this.#names.get(address) ?? address
   }
 
-  /** Creates a log event. Its line keeps member addresses instead of node names, because programs parse it. */
+  /**
+   * Creates a log event. Member addresses in `line` are not replaced with node names, because programs parse the line.
+   */
   logEvent(node: string, line: string): LaunchEvent {
     const event = { event: 'log', node, line } as const
     namesOf.set(event, this)
@@ -22,7 +24,6 @@ export class MemberNames {
   }
 }
 
-/** Replaces each member's address in the line of `event` with its node's name. */
 export function withNodeNames(event: LaunchEvent & { event: 'log' }): string {
   return event.line.replaceAll(
     /127\.0\.0\.1:\d+/g,

@@ -1,4 +1,3 @@
-/** A node process's debugging support: an inspector, and a clock that stops at breakpoints. */
 import { type Clock, nodePlatform, type Platform } from '@troupe/actor'
 import { detached, TimerWheel } from '@troupe/actor/spi'
 import { expectDebugger } from '../crash-guard/watchdog.ts'

@@ -40,7 +40,7 @@ const api: NodeApi = {
       gossipIntervalMs: 100,
       leaderIntervalMs: 50,
       joinRetryMs: 100,
-      // Never give up on a remote watch, or the sides of a partition held overnight would down each other.
+      // Never give up on a remote watch, or the two sides of a long `isolate --hold` partition would down each other.
       watchGiveUpMs: 2 ** 31 - 1,
       ...portableCluster(app.settings),
       roles: localRoles(app, app.settings?.cluster?.roles, roles),
@@ -101,7 +101,8 @@ const api: NodeApi = {
     clock.grant = grant
     return (served as ServedNode | undefined)?.node.caller.isIdle ?? true
   },
-  // Pause by blocking on stdin, because SIGSTOP could freeze the store's writer thread while it holds the shared lock.
+  // Pause by blocking on stdin, because SIGSTOP could freeze the store's writer thread while it holds a lock that all
+  // nodes share.
   pause: () => void setImmediate(() => readSync(RESUME_FD, Buffer.alloc(1))),
   stop() {
     served.node.cluster.prepareForFullShutdown()
@@ -133,7 +134,7 @@ process.on('message', (message) => void serve(message as ToNode))
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
 // Ignore Ctrl-C, which reaches the whole process group: the launcher stops the nodes.
 process.on('SIGINT', () => {})
-// Watch the launcher from a thread, so that even a node in an endless loop exits with it.
+// Watch the launcher from a thread, so that even a node in an endless loop exits when the launcher does.
 new Worker(
   `setInterval(() => (${String(hasParent)})(${process.ppid}) || process.kill(process.pid, 'SIGKILL'), 500)`,
   { eval: true, execArgv: [], env: {} },

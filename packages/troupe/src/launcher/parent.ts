@@ -1,6 +1,6 @@
 /**
- * Checks whether the original parent `pid` still runs, also on Windows, where `process.ppid` never changes. A thread
- * evaluates this function's source, so it must use only globals.
+ * Checks whether the original parent `pid` still runs. Also works on Windows, where `process.ppid` never changes. A
+ * worker thread evaluates this function's source, so the function must use only globals.
  */
 export function hasParent(pid: number): boolean {
   try {

@@ -1,14 +1,14 @@
 /**
- * Permission for a local cluster's shared clock to advance under a debugger. The launcher extends it only while every
- * node's event loop runs. A breakpoint therefore stops all clocks, and no timeout, lease or failure detector sees a
- * pause. Pure.
+ * Permission for a local cluster's shared clock to advance under a debugger. The launcher extends the permission only
+ * while every node's event loop runs. A breakpoint therefore stops all clocks, and no timeout, lease or failure
+ * detector sees a pause. Pure.
  */
 export interface Grant {
   /** How far the shared clock is behind the host's monotonic time. */
   readonly stoppedMs: number
   /** The shared clock stops at this time, until the next grant. */
   readonly untilMs: number
-  /** The part of `stoppedMs` by which the nodes' wall clock has caught up with real time. */
+  /** How much of `stoppedMs` the nodes' wall clock has recovered by jumping forward. */
   readonly caughtUpMs: number
 }
 
@@ -27,7 +27,8 @@ export interface Heartbeat {
 }
 
 /**
- * Computes the next clock grant. The wall clock catches up only while no call is open, because call deadlines use it.
+ * Computes the next clock grant. The wall clock jumps to real time only while no call is open, because call deadlines
+ * use that clock.
  */
 export function nextGrant(last: Grant, hostMs: number, nodes: readonly Heartbeat[]): Grant {
   const now = timeOf(last, hostMs)

@@ -3,14 +3,14 @@ import { dirname } from 'node:path'
 import { isInstalled, stampOf, type Stamps } from '../loader/snapshot.ts'
 
 /**
- * Reports changes to the app's files. It polls, because a file system watcher breaks when a Git checkout removes its
- * folder.
+ * Reports changes to the app's files. It polls, because a file system watcher breaks when a Git checkout removes the
+ * watched folder.
  */
 export class SourceWatcher {
   readonly #onChange: () => void
   readonly #onPoll: () => void
   #stamps = new Map<string, string>()
-  /** Folder listings, watched after a failed reload because a new file may fix it. */
+  /** Folder listings, which are watched after a failed reload because a new file may fix the failure. */
   #listings = new Map<string, string>()
   /** The changes seen by the previous poll. They are reported once two polls agree. */
   #pending = ''

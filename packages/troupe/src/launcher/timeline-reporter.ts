@@ -9,7 +9,7 @@ export interface TimelineReport {
 
 /**
  * Sends a node's timeline events to the launcher immediately, so that they survive a method that blocks or ends the
- * process. Drops new entries while the launcher is far behind.
+ * process. Drops events while too many are still unsent.
  */
 export function timelineReporter(
   send: (report: TimelineReport, sent: () => void) => void,

@@ -6,24 +6,24 @@ export interface LaunchOptions {
   /** The number of node processes, from 1 to 32. Default 3. */
   readonly nodes?: number
   /**
-   * The node numbers for each role, such as `{ worker: [2, 3] }`. If neither this nor the app's settings assign roles,
-   * every node has all roles that the app uses.
+   * The node numbers for each role, such as `{ worker: [2, 3] }`. If neither this option nor the app's settings assign
+   * roles, every node has all roles that the app uses.
    */
   readonly roles?: Readonly<Record<string, readonly number[]>>
-  /** The loopback port that forwards requests to the nodes; 0 for any. Default 7070. */
+  /** The loopback port that forwards requests to the nodes, or 0 for any free port. Default 7070. */
   readonly port?: number
-  /** The folder for the store. One cluster uses it at a time. Default `.troupe`. */
+  /** The store's folder. Only one cluster can use it at a time. Default `.troupe`. */
   readonly data?: string
-  /** A PostgreSQL URL or a folder, in place of `data`. One cluster uses it at a time. */
+  /** A PostgreSQL URL or a folder, in place of `data`. Only one cluster can use the store at a time. */
   readonly store?: string
   /**
-   * An optional `.env` file for the nodes. The real environment takes precedence. If the app may itself load an
-   * overriding file such as `.env.local`, the overridden variables are omitted. Default: none.
+   * A `.env` file for the nodes, which need not exist. The real environment takes precedence. Variables that a file
+   * such as `.env.local` overrides are not passed to the nodes if the app may load env files itself. Default: none.
    */
   readonly envFile?: string
   /**
-   * Opens an inspector on each node, on loopback ports that count up from this one; 0 for any. The cluster's
-   * clock then stops while a node is at a breakpoint. Default: no inspector.
+   * Opens an inspector on each node, on consecutive loopback ports from this number, or on free ports if 0. The
+   * cluster's clock then stops while a node is at a breakpoint. Default: no inspector.
    */
   readonly inspectPort?: number
   /** Reloads when a file of the app changes. Default false. */
@@ -34,7 +34,7 @@ export interface LaunchOptions {
   readonly nodePorts?: (index: number) => readonly [http: number, cluster: number]
   /** Receives the nodes' output and the cluster's events. */
   readonly onEvent?: (event: LaunchEvent) => void
-  /** Stops the cluster, also while it is starting. */
+  /** Aborting this signal stops the cluster, even during startup. */
   readonly signal?: AbortSignal
 }
 
@@ -42,7 +42,7 @@ export interface LaunchOptions {
 export type LaunchEvent =
   /** Emitted when the cluster is ready for calls: after the start, and after each reload. */
   | { readonly event: 'ready'; readonly url: string; readonly nodes: readonly LocalNode[] }
-  /** One line of a node's output, or a warning under the name `launcher`. */
+  /** One line of a node's output, or a launcher warning, for which `node` is `launcher`. */
   | { readonly event: 'log'; readonly node: string; readonly line: string }
   /** A node started or stopped, or a fault was injected or healed. */
   | { readonly event: 'node'; readonly node: string; readonly message: string }
@@ -55,7 +55,7 @@ export interface LocalNode {
   readonly name: string
   /** The process id; undefined while the node is down. */
   readonly pid: number | undefined
-  /** The node's state. A killed node stays down until `restart`; a crashed node restarts automatically. */
+  /** The node's state. A killed node stays down until `restart` or a reload. A crashed node restarts automatically. */
   readonly state: 'starting' | 'up' | 'paused' | 'down'
   /** The node's own HTTP URL, once it is up. */
   readonly url: string | undefined
@@ -69,7 +69,10 @@ export interface LocalCluster extends AsyncDisposable {
   readonly url: string
   /** The current nodes. */
   readonly nodes: readonly LocalNode[]
-  /** Injects a fault, like `troupe node`. Resolves with the node's name. */
+  /**
+   * Injects a fault, like `troupe node`. Resolves with the affected node's name, or undefined for `heal` without a
+   * node.
+   */
   fault(
     fault: Fault,
     node?: string,
@@ -84,7 +87,10 @@ export interface LocalCluster extends AsyncDisposable {
 
 /** What `launch` returns: a local cluster that also has the fault `slow`. */
 export interface LaunchedCluster extends LocalCluster {
-  /** Injects a fault, like `troupe node`. Resolves with the node's name. */
+  /**
+   * Injects a fault, like `troupe node`. Resolves with the affected node's name, or undefined for `heal` without a
+   * node.
+   */
   fault(
     fault: Fault | 'slow',
     node?: string,

@@ -11,7 +11,7 @@ export class Versions {
   readonly #onChange: (() => void) | undefined
   readonly #watcher: SourceWatcher | undefined
   readonly #folder = mkdtempSync(join(tmpdir(), 'troupe-'))
-  /** The cached contents of two alternating files: the last good and the next compiled app. */
+  /** The contents of the two files that hold the compiled app: the last good version and the next version. */
   readonly #contents = new Map<string, Buffer>()
   readonly #poller: NodeJS.Timeout | undefined
   #count = 0
@@ -64,8 +64,8 @@ export class Versions {
   }
 
   /**
-   * Recompiles periodically until the error changes, because the missing module may be created anywhere, even in
-   * unwatched node_modules.
+   * Recompiles periodically until a "Could not resolve" error changes, because the missing module may appear in an
+   * unwatched folder such as node_modules.
    */
   #retryUntilChanged(failure: string): void {
     if (this.#onChange === undefined) return
@@ -98,7 +98,7 @@ export class Versions {
   #readAdditions(): void {
     for (const [file, known] of this.#contents) {
       const size = statSync(file, { throwIfNoEntry: false })?.size ?? 0
-      // Restore the file if a temp cleaner removed it: nodes need it to restart.
+      // Restore the file if a cleanup of the temp folder removed it, because restarting nodes need it.
       if (size < known.length) this.#write(file, known)
       if (size <= known.length) continue
       const lines = [known]

@@ -7,7 +7,7 @@ import { conditions } from './conditions.ts'
 
 let thread: { port: MessagePort; signal: Int32Array; idle: NodeJS.Timeout } | undefined
 
-/** Compiles on a lazily started thread. Blocks until it replies, because `require` is synchronous. */
+/** Compiles on a lazily started thread, and blocks until the thread replies, because `require` is synchronous. */
 export function compileNow(request: CompileRequest): CompileReply {
   const { port, signal, idle } = (thread ??= startThread())
   Atomics.store(signal, 0, 0)
@@ -27,8 +27,8 @@ function startThread(): NonNullable<typeof thread> {
   const { port1, port2: port } = new MessageChannel()
   const signal = new Int32Array(new SharedArrayBuffer(4))
   const extension = extname(import.meta.url)
-  // Drop preloads, or a monitoring agent would start again in the thread and fail to open its port. Keep them when
-  // Troupe runs from TypeScript source, which needs a preloaded hook.
+  // Drop preloaded modules, or a monitoring agent would start again in the thread and fail to open its port. Keep them
+  // when Troupe runs from TypeScript source, which needs a preloaded hook.
   new Worker(new URL(`compiler-thread${extension}`, import.meta.url), {
     ...(extension !== '.ts' && {
       execArgv: conditions().map((name) => `--conditions=${name}`),

@@ -27,7 +27,6 @@ import {
 type Files = ReadonlyMap<string, Scanned>
 type Packages = Pick<Source, 'imports' | 'requires'>
 
-/** Decides whether to bundle the app, from its sources alone, without running any module. */
 export async function needsBundle(main: string, files: Files): Promise<boolean> {
   const fileAt = (url = ''): Scanned | undefined =>
     url.startsWith('file:') ? files.get(fileURLToPath(url)) : undefined
@@ -42,7 +41,8 @@ export async function needsBundle(main: string, files: Files): Promise<boolean> 
 
   const packages = new Set<string>()
   for (const file of app) {
-    // Bundle if a CommonJS file is re-exported with `export *`: Node.js needs its names before running it.
+    // Bundle if a CommonJS file is re-exported with `export *`, because Node.js needs that file's export names before
+    // running it.
     const reexported = (code: string): Scanned[] =>
       Array.from(code.matchAll(EXPORT_ALL))
         .flatMap(([, specifier = '']) => fileAt(file.imports[specifier]) ?? [])
@@ -84,7 +84,8 @@ async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
     }).catch((error: Partial<BuildFailure>) => error)
     return errors.some(({ text }) => text.startsWith('Top-level await'))
   }
-  // The plugin costs a round trip per import, so use it only to confirm a top-level await found without it.
+  // `SKIP_DYNAMIC_IMPORTS` costs a round trip per import, so use it only to confirm a top-level await that the first
+  // build found.
   return paths.length > 0 && (await isFound([])) && isFound([SKIP_DYNAMIC_IMPORTS])
 }
 
@@ -141,8 +142,8 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
     const isAlias = !isInstalled(found) && packageOf(dirname(found)) === packageOf(resolveDir)
     if (!own && (isAlias || isTypeScript(found) || found.endsWith('.json'))) return undefined
     const [url, isRequired] = [pathToFileURL(found).href, kind.startsWith('require')]
-    // Monitoring agents hook packages by name, so keep the package name if it resolves identically from the entry's
-    // folder.
+    // Keep the package name if it resolves to the same file from the entry's folder, because monitoring agents hook
+    // packages by name.
     const atEntry = await bundler.resolve(path, { kind, resolveDir: folder, pluginData: true })
     if (atEntry.path !== found) return { path: isRequired ? found : url, external: true }
     packages[isRequired ? 'requires' : 'imports'][path] = url
@@ -150,11 +151,11 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
   })
 }
 
-/** Adds a load hook that keeps `import.meta` and `__dirname` pointing at each original file in the bundle. */
+/** Adds a load hook so that, in the bundle, `import.meta` and `__dirname` still refer to each original file. */
 function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps): void {
   bundler.onLoad({ filter: /./, namespace: 'file' }, ({ path, with: { type } }) => {
     stamps[path] ??= stampOf(path)
-    // The scan did not read files that only a computed import path matches, so choose their loader by extension.
+    // Files matched only by a computed import path were not scanned, so choose their loader by extension.
     const loader = files.get(path)?.loader ?? LOADERS[extname(path)]
     if (loader === undefined || type !== undefined) return undefined
     const text = files.get(path)?.contents ?? readFileSync(path, 'utf8')

@@ -10,7 +10,6 @@ import { Linker } from './link.ts'
 import { ROOT, scan, type Scanned } from './scan.ts'
 import { type Kind, REQUIRE_FOR, type Snapshot, type Source, type Stamps } from './snapshot.ts'
 
-/** A request to compile an import specifier computed at run time. */
 export interface CompileRequest {
   readonly specifier: string
   readonly folder: string
@@ -26,7 +25,7 @@ interface Output {
 }
 
 export class OutputCache {
-  /** The file stamps of the tsconfig and package.json files used for `outputs`. */
+  /** The stamps (inode, size and modification time) of the config files with which `outputs` were compiled. */
   configs = ''
   readonly outputs: Map<string, Output & { readonly input: string }> = new Map()
 }
@@ -34,8 +33,8 @@ export class OutputCache {
 const COMPUTED_OUTPUTS: OutputCache = new OutputCache()
 
 /**
- * Compiles `entry`, `others` and their transitive imports, into separate modules if possible. Returns a snapshot, so a
- * node can restart on the last good version while the sources are broken.
+ * Compiles `entry`, `others` and their transitive imports, into separate modules if possible. The returned snapshot
+ * lets a node restart on the last good version while the sources are broken.
  */
 export async function compile(
   entry: string,
@@ -64,7 +63,9 @@ export async function compile(
   return { [main]: snapshot[main] as Source, ...snapshot }
 }
 
-/** Compiles a specifier computed at run time. `url` is undefined if it resolves to no file. */
+/**
+ * Compiles an import whose specifier was computed at run time. `url` is undefined if the specifier resolves to no file.
+ */
 export async function compileComputed(
   { specifier, folder, kind, known, asCommonJs }: CompileRequest,
   stamps: Stamps,
@@ -137,7 +138,6 @@ function link(
     const linked = linker.link(source, (specifier) => unwrapsDefault(path, specifier))
     const map = outputs.get(path)?.map
     const { code } = linked
-    // Hoist declarations in an import cycle, except in files written as CommonJS.
     const isHoisted =
       files.get(path)?.isInCycle && (source.format === 'module' || source.isConverted)
     const hoisted = {
@@ -149,7 +149,6 @@ function link(
   return snapshot
 }
 
-/** Compiles the files of one format, each separately under its nearest tsconfig. */
 async function emit(
   files: Map<string, Scanned>,
   format: 'module' | 'commonjs',
@@ -215,7 +214,7 @@ function finish(
     prologue = body.includes('__troupeRequire')
       ? `export {}; var __troupeRequire = ${REQUIRE_FOR}(import.meta.filename);`
       : 'export {};'
-    // Define `require` for code that hides it from bundlers in an `eval`.
+    // Define `require` for code that calls it through `eval` to hide the call from bundlers.
     if (/\beval\(/.test(body) && !DECLARES_REQUIRE.test(body))
       prologue += ` var require = ${REQUIRE_FOR}(import.meta.filename);`
   } else {
@@ -236,15 +235,16 @@ function finish(
       prologue += ` var __troupeImport = (m) => m?.[Symbol.toStringTag] === 'Module' && !Object.isExtensible(m) ? m : __toESM(m, 1);`
     if (body.includes('__troupeMeta'))
       prologue += ` var __troupeMeta = { url: require('node:url').pathToFileURL(__filename).href, filename: __filename, dirname: __dirname };`
-    // A block keeps the file's own `__dirname` or `__filename` from colliding with the CommonJS parameters.
+    // Wrap the body in a block, so that its own `__dirname` or `__filename` does not collide with the CommonJS
+    // parameters.
     if (/^(const|let)\b.*\b__(dir|file)name\b/m.test(body)) body = `{${body}}\n`
   }
   return `${prologue}${body}//# sourceMappingURL=data:application/json;base64,${map}\n`
 }
 
 /**
- * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, it does, unless the importer
- * is a native ES module or the target is a package.
+ * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, returns true unless the
+ * importer is a native ES module or imports a package.
  */
 function unwrapsDefault(path: string, specifier: string): boolean {
   if (/\.m[jt]s$/.test(path)) return false

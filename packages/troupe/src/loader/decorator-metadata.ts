@@ -4,8 +4,8 @@ import { TroupeError } from '../errors.ts'
 import { applyEdits, type Edit, importStatements, printImport } from './import-statements.ts'
 
 /**
- * Compiles a file with Oxc if it needs `emitDecoratorMetadata`, which esbuild lacks. Resolves with JavaScript, or
- * undefined for other files.
+ * Compiles a file with Oxc if the file needs `emitDecoratorMetadata`, which esbuild lacks. Resolves with JavaScript, or
+ * with undefined if the file does not need the option or Oxc reports an error.
  */
 export async function withDecoratorMetadata(
   path: string,

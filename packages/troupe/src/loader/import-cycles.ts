@@ -25,8 +25,9 @@ export function cyclesOf(files: ReadonlyMap<string, Scanned>): Set<string>[] {
 }
 
 /**
- * Decides whether to convert an import cycle to CommonJS, which Node.js demands if the cycle contains a `require`.
- * Cycles that export a mutable variable are not converted, because importers would silently miss later assignments.
+ * Decides whether to convert an import cycle to CommonJS. Node.js needs the conversion if the cycle contains a
+ * `require`. A cycle that exports a mutable variable is not converted, because importers would silently miss later
+ * assignments.
  */
 export function needsCommonJs(cycle: Set<string>, files: ReadonlyMap<string, Scanned>): boolean {
   const members = Array.from(cycle, (path) => files.get(path) as Scanned)
@@ -54,8 +55,9 @@ export function hoistDeclarations(code: string): Edit[] {
 }
 
 /**
- * Finds top-level declarations and closing braces, which the compiler leaves unindented. To exclude template literals
- * and comments, it inserts an `import()` at each match and keeps those that the lexer finds.
+ * Finds top-level declarations and closing braces, which the compiler leaves unindented. To exclude matches inside
+ * template literals and comments, marks each match with an `import()`, and keeps the matches whose mark the lexer
+ * finds.
  */
 function topLevel(code: string): RegExpExecArray[] {
   const pattern = /^(?:(const|let|class) (\S+)|\}$)/gm

@@ -41,7 +41,7 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
     matcher: (path) => (sources.get(path, 'require')?.format ?? 'json') !== 'json',
   })
   // With off-thread module hooks, `require` of an ES module bypasses the hooks for that module's imports. So link such
-  // modules now, behind an import that throws so that they do not run yet.
+  // modules now. A preceding import throws, so that the modules do not run yet.
   for (const url of sources.requiredModules) {
     const first = typeof version === 'string' ? writeStandIn(url, dirname(version)) : url
     const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(first)}`
@@ -50,13 +50,13 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
 }
 
 /**
- * Maps a module's path to a stand-in file that re-exports it. Without sync hooks, `require` needs an existing file, and
- * the original may have been deleted.
+ * Maps a module's path to a stand-in file that re-exports the module. Without synchronous module hooks, `require` needs
+ * an existing file, and the original file may have been deleted.
  */
 const standIns = new Map<string, string>()
 
 function writeStandIn(url: string, scratch: string): string {
-  // Write it under node_modules, where files are neither compiled nor watched.
+  // Write the stand-in under node_modules, where files are neither compiled nor watched.
   const file = join(scratch, 'node_modules', `${process.pid}-${standIns.size}.mjs`)
   mkdirSync(dirname(file), { recursive: true })
   writeFileSync(file, `export * as namespace from ${JSON.stringify(url)}`)
@@ -118,7 +118,10 @@ function registerSyncHooks(sources: Sources): void {
   })
 }
 
-/** Creates a compiled file's `require`, which resolves like the compiler and loads compiled code from `sources`. */
+/**
+ * Creates the `require` function for a compiled file. The function resolves specifiers as the compiler did, and loads
+ * compiled code from `sources`.
+ */
 function requireFor(sources: Sources, from: string, native: NodeJS.Require): NodeJS.Require {
   const parent = pathToFileURL(from).href
   sources.addRequirer(from)

@@ -16,8 +16,8 @@ interface Lexed {
 }
 
 /**
- * Rewrites imports that TypeScript accepts but Node.js rejects: types re-exported without `type`, and arbitrary
- * properties of CommonJS or JSON files.
+ * Rewrites imports that TypeScript accepts but Node.js rejects: types re-exported without `type`, and named imports
+ * from CommonJS or JSON files.
  */
 export class Linker {
   readonly #snapshot: Snapshot
@@ -32,7 +32,6 @@ export class Linker {
         for (const name of statement.bindings.values()) this.#isValue(source, statement, name)
   }
 
-  /** Rewrites one file. `unwrapsDefault` decides whether a specifier's default import honors `__esModule`. */
   link(source: Source, unwrapsDefault: (specifier: string) => boolean): Source {
     const { imports, exports } = this.#lex(source)
     const edits = imports.flatMap(
@@ -80,8 +79,8 @@ export class Linker {
   }
 
   /**
-   * Checks whether an imported name is a value. Unexported names are types, because the compiler rejects missing
-   * values.
+   * Checks whether an imported name is a value. A name that the target does not export must be a type, because the
+   * compiler rejects missing values.
    */
   #isValue(
     source: Source,
@@ -109,7 +108,10 @@ export class Linker {
     return opaque.length > 0
   }
 
-  /** Picks one `export *` whose file defines `name`, because a name exported through two is ambiguous. */
+  /**
+   * Picks one `export *` statement whose file defines `name`, because a name exported by two such statements is
+   * ambiguous.
+   */
   #providerOf(
     name: string,
     barrel: Source,

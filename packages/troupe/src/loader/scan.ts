@@ -29,8 +29,9 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
 }
 
 /**
- * Reads the files that the code `statements` transitively loads from `folder`, except installed JavaScript, and checks
- * their imports. The result also lists `statements`, as `ROOT`. Fills `stamps` even if the scan fails.
+ * Reads the files, except installed JavaScript, that the source code `statements` loads transitively from `folder`, and
+ * checks their imports. The result includes `statements` itself under the key `ROOT`. Fills `stamps` even if the scan
+ * fails.
  */
 export async function scan(
   statements: string,
@@ -40,7 +41,8 @@ export async function scan(
   try {
     return await scanExcept([], statements, folder, stamps)
   } catch (error) {
-    // Retry without scanning linked packages whose JavaScript esbuild rejects, since Node.js may accept it.
+    // If esbuild rejects a linked package's JavaScript, retry without scanning that package, because Node.js may accept
+    // it.
     const refused = ((error as Partial<BuildFailure>).errors ?? []).flatMap(({ location, text }) =>
       location &&
       /\.[cm]?js$/.test(location.file) &&
@@ -84,7 +86,7 @@ async function scanExcept(
       },
     ],
   })
-  // Metafile keys are relative to `cwd`, whose letter case may differ from the files' on Windows.
+  // Metafile keys are relative to `cwd`. On Windows, `cwd` and the file paths may differ in letter case.
   const spellings = new Map(Array.from(files.keys(), (path) => [relative(cwd, path), path]))
   const find = (path: string): string | undefined =>
     files.has(path) ? path : spellings.get(relative(cwd, path))
@@ -141,8 +143,8 @@ function requiresAtTopLevel(code: string, specifier: string): boolean {
 }
 
 /**
- * Matches specifiers that are neither paths nor `node:`. It is spelled out because esbuild's filters lack lookahead,
- * and each needless match costs a round trip.
+ * Matches specifiers that do not start with `.`, `/` or `node:`. The pattern is verbose because esbuild's filters lack
+ * lookahead, and each needless match costs a round trip.
  */
 const BARE = /^([^./n]|n([^o]|$)|no([^d]|$)|nod([^e]|$)|node([^:]|$))/
 
@@ -217,8 +219,8 @@ function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: St
 }
 
 /**
- * Matches the leading dot of a computed import path. Replacing it stops esbuild from reading every file that could
- * match.
+ * Matches the leading dot of a computed import path. Replacing the dot stops esbuild from reading every file that the
+ * path could name.
  */
 const COMPUTED_PATH = /\b((?:import|require)\s*\(\s*)(["'`])\.(?!(?:(?!\$\{)[^"'`])*\2\s*[,)])/g
 
@@ -236,7 +238,10 @@ export const LOADERS: Record<string, Loader> = {
   '.txt': 'text',
 }
 
-/** Adds the config files in `folder` and above to `stamps`, even missing ones, because creating one changes the app. */
+/**
+ * Adds the config files in `folder` and its ancestors to `stamps`. Includes missing files, because creating one can
+ * change the compiled app.
+ */
 function stampConfigs(folder: string, stamps: Stamps): void {
   if (join(folder, 'jsconfig.json') in stamps) return
   for (const name of ['jsconfig.json', 'tsconfig.json', 'package.json'])

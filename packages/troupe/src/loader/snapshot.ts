@@ -10,9 +10,8 @@ export interface Source {
   readonly imports: Record<string, string>
   /** The URL for each specifier that the file requires. */
   readonly requires: Record<string, string>
-  /** The export names that Node.js would detect; empty for an ES module. */
+  /** The export names detected in a CommonJS file, or a JSON file's keys. Empty for an ES module. */
   readonly names: string[]
-  /** Set for an ES module that was compiled to CommonJS. */
   readonly isConverted?: true | undefined
 }
 
@@ -22,7 +21,10 @@ export type Snapshot = Record<string, Source>
 /** Each file's inode, size and modification time when compiled, by path. */
 export type Stamps = Record<string, string>
 
-/** Files compiled together: the whole app, or those that a node compiled at run time for a computed import path. */
+/**
+ * Files compiled together: either the whole app, or the files that a node compiled at run time for a computed import
+ * path.
+ */
 export interface Addition {
   readonly snapshot: Snapshot
   readonly stamps: Stamps
@@ -31,10 +33,10 @@ export interface Addition {
 
 export type Kind = 'import' | 'require'
 
-/** What an ES module imports from a non-ES file. Encoded in the query of that file's URL. */
+/** What an ES module imports from a CommonJS or data file. Encoded in the query of that file's URL. */
 export interface Interop {
   readonly names: readonly string[]
-  /** Whether the default export is the file's `default` property, if it sets `__esModule`. */
+  /** Whether a file that sets `__esModule` yields its `default` property as the default export. */
   readonly unwrapsDefault?: boolean
   /** Whether to also export all properties as one object, named by `NAMESPACE`. */
   readonly hasNamespace?: boolean
@@ -70,7 +72,10 @@ export function isTypeScript(path: string): boolean {
   return /\.([cm]?ts|[jt]sx)$/.test(path)
 }
 
-/** Resolves Troupe's packages and decorator helpers within the running installation; undefined for other specifiers. */
+/**
+ * Resolves a Troupe package or decorator helper within the running installation. Returns undefined for other
+ * specifiers.
+ */
 export function ownEntry(specifier: string): string | undefined {
   try {
     return /^(@?troupe(\/|$)|@oxc-project\/runtime\/helpers\/decorate)/.test(specifier)

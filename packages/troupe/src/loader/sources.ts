@@ -22,10 +22,9 @@ import {
 /** The compiled app, or under `troupe dev` the file that holds it. */
 export type Version = Snapshot | string
 
-/** One thread's view of the app's compiled files, including those compiled at run time. */
 export class Sources {
   readonly #files = new Map<string, Source>()
-  /** Resolved `require` specifiers by requiring file, for files compiled by the module hooks' thread. */
+  /** The resolved `require` specifiers of each file that was compiled by the module hooks' thread. */
   readonly #requires = new Map<string, Record<string, string>>()
   readonly #dataFiles = new Set<string>()
   readonly #shared: string | undefined
@@ -50,7 +49,7 @@ export class Sources {
     return [...new Set(urls)].filter((url) => this.#files.get(pathOf(url))?.format === 'module')
   }
 
-  /** Resolves a specifier among the compiled files, if possible. The result may no longer exist on disk. */
+  /** Resolves a specifier among the compiled files, if possible. The resolved file may no longer exist on disk. */
   lookUp(specifier: string, parent: string | undefined, kind: Kind): string | undefined {
     const table = this.#tableOf(parent, kind)
     const url = table && Object.hasOwn(table, specifier) ? table[specifier] : undefined
@@ -66,12 +65,14 @@ export class Sources {
     return url.includes(INTEROP) || this.#files.has(pathOf(url))
   }
 
-  /** Enables `lookUp` and `search` for this file's `require` calls. */
   addRequirer(path: string): void {
     if (!this.#files.has(path) && !this.#requires.has(path)) this.#requires.set(path, {})
   }
 
-  /** Resolves a specifier that Node.js could not, compiling if needed. Rethrows `error` if nothing is found. */
+  /**
+   * Resolves a specifier that Node.js failed to resolve, compiling its target if needed. Rethrows `error` if nothing is
+   * found.
+   */
   search(specifier: string, parent: string | undefined, kind: Kind, error: unknown): string {
     const table = this.#tableOf(parent, kind)
     if (table === undefined || Object.hasOwn(table, specifier)) throw error
@@ -131,7 +132,10 @@ export class Sources {
     return kind === 'import' ? source?.imports : (source?.requires ?? this.#requires.get(path))
   }
 
-  /** Reads a JSON or text file imported by a computed path. It is not cached, because the app may write it. */
+  /**
+   * Reads a JSON or text file imported by a computed path. The content is not cached, because the app may write the
+   * file.
+   */
   #readData(path: string): Source {
     if (!this.#dataFiles.has(path)) this.#share({ snapshot: {}, stamps: { [path]: stampOf(path) } })
     this.#dataFiles.add(path)
@@ -163,7 +167,8 @@ export class Sources {
   }
 
   /**
-   * Appends to the compiled app's file, so that the launcher watches these sources and later nodes get the same code.
+   * Appends `addition` to the compiled app's file, so that the launcher watches the added sources and later nodes get
+   * the same code.
    */
   #share(addition: Addition): void {
     if (this.#shared !== undefined) appendFileSync(this.#shared, `${JSON.stringify(addition)}\n`)
@@ -183,8 +188,8 @@ export function pathOf(url: string | undefined): string {
 }
 
 /**
- * Checks that a `url` resolved by other hooks is not a different file from the compiler's `found`, such as a second
- * copy of Troupe. Other hooks resolve first, because monitoring agents hook packages by name.
+ * Returns false if other module hooks resolved a specifier to a different file (`url`) than the compiler did (`found`),
+ * such as a second copy of Troupe. The other hooks resolve first, because monitoring agents hook packages by name.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)

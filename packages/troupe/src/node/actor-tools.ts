@@ -48,7 +48,10 @@ interface Target extends Pick<ActorGroup, 'name' | 'kind'> {
   ref(id: string): Pick<ActorRef<unknown>, 'tell' | 'ask'>
 }
 
-/** Describes this node's actors with the given actor or type name, or lists all names if it is missing or unknown. */
+/**
+ * Describes this node's actors that match `name`. If `name` is missing or unknown, lists the node's actors and entity
+ * types instead.
+ */
 export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorGroup[] {
   const targets = targetsOf(node)
   const groupOf = (each: Target): ActorGroup => ({
@@ -65,7 +68,7 @@ export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorG
   return [{ ...group, ...(cell && { actor: inspect(cell, node.name) }) }]
 }
 
-/** Combines the nodes' `actorGroups`. Throws UNKNOWN_ENTITY if none knows the name. */
+/** Combines the nodes' `actorGroups` results. Throws UNKNOWN_ENTITY if no node knows `name`. */
 export function actorsReport(nodes: readonly NodeAnswer[], { name, id }: ActorQuery): ActorsReport {
   const all = nodes.flatMap(({ answer = [] }) => answer as ActorGroup[])
   const problems = nodes.filter(({ answer }) => answer === undefined).map(problemOf)
@@ -206,7 +209,7 @@ function unknown(
   return new TroupeError('UNKNOWN_ENTITY', [message, ...problems].join('. '))
 }
 
-/** These limits keep a report within one message's size and depth. */
+/** These limits keep a report within the size and nesting limits of one message. */
 const DESCENDANTS_MAX = 100
 const LEVELS_MAX = 10
 const GROUPS_MAX = 500

@@ -10,10 +10,9 @@ import { TroupeError } from '../errors.ts'
 import type { EntityCall } from '../client/handles.ts'
 
 export interface Attempt {
-  /** The id shared by all attempts of the call. */
   readonly callId: string
   readonly isRetry: boolean
-  /** When the client stops retrying, on the cluster's wall clock. Clients of release 0.2.0 send none. */
+  /** When the client stops retrying, on the cluster's wall clock. Clients of release 0.2.0 send no deadline. */
   readonly deadline?: number | undefined
 }
 
@@ -29,10 +28,10 @@ export function checkDeadline(deadline: number, timeoutMs: number, now: number):
 }
 
 /**
- * Adds the key by which the entity deduplicates attempts. Throws CALL_EXPIRED.
+ * Adds the key by which the entity deduplicates attempts. Throws CALL_EXPIRED if the deadline is long past.
  *
- * The key lasts `3 * SKEW_MS` past the deadline: one for the attempt to end, one during which the entity still accepts
- * it, and one for clock skew between nodes.
+ * The key outlasts the deadline by at least three periods of `SKEW_MS`: one for the attempt to end, one during which
+ * the entity still accepts the attempt, and one for clock skew between nodes.
  */
 export function withAttempt(request: Request, attempt: Attempt, now: number): Request {
   const { callId, isRetry, deadline } = attempt

@@ -40,7 +40,7 @@ export class TaskAttempt {
   readonly isFinal: boolean
   readonly recording: Recording | undefined
   pending = 0
-  /** How the task's `run` function settled. It takes effect after the pending commits. */
+  /** How the task's `run` function settled. The outcome is stored once the pending commits have finished. */
   outcome: 'Returned' | { readonly error: unknown } | undefined
   readonly #supervisor: Supervisor
   readonly #abort = new AbortController()
@@ -77,7 +77,6 @@ export class TaskAttempt {
     return this.entity.log.child({ task: this.task.name })
   }
 
-  /** The CALL_ENDED error for operations after the attempt has ended. */
   get refusal(): TroupeError {
     const { task, entity } = this
     const reason = this.#endReason ?? 'its run has finished; await the work in run'
@@ -85,7 +84,6 @@ export class TaskAttempt {
     return new TroupeError('CALL_ENDED', message)
   }
 
-  /** Calls the task's `run` function with this encoded entity state. */
   async run(state: string): Promise<void> {
     const { definition, environment, self } = this.entity.owner
     const task = this.#task(state)
@@ -97,7 +95,9 @@ export class TaskAttempt {
     )
   }
 
-  /** Ends the attempt. Its signal aborts in a microtask, so that app listeners run outside the current transaction. */
+  /**
+   * Ends the attempt. `signal` aborts in a microtask, so that the app's listeners run outside the current transaction.
+   */
   end(reason: string): void {
     if (this.hasEnded) return
     this.#endReason = reason
@@ -116,8 +116,7 @@ export class TaskAttempt {
         if (typeof change !== 'function')
           throw new TroupeError('INVALID_ARGUMENTS', 'task.commit takes a function: (self) => …')
         if (this.pending >= PENDING_MAX && !this.hasEnded) {
-          // Fail the whole attempt, because rejecting only this commit would let later, unawaited commits apply without
-          // it.
+          // Fail the whole attempt. If only this commit were rejected, later unawaited commits could still be applied.
           const message = `task ${this.task.name} of ${entity.storeId} has more than ${PENDING_MAX} commits waiting; await task.commit`
           this.#supervisor.fail(this, new TroupeError('MAILBOX_FULL', message))
         }
@@ -211,14 +210,14 @@ export class TaskAttempt {
   }
 
   /**
-   * Detects task code that keeps retrying after its attempt ended. Rejecting at once would let that loop block the
+   * Detects task code that keeps retrying after its attempt ended. Immediate rejections would let such a loop block the
    * event loop.
    */
   #isInsisting(): boolean {
     return this.#isClosed && ++this.#refusals > PROMPT_REFUSALS
   }
 
-  /** Rejects after a delay. Once the node has stopped it never settles, which halts the task's retry loop. */
+  /** Rejects after a delay. On a stopped node the promise never settles, which halts the task's retry loop. */
   #refuseSlowly(): Promise<never> {
     const { timers } = this.entity.owner.environment
     return new Promise((_, reject) => void timers.after(REFUSAL_MS, () => reject(this.refusal)))

@@ -7,7 +7,6 @@ import type { StoredTask } from '../../record/work/stored-task.ts'
 import { isTag } from '../../record/tags.ts'
 import { TASKS_MAX, tooManyRuns } from '../../record/work/tasks.ts'
 
-/** The tasks that one transaction starts and cancels. */
 export class TaskDraft {
   readonly changes: Map<string, Map<string, StoredTask | undefined>> = new Map()
   readonly #entity: StoredEntity
@@ -38,7 +37,7 @@ export class TaskDraft {
     const callId = this.#entity.owner.environment.system.platform.random.id()
     const runs = this.#runsOf(name)
     runs.set(reminderId({ name, key }), { name, key, callId, at, dueAt: at, trace })
-    // A loose bound, because `runs` includes cancellations. `checkRunCounts` enforces the exact limit.
+    // This bound is loose, because `runs` includes cancellations. `checkRunCounts` enforces the exact limit.
     return runs.size > 2 * TASKS_MAX ? tooManyRuns(name, this.#entity.storeId) : undefined
   }
 

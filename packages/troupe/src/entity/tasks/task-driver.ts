@@ -28,26 +28,31 @@ import type { TaskSlots } from './task-slots.ts'
 import type { Lane, Tasks } from '../../record/work/tasks.ts'
 
 export interface TaskHost extends Worker {
-  /** Runs the reminders that were due at `arrivedAt`. Returns false if the node is leaving. */
+  /**
+   * Runs the reminders that were due at `arrivedAt`. Returns false if they took a second or more and the node is
+   * leaving.
+   */
   runReminders(entity: StoredEntity, arrivedAt: number): Promise<boolean>
 }
 
 /**
- * Runs one entity's tasks outside its mailbox. Only their commits go through the mailbox.
+ * Runs one entity's tasks. Only the tasks' commits go through the entity's mailbox.
  *
- * An attempt is stored before it runs. It ends when a transaction cancels or replaces its run, or its `StoredEntity` is
- * discarded, so no commit follows a cancellation or an unconfirmed write.
+ * An attempt is stored before it runs. The attempt ends if its task run is canceled or replaced, or if the
+ * `StoredEntity` is discarded. So no commit follows a cancellation or an unconfirmed write.
  */
 export class TaskDriver implements Supervisor {
   readonly #actor: TaskHost
   readonly #attempts = new Map<StoredTask, TaskAttempt>()
-  /** For each lane (one task's runs) waiting for a task slot, a function that cancels the wait. */
+  /** For each task that is waiting for a task slot, a function that cancels the wait. */
   readonly #waits = new Map<Lane, () => void>()
-  /** Each task's pending store read, during which none of its runs start. */
+  /** Each task's pending store read. The task starts no run until that read ends. */
   readonly #busy = new Map<Lane, Promise<void>>()
   /** Task runs suspected of crashing a node, for which the crash guard found no new evidence. */
   readonly #cleared = new WeakSet<StoredTask>()
-  /** Commits that the store refused, by task id. Each counts as a task failure once the entity has reloaded. */
+  /**
+   * The errors of commits that the store refused, by task id. Each counts as a task failure after the entity reloads.
+   */
   readonly #refused = new Map<string, Failure>()
   #commits: Commit[] = []
   #committing: TaskAttempt | undefined
@@ -65,7 +70,7 @@ export class TaskDriver implements Supervisor {
     return this.#attempts.size + this.#waits.size + this.#busy.size > 0
   }
 
-  /** Ends the attempts that can no longer commit, begins those that are due, and sets a timer for what comes next. */
+  /** Ends attempts that can no longer commit, starts due attempts, and sets a timer for the next due time. */
   plan(entity: StoredEntity): void {
     const { tasks } = entity.record
     if (tasks === undefined || this.#isStopped) return
@@ -105,7 +110,7 @@ export class TaskDriver implements Supervisor {
 
   fail(attempt: TaskAttempt, error: unknown): void {
     if (attempt.hasEnded) return
-    // During shutdown, closing connections cause errors, so do not count them against the task.
+    // Do not count this error against the task, because shutdown closes connections and so causes errors.
     if (this.#isLeaving) return this.#interrupt(attempt, 'the node is leaving')
     const { entity, task } = attempt
     const failure = toFailure(error)
@@ -116,7 +121,7 @@ export class TaskDriver implements Supervisor {
     this.#actor.plan()
   }
 
-  /** Interrupts all attempts and, if the entity can still write, stores their runs as due again. */
+  /** Interrupts all attempts and, if the entity can still write, reschedules them. */
   stop(): void {
     if (this.#isStopped) return
     this.#isStopped = true
@@ -164,7 +169,7 @@ export class TaskDriver implements Supervisor {
     )
   }
 
-  /** Starts a task's due runs until one must wait. `isReserved` means that the caller has reserved a task slot. */
+  /** Starts as many of a task's due runs as possible. `isReserved` means that the caller has reserved a task slot. */
   #advance(entity: StoredEntity, lane: Lane, isReserved: boolean): void {
     const { environment, definition } = this.#actor
     const slots = environment.taskSlots.get(definition.name)?.get(lane.name) as TaskSlots
@@ -209,7 +214,7 @@ export class TaskDriver implements Supervisor {
     if (lane.dueAt > entity.now()) entity.changed()
   }
 
-  /** Reschedules the attempts left running by an earlier owner or load. */
+  /** Reschedules the attempts that an earlier load of the entity left running, on this node or another. */
   #recover(entity: StoredEntity, lane: Lane): void {
     const { aliveAt } = entity.record.tasks as Tasks
     for (const task of lane.takeInherited()) {
@@ -278,7 +283,7 @@ export class TaskDriver implements Supervisor {
       lane.isWaiting = false
       this.#waits.delete(lane)
     }
-    // Use the slot in a microtask, because it is granted from inside another entity's code.
+    // Defer to a microtask, because another entity's code calls `grant`.
     const grant = (): void =>
       void detached(async () => {
         await Promise.resolve()
@@ -359,7 +364,7 @@ export class TaskDriver implements Supervisor {
     this.#conclude(attempt)
   }
 
-  /** Stores the outcome of `run` once its commits have finished. */
+  /** Stores the outcome of the task's `run` function, unless commits are still pending. */
   #conclude(attempt: TaskAttempt): void {
     const { outcome, pending, hasEnded } = attempt
     if (hasEnded || outcome === undefined || pending > 0) return
@@ -380,7 +385,7 @@ export class TaskDriver implements Supervisor {
     if (hasEnded) return
     this.#end(task, reason)
     const next = interrupted(task, entity.now())
-    // Delay the retry unless the entity is stopping, because the cause may persist.
+    // Delay the retry, because the interruption's cause may persist. A stopping entity needs no delay.
     this.#put(entity, this.#isStopped ? next : { ...next, dueAt: entity.now() + RELOAD_MS })
   }
 
@@ -415,7 +420,6 @@ export class TaskDriver implements Supervisor {
     return task
   }
 
-  /** Ends the run's attempt, and rejects its pending commits. */
   #end(task: StoredTask, reason: string): void {
     const attempt = this.#attempts.get(task)
     if (attempt === undefined) return
@@ -434,7 +438,7 @@ export class TaskDriver implements Supervisor {
     detached(() => tellLast(this.#actor.self, COMMIT))
   }
 
-  /** Before a commit, waits for a backlog of writes and runs due reminders. The task attempt may end meanwhile. */
+  /** Before a commit, waits for any write backlog and runs due reminders. The task attempt may end meanwhile. */
   async #prepare({ attempt, arrivedAt }: Commit): Promise<void> {
     const { timers } = this.#actor.environment
     const { entity } = attempt
@@ -479,14 +483,14 @@ export class TaskDriver implements Supervisor {
   }
 }
 
-/** Creates the error for an unconfirmed commit. CALL_ENDED would wrongly promise that it was not applied. */
+/** Creates the error for an unconfirmed commit. CALL_ENDED would wrongly imply that the commit was not applied. */
 function unconfirmed({ entity, task }: TaskAttempt): Error {
   const message = `the store did not confirm a commit of task ${task.name} of ${entity.storeId}, which may or may not be applied; the attempt has ended, and the next one starts from the stored state`
   return new TroupeError('OUTCOME_UNKNOWN', message)
 }
 
 const COMMIT = { type: 'Commit' } as const
-/** Only work due within this time gets a timer. Longer than a task lease, so that renewals get one. */
+/** Only work due within this time gets a timer. The value exceeds the task lease, so that lease renewals get timers. */
 const SOON_MS = 20_000
 const RELOAD_MS = 1_000
 /** How long an ended attempt keeps its task slot while its code still runs. */

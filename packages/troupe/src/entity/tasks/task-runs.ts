@@ -1,11 +1,10 @@
 import type { Timers } from '../../timers.ts'
 
 interface Run {
-  /** Whether the attempt was aborted or has finished, and so cannot commit. */
   readonly hasEnded: boolean
 }
 
-/** Tracks a node's task attempts whose code is still running, so that shutdown can wait for them. */
+/** Tracks a node's running task attempts, so that shutdown can wait for them. */
 export class TaskRuns {
   readonly #runs = new Set<Run>()
   readonly #timers: Timers
@@ -14,7 +13,7 @@ export class TaskRuns {
     this.#timers = timers
   }
 
-  /** Registers an attempt. Call the returned function when its code returns or is abandoned. */
+  /** Registers an attempt. Call the returned function when the attempt's code returns or is abandoned. */
   add(run: Run): () => void {
     this.#runs.add(run)
     return () => void this.#runs.delete(run)
@@ -25,7 +24,7 @@ export class TaskRuns {
     return this.#whenNone(({ hasEnded }) => !hasEnded, timeoutMs)
   }
 
-  /** Resolves when the code of each aborted attempt has returned or used up its grace time. */
+  /** Resolves when the code of each aborted attempt has returned, or after `STOP_GRACE_MS`. */
   whenAbortedHaveReturned(): Promise<void> {
     return this.#whenNone(({ hasEnded }) => hasEnded, STOP_GRACE_MS)
   }

@@ -6,8 +6,8 @@ import type { Moment } from '../../record/work/stored-task.ts'
 /**
  * Limits a task's concurrent attempts on one node, by count and by state size. Pure.
  *
- * A limited number of entities wait in memory for a slot. Others stay in the store, with retry times spaced at the rate
- * at which slots free up.
+ * Up to `WAITING_MAX` entities wait in memory for a slot. Further entities get a stored retry time. Retry times are
+ * spaced to match the rate at which slots become free.
  */
 export class TaskSlots {
   readonly #limit: WorkLimit
@@ -18,7 +18,7 @@ export class TaskSlots {
   #heldMs = 1_000
   #lastTakenAt = 0
   #bookedUntil = 0
-  /** When entities began to be turned away for lack of slots. Reset once half the slots are free. */
+  /** When entities were first postponed for lack of slots. Reset once the load falls to half the limits. */
   #backlogSince: number | undefined
 
   constructor(concurrency: number, bytesMax: number) {
@@ -56,8 +56,8 @@ export class TaskSlots {
   }
 
   /**
-   * Occupies a reserved slot for an entity state of size `bytes`. Returns a function that frees it, or undefined if
-   * memory is short.
+   * Occupies a reserved slot for an entity state of size `bytes`. Returns a function that frees the slot, or undefined
+   * if the state does not fit.
    */
   take(bytes: number, now: number): ((now: number) => void) | undefined {
     if (this.#bytes > 0 && this.#bytes + bytes > this.#bytesMax) return undefined
@@ -79,8 +79,8 @@ export class TaskSlots {
   }
 
   /**
-   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is capped according to the
-   * backlog's age, because process pauses distort the measured rate.
+   * Returns a retry time for an entity that cannot wait in memory for a slot. Process pauses inflate the measured
+   * duration of attempts, so the delay has a cap, which grows with the backlog's age.
    */
   book({ now, jitter }: Moment): number {
     const gapMs = Math.max(this.#heldMs, now - this.#lastTakenAt) / this.#concurrency
@@ -101,7 +101,10 @@ export function slotsOf(
   )
 }
 
-/** The limit on entities waiting in memory for a slot, because each keeps writing to renew its task lease. */
+/**
+ * The most entities that may wait in memory for a slot. Waiting is costly, because each entity keeps renewing its task
+ * lease.
+ */
 const WAITING_MAX = 500
 const DEFERRAL_MS_MIN = 1_000
 const HORIZON_MS_MIN = 10_000

@@ -13,7 +13,7 @@ export interface Applied {
   readonly isDeleted: boolean
   readonly rows: DataChange | undefined
   readonly reminders: Scheduled | undefined
-  /** The running reminder's id, so that its own removal or rescheduling is not listed as an effect. */
+  /** The id of the running reminder, whose own removal or rescheduling is not listed as an effect. */
   readonly ownReminder: string | undefined
   readonly tasks: ReadonlyMap<string, Scheduled> | undefined
   readonly sends: readonly (Target & { readonly method: string })[] | undefined
@@ -39,13 +39,15 @@ export function summaryOf(applied: Applied): Pick<Progress, 'changes' | 'effects
   return { changes, effects, starts }
 }
 
-/** Shortens an overlong encoded value to a JSON string that shows its beginning. */
 export function bounded(text: string): string {
   if (text.length <= VALUE_LENGTH_MAX) return text
   return JSON.stringify(`${text.slice(0, 500)}… (${text.length} characters)`)
 }
 
-/** Truncates encoded arguments individually, so that short ones stay whole. */
+/**
+ * Truncates encoded arguments individually, so that short arguments stay whole. A very long list is truncated as one
+ * value.
+ */
 export function boundedArguments(text: string): string {
   if (text.length <= VALUE_LENGTH_MAX) return text
   const all = JSON.parse(text) as unknown[]
@@ -93,7 +95,6 @@ function timeOf(at: number): string {
   return new Date(at).toJSON() ?? String(at)
 }
 
-/** Yields the differences between two parsed JSON values. Undefined means absent. */
 function* differences(path: string, before: unknown, after: unknown): Generator<EncodedChange> {
   if (before === after) return
   if (Array.isArray(before) && Array.isArray(after)) return yield* ofArrays(path, before, after)

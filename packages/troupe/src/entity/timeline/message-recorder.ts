@@ -17,7 +17,10 @@ import type { Acknowledgement, Begun, Progress, TimelineEvent } from './types.ts
 
 /** A recorded actor message or replicated write. It is formatted only when `collect` returns it. */
 interface Recorded {
-  /** The message. A replicated write appears as a message to `replicator/KEY`, whose type is the consistency level. */
+  /**
+   * The traced message. A replicated write appears as a message to `replicator/KEY`, with the consistency level as its
+   * `type`.
+   */
   readonly traced: TracedMessage
   readonly at: number
   readonly startedAt: number
@@ -25,7 +28,6 @@ interface Recorded {
   /** A write's acknowledgements. Undefined for a message. */
   readonly acknowledgements: Acknowledgement[] | undefined
   durationMs: number | undefined
-  /** Whether the record is queued for the next collection. */
   isWaiting: boolean
 }
 
@@ -35,7 +37,9 @@ interface Called {
   readonly bytes: number
 }
 
-/** The uncollected records of one flow (causal chains begun by one kind of message), oldest first. */
+/**
+ * The uncollected records of one flow, oldest first. A flow comprises the causal chains begun by one kind of message.
+ */
 interface Waiting {
   readonly records: (Recorded | Called)[]
   bytes: number
@@ -47,15 +51,15 @@ export interface Collected {
 }
 
 /**
- * Counts actor messages and replicated writes on a `troupe dev` node, and buffers the latest for the timeline. They are
- * limited per kind of message that began their causal chain, so frequent ticks do not displace others.
+ * Counts actor messages and replicated writes on a `troupe dev` node, and buffers the latest for the timeline. Records
+ * are grouped by the kind of message that began their causal chain. Each group has its own limit, so frequent ticks do
+ * not displace other messages.
  */
 export class MessageRecorder implements TraceListener {
   readonly isIntercepting = false
   readonly #clock: Clock
   readonly #uid: string
   readonly #node: string
-  /** Message statistics by `TYPE/NAME`. */
   readonly #counts = new Map<string, MethodMetrics>()
   readonly #flows = new Map<string, Waiting>()
   #bytes = 0
@@ -100,7 +104,7 @@ export class MessageRecorder implements TraceListener {
   }
 
   called({ cause: run, flow }: Sender, id: string): void {
-    // Entity methods and tasks have no `flow`. Skip them, because they report their own calls.
+    // Skip entity methods and tasks, which have no `flow`, because they report their own calls.
     if (run !== undefined && flow !== undefined)
       this.#keep(flow, { event: { run, starts: [id] }, bytes: RECORD_BYTES })
   }
@@ -232,7 +236,7 @@ function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): Timel
   return [begun, { ...progress, status: 'unconfirmed', error }]
 }
 
-/** Replaces the key object in a replicator reply with its name, leaving room for the value. Never throws. */
+/** Shortens a replicator reply for display, by replacing its key object with the key's name. Never throws. */
 function withKeyName(message: unknown): unknown {
   try {
     const { key, changed } = message as { key?: Partial<AnyKey>; changed?: Iterable<unknown> }
@@ -244,8 +248,8 @@ function withKeyName(message: unknown): unknown {
 }
 
 /**
- * Returns a message's display name. Unnamed messages get a description in parentheses, to distinguish them from
- * methods.
+ * Returns a message's display name. An unnamed message gets a description in parentheses, so that it does not resemble
+ * a method.
  */
 function nameOf({ type, message, isReply }: TracedMessage): string {
   if (isTagged(message) || (message === type && WORD.test(type))) return type
@@ -254,7 +258,9 @@ function nameOf({ type, message, isReply }: TracedMessage): string {
   return NAMELESS.test(type) ? `(${type})` : type
 }
 
-/** Gets or creates a table entry. Names can derive from data, so those beyond `NAMES_MAX` share one entry. */
+/**
+ * Gets or creates a table entry. Names can derive from data, so all names after the first `NAMES_MAX` share one entry.
+ */
 function bounded<T>(table: Map<string, T>, name: string, create: () => T): T {
   const key = table.size < NAMES_MAX || table.has(name) ? name : 'other/messages'
   let value = table.get(key)
@@ -272,7 +278,7 @@ function errorOf({ outcome, problem }: TracedMessage): Progress['error'] {
 
 /** Matches the `type` of unnamed messages, such as numbers, arrays and plain objects. */
 const NAMELESS = /^(bigint|boolean|null|number|object|undefined|Array)$/
-/** Matches strings that name a message, such as `Tick`, rather than data such as ids. */
+/** Matches strings that look like a message name, such as `Tick`, rather than an id. */
 const WORD = /^[a-z][a-z_-]*$/i
 const UNCONFIRMED = 'it is applied on this node, and still spreads'
 /** The prefix of the internal keys that store shard locations. */

@@ -40,7 +40,6 @@ export class Recorder {
     this.#timers = timers
   }
 
-  /** Begins the timeline entry of a call, query or send. */
   call(subject: Subject, call: Call, isQuery = false): Recording {
     const own = `${call.caller}.${call.sequence}`
     const work = (call.attemptKey ?? call.key)?.id ?? own
@@ -55,7 +54,6 @@ export class Recorder {
     })
   }
 
-  /** Begins the timeline entry of a reminder or task attempt. */
   work(subject: Subject, kind: 'reminder' | 'task', { name, key, callId }: Reminder): Recording {
     const args = JSON.stringify(key === '' ? [] : [key])
     return this.#begin(subject, { kind, name, args, work: callId, link: callId })
@@ -65,7 +63,9 @@ export class Recorder {
     return this.#begin(subject, { kind: 'commit', name, args: '[]', work: '', link: run })
   }
 
-  /** Records a permanent failure to load the entity, because its reminders, sends and tasks then cannot run. */
+  /**
+   * Records a load that fails with a `TroupeError`, because the entity's reminders, sends and tasks then cannot run.
+   */
   watchLoad(subject: Subject, loading: Promise<unknown> | undefined): void {
     loading?.catch((error: unknown) => {
       if (!(error instanceof TroupeError)) return
@@ -106,7 +106,7 @@ export class Recording {
     sink.add(begun)
   }
 
-  /** Links a nested call to this entry by its id. */
+  /** Links a nested call, given by its id, to this timeline entry. */
   readonly calls = (link: string): void => {
     if (++this.#callCount <= STARTS_MAX) this.#sink.add({ run: this.begun.run, starts: [link] })
   }

@@ -1,8 +1,7 @@
-/** Formats a timeline as text, for the dashboard and for test failure reports. */
 import { inspect } from 'node:util'
 import type { ActorEntry, TimelineChange } from './types.ts'
 
-/** An entry whose values are text. */
+/** A timeline entry with its values formatted as text. */
 export interface ShownEntry extends Omit<ActorEntry, 'args' | 'caller' | 'result' | 'changes'> {
   readonly args: string
   readonly caller: string | undefined
@@ -33,7 +32,7 @@ export function shown({ args, caller, result, changes, ...entry }: ActorEntry): 
   }
 }
 
-/** Formats one line per entry, plus an indented line per change. Times are relative to `origin`. */
+/** Formats one line per entry, plus an indented line per change or effect. Times are relative to `origin`. */
 export function timelineLines(entries: readonly ActorEntry[], origin: number): string[] {
   return entries.map(shown).flatMap((entry) => {
     const { seq, at, node, kind, type, id, name, args, attempt, causedBy } = entry

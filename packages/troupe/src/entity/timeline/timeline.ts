@@ -11,20 +11,20 @@ import type {
   TimelineEvent,
 } from './types.ts'
 
-/** A timeline filter. Omitted fields match everything. */
+/** A timeline filter. An omitted `type`, `id` or `name` matches any value. */
 export interface Selection {
   readonly type?: string | undefined
   readonly id?: string | undefined
-  /** Selects entries by method, message or consistency name. */
+  /** Selects entries by method name, message name or consistency level. */
   readonly name?: string | undefined
   /** Includes the messages of behaviors and the writes of replicated data. */
   readonly withActors?: boolean | undefined
   readonly onlyFailures?: boolean | undefined
-  /** Selects the root cause of the entry with this `seq`. */
+  /** Selects all attempts of the root cause of the entry with this `seq`. */
   readonly rootOf?: number | undefined
-  /** Also includes the entries that the selected ones caused, and node events since the first selected entry. */
+  /** Adds the entries that the selected entries caused, and the node events since the first selected entry. */
   readonly withEffects?: boolean | undefined
-  /** The maximum number of entries, keeping the latest. */
+  /** The maximum number of entries. Later entries are preferred. */
   readonly last?: number | undefined
 }
 
@@ -55,12 +55,14 @@ export class Timeline {
   readonly #runs = new Map<string, Run>()
   readonly #entities = new Map<string, History>()
   #bytes = 0
-  /** The part of `#bytes` used by actor messages and replicated writes, capped so that entity calls keep room. */
+  /**
+   * The part of `#bytes` used by actor messages and replicated writes. It is capped, to leave room for entity calls.
+   */
   #actorBytes = 0
   #seq = 0
 
   add(event: TimelineEvent): void {
-    // Ignore duplicates: a node resends a message's or write's start event with each update.
+    // Ignore duplicates: nodes resend the start event of a message or write with each update.
     if ('kind' in event && event.flow !== undefined && this.#runs.has(event.run)) return
     const run = 'kind' in event ? this.#begin(event) : this.#runs.get(event.run)
     if (run === undefined) return
@@ -96,7 +98,6 @@ export class Timeline {
     this.add({ run, status: 'done' })
   }
 
-  /** Marks a stopped node's unfinished entries as interrupted. */
   interrupt(node: string): void {
     const error = { name: '', message: `node ${node} stopped` }
     for (const { begun, progress } of this.#runs.values()) {
@@ -106,7 +107,6 @@ export class Timeline {
     }
   }
 
-  /** Checks whether any entry of `node` is still running. */
   isRunningOn(node: string): boolean {
     return [...this.#runs.values()].some(
       ({ begun, progress }) => begun.node === node && progress.status === undefined,
@@ -162,7 +162,7 @@ export class Timeline {
     if (begun.work !== '') history.latest.set(begun.work, run)
     this.#runs.set(begun.run, run)
     const { runs } = history
-    // Evict only an entity's finished entries, so that a running task is not displaced by its own commits.
+    // For an entity, evict only finished entries, so that a running task is not displaced by its own commits.
     if (runs.size >= ENTITY_RUNS_MAX) {
       const ended = [...runs].filter(({ progress }) => progress.status !== undefined)
       this.#drop(
@@ -205,14 +205,14 @@ function historyOf({ type, id, flow }: Begun): string {
   return flow === undefined ? qualified(type, id) : FLOW + flow
 }
 
-/** Sorts entries for eviction: oldest first, but recent failures last. */
+/** Sorts entries for eviction, oldest first, except that recent failures go last. */
 function failuresLast(runs: ReadonlySet<Run>): Run[] {
   const byTime = [...runs].sort((a, b) => a.begun.at - b.begun.at)
   const kept = new Set(byTime.filter(({ progress }) => progress.error).slice(-FAILURES_KEPT))
   return [...byTime.filter((run) => !kept.has(run)), ...kept]
 }
 
-/** Sorts entries by time, because actor messages are reported late. Ties keep each node's order, with causes first. */
+/** Sorts entries by time, because actor messages are reported late. At equal times, a cause precedes its effects. */
 function inOrder(all: readonly Run[], causeOf: (run: Run) => Run | undefined): Run[] {
   const [previous, latest] = [new Map<Run, Run | undefined>(), new Map<string, Run>()]
   const byTime = all.toSorted((a, b) => a.begun.at - b.begun.at)
@@ -233,7 +233,7 @@ function inOrder(all: readonly Run[], causeOf: (run: Run) => Run | undefined): R
   return ordered
 }
 
-/** Counts each entry's direct and indirect replicated writes. `ordered` must list causes first. */
+/** Counts the replicated writes that each entry caused, directly or indirectly. `ordered` must list causes first. */
 function writeCounts(
   ordered: readonly Run[],
   causeOf: (run: Run) => Run | undefined,
@@ -246,7 +246,7 @@ function writeCounts(
   return counts
 }
 
-/** Shortens a list to about `last` by leaving out the older entries of the most frequent kinds. */
+/** Shortens a list with actor messages to `last` entries, by omitting older entries of the most frequent kinds. */
 function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
   if (runs.length <= last || runs.every(({ begun }) => begun.flow === undefined)) return runs
   const counts = new Map<string, number>()
@@ -328,9 +328,9 @@ export function sizeOf(value: unknown): number {
   return bytes
 }
 
-/** Prefixes the `#entities` keys of message flows. No entity type starts with it. */
+/** Prefixes the `#entities` keys of message flows. No entity type's name starts with this character. */
 const FLOW = '#'
 const FAILURES_KEPT = 100
 const BYTES_MAX = 32 * 1024 * 1024
-/** The entry limit per entity, so that a busy one cannot displace all others. */
+/** The most entries per entity, so that a busy entity cannot displace the entries of all others. */
 const ENTITY_RUNS_MAX = 1_000

@@ -7,11 +7,11 @@ export interface TimelineEntry {
   readonly seq: number
   /** The `seq` of the entry that made this call or send, or scheduled this reminder or task. */
   readonly causedBy: number | undefined
-  /** The `seq` of each entry that it has caused so far. */
+  /** The `seq` of each entry that this entry has caused so far. */
   readonly caused: readonly number[]
-  /** When it began, in milliseconds since 1970. */
+  /** The start time, in milliseconds since 1970. */
   readonly at: number
-  /** The name of the node that ran it. */
+  /** The node's name. */
   readonly node: string
   /** What ran. `commit` is a task's transaction. `load` is a failed load of an entity with due work. */
   readonly kind: 'call' | 'query' | 'send' | 'reminder' | 'task' | 'commit' | 'load' | 'node'
@@ -23,7 +23,7 @@ export interface TimelineEntry {
   readonly name: string
   /** The arguments, or the key of a reminder or task. */
   readonly args: readonly unknown[]
-  /** The user on whose behalf it ran. */
+  /** The user on whose behalf the call ran. */
   readonly caller: unknown
   /** The attempt number of this call, send, reminder or task, from 1. */
   readonly attempt: number
@@ -34,31 +34,36 @@ export interface TimelineEntry {
   readonly status: 'running' | 'done' | 'failed' | 'interrupted' | 'unconfirmed' | 'repeated'
   /** What a call or query returned. */
   readonly result: unknown
-  /** What it threw, or why it was interrupted. */
+  /** The error that was thrown, or the reason for an interruption. */
   readonly error: TimelineError | undefined
   /** The first 20 changes to the state, collections and streams. */
   readonly changes: readonly TimelineChange[]
-  /** Descriptions of the run's sends, reminders, tasks and deletion, with a note if effects or changes were omitted. */
+  /**
+   * Descriptions of this entry's sends, reminders, tasks and deletion. A final note reports omitted effects or changes.
+   */
   readonly effects: readonly string[]
-  /** The duration, including the write. Undefined while running, or if the node stopped first. */
+  /** The duration, including the store write. Undefined while the entry is running, or if its node stopped first. */
   readonly durationMs: number | undefined
 }
 
 /** An entry of the dashboard's timeline, which also has the messages of behaviors and the writes of replicated data. */
 export interface ActorEntry extends Omit<TimelineEntry, 'kind'> {
   /**
-   * What ran. A `message` has its text as the only argument. A `write` has the key as `id`, and the consistency level
-   * as `name`.
+   * What ran. For a `message`, `args` holds the message's text. For a `write`, `id` is the key and `name` is the
+   * consistency level.
    */
   readonly kind: TimelineEntry['kind'] | 'message' | 'write'
-  /** The actor that has sent the message or made the write. `node` is empty if it is not known. */
+  /** The actor that sent the message or made the write. `node` is empty if unknown. */
   readonly from?: { readonly name: string; readonly node: string } | undefined
-  /** How many writes of replicated data it has caused, directly or not. */
+  /** The number of replicated writes that this entry caused, directly or indirectly. */
   readonly writes?: number | undefined
   readonly acknowledgements?: readonly Acknowledgement[] | undefined
 }
 
-/** Another node's confirmation of a write. `node` is its address, until the launcher substitutes its name. */
+/**
+ * Another node's confirmation of a replicated write. `node` is an address, which the launcher replaces with the node's
+ * name.
+ */
 export interface Acknowledgement {
   readonly node: string
   readonly afterMs: number
@@ -66,11 +71,14 @@ export interface Acknowledgement {
 
 /** An error in a timeline. */
 export interface TimelineError {
-  /** The code of the error, or else its class. */
+  /**
+   * For an entity's error, the `code` of a `UserError` or `TroupeError`, or else the error's `name`. Empty for an
+   * interruption.
+   */
   readonly name: string
-  /** Its message. */
+  /** The error's message. */
   readonly message: string
-  /** The stack trace, only for unexpected errors. */
+  /** The stack trace. Absent if an entity threw a `UserError` or `TroupeError`. */
   readonly stack?: string | undefined
 }
 
@@ -100,9 +108,12 @@ export interface Begun extends Pick<
   readonly flow?: string
   /** The entry's id, unique across nodes and restarts. */
   readonly run: string
-  /** An id shared by all attempts of the same work on one entity. */
+  /**
+   * The id shared by all attempts of one call, send, reminder or task. Empty for commits, messages, writes and node
+   * events.
+   */
   readonly work: string
-  /** Identifies the entry that caused this one: it equals that entry's `run` or one of its `starts`. */
+  /** Identifies this entry's cause, by the cause's `run` or one of the cause's `starts`. */
   readonly link: string
   readonly args: string
   readonly caller?: string | undefined
@@ -114,7 +125,7 @@ export interface Progress extends Partial<
   readonly run: string
   readonly result?: string | undefined
   readonly changes?: readonly EncodedChange[]
-  /** The `link` values of further entries that this run caused. */
+  /** The `link` values of further entries that this entry caused. */
   readonly starts?: readonly string[]
 }
 

@@ -3,9 +3,9 @@ import type { Batch } from '../../record/work/outbox.ts'
 /**
  * Bounds the memory of one node's in-flight batches of sends. Pure. Times are monotonic.
  *
- * A batch may start while the bytes in flight to its target entity, plus those to the target's type, are below the free
- * bytes. So a stalled type can take only half the limit, and a stalled entity a third. A type with nothing in flight
- * may always start a batch.
+ * A batch may start if the in-flight bytes of its target entity and of that entity's type add up to less than the free
+ * bytes. So a stalled type can take about half the limit, and a stalled entity about a third. A type with nothing in
+ * flight may always start a batch.
  */
 export class DeliveryLimit {
   bytes = 0
@@ -28,7 +28,7 @@ export class DeliveryLimit {
     const held = type.bytes + (type.targets.get(batch.id) ?? 0)
     if (held > 0 && held >= this.#bytesMax - this.bytes) {
       this.postponed++
-      // Wait for the mean age of in-flight batches. The oldest could be an outlier with a busy target.
+      // Use the mean age of the type's in-flight batches as the delay, because the oldest batch may be an outlier.
       const ageMs = now - type.startsSum / type.startedAt.size
       return Math.min(Math.max(ageMs, PAUSE_MS_MIN), PAUSE_MS_MAX)
     }
@@ -56,13 +56,12 @@ export class DeliveryLimit {
 
 interface InFlight {
   bytes: number
-  /** Bytes by entity id. */
   readonly targets: Map<string, number>
   readonly startedAt: Map<Batch, number>
   startsSum: number
 }
 
-/** Returns an upper bound on the memory that the batch adds to its sender and target. */
+/** Estimates the memory that the batch uses on its sender and target. */
 function bytesOf({ sends }: Batch): number {
   return sends.reduce((sum, { args }) => sum + args.length, 2 * sends[0].args.length + BATCH_BYTES)
 }

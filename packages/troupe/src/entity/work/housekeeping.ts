@@ -14,15 +14,15 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
       if (history.release(id, entity.now())) entity.record.isUntidy = true
       history.rows.forget(id)
     }
-    // Skip the write if the entity has state and no receipt rows. A later sweep repeats a lost release.
+    // Skip the write if the entity has state and no receipt rows. If the change is lost, a later sweep repeats it.
     if (entity.record.isUntidy && (history.hasRows || entity.record.state === undefined))
       entity.changed()
   }
 }
 
 /**
- * Erases a page of expired receipts. For receipts kept for another entity's reminder, send or task, `asking` queries
- * that entity, and calls `release` if the work has finished.
+ * Erases a page of expired receipts. Some receipts are kept for another entity's reminder, send or task. For those, it
+ * asks that entity, and calls `release` if the work has finished. `asking` resolves after the last reply.
  */
 export async function sweepReceipts(
   entity: StoredEntity,
@@ -64,5 +64,5 @@ async function askHolders(
 }
 
 const PAGE = 1_000
-/** The most receipts per lookup. Few, because each may hold a 1 MiB result. */
+/** The most receipts per lookup. The limit is low, because each receipt may hold a 1 MiB result. */
 const LOOKUP_MAX = 64

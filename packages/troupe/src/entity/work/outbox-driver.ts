@@ -5,22 +5,23 @@ import type { StoredEntity } from '../stored-entity.ts'
 
 /** Delivers one entity's sends, outside its mailbox. `Outbox` decides which batches start, and when. */
 export class OutboxDriver {
-  /** The batches in flight, each with the entity instance that sent it. */
   readonly #deliveries = new Map<AbortController, StoredEntity>()
 
-  /** Starts the sends that are due. For a discarded entity, aborts those in flight. */
+  /** Starts the due sends. If the entity was discarded, aborts its in-flight sends instead. */
   plan(entity: StoredEntity): void {
     if (entity.failure !== undefined) return this.#abort(entity)
     if (entity.record.sendAt > entity.now()) return
     const { outbox } = entity.record
-    // Run detached, so that a batch continues the traces of its sends, not the current call's.
+    // Run detached, so that a batch continues the traces of its sends instead of the current call's trace.
     detached(() => {
       if (outbox.unreadRows !== undefined) void entity.readOutbox()
       for (const batch of outbox.start(entity.now())) this.#start(entity, batch)
     })
   }
 
-  /** Starts a batch, or postpones it with a stored due time, so that its sender can be passivated. */
+  /**
+   * Starts a batch. If memory is short, stores a later due time instead, so that the sending entity can be passivated.
+   */
   #start(entity: StoredEntity, batch: Batch): void {
     const { budget, system, timers } = entity.owner.environment
     const pauseMs = budget.deliveries.acquire(batch, timers.elapsed())
@@ -31,8 +32,8 @@ export class OutboxDriver {
   }
 
   /**
-   * Aborts a discarded entity's deliveries. Otherwise a retry could be applied twice, after the next owner has released
-   * its receipt.
+   * Aborts a discarded entity's deliveries. A late retry could otherwise apply a send twice, if the entity's next owner
+   * has already released the send's receipt.
    */
   #abort(entity: StoredEntity): void {
     for (const [delivery, sender] of this.#deliveries) if (sender === entity) delivery.abort()

@@ -8,15 +8,16 @@ import { backoffMs } from '../../record/work/attempts.ts'
 import { DUE_TAG } from '../../record/tags.ts'
 
 /**
- * Polls the store's indexes, and wakes entities with due reminders, due sends or expired receipts. Work that is not due
- * costs no memory. Only the entity's own write removes an entry, so a lost or repeated wake is harmless.
+ * Polls the store's indexes, and wakes entities with due work or expired receipts. Work that is not due costs no
+ * memory. An index entry remains until its entity's own write removes it, so a lost or repeated wake is harmless.
  *
  * The cluster's leader polls. Other nodes occasionally look for long overdue entries, because the leader may not reach
  * the store, or may not know a new entity type during a rolling deploy.
  *
  * During a long transaction, PostgreSQL keeps dead index entries, and a full scan reads them all. So most scans resume
- * where the last ended. They miss entries written with an earlier time, which the loaded entity runs itself. In case
- * its node crashes, a full scan follows each membership change, and runs every 30 seconds.
+ * where the previous scan ended. Such scans miss new entries with an earlier due time, but the entity that wrote them
+ * is loaded and runs that work itself. In case that entity's node crashes, a full scan runs after each membership
+ * change and every 30 seconds.
  */
 export class Scheduler {
   readonly #environment: Environment
@@ -95,7 +96,7 @@ export class Scheduler {
         while (this.#waking >= wakingMax && !timers.isStopped) await timers.sleep(5)
         if (timers.isStopped) return { entries: listed, resumeAt }
         const now = timers.elapsed()
-        // Skip types that no node can serve: their wakes would time out slowly and delay other types.
+        // Skip paused types and types that no node can serve, because their wakes would delay other types.
         const isPaused =
           (this.#pausedTypes.get(type) ?? 0) > now ||
           caller.types.get(type)?.roleProblem() !== undefined
@@ -133,7 +134,7 @@ export class Scheduler {
     entry.notBefore = now + Math.min(REPEAT_MS * entry.wakes, REPEAT_MS_MAX)
     entry.silentSince = isUnanswered ? (entry.silentSince ?? now) : undefined
     if (reason === undefined) entry.failures = 0
-    // Do not report unanswered wakes at first, because a moving shard may be waiting for a slow method.
+    // Report unanswered wakes only after `SILENCE_MS`, because a moving shard may be waiting for a slow method.
     if (reason === undefined || now - (entry.silentSince ?? -Infinity) < SILENCE_MS) return
     if (!isUnanswered)
       entry.notBefore = now + backoffMs(++entry.failures, system.platform.random.next())
@@ -146,7 +147,7 @@ export class Scheduler {
 }
 
 interface Scan {
-  /** The index entries whose entities were woken, and which may still be in the index. */
+  /** The index entries whose entities were woken. They may still be in the index. */
   readonly entries: ReadonlyMap<string, Entry>
   /** Apart from `entries`, nothing is due before this time. */
   readonly resumeAt: number
@@ -160,17 +161,16 @@ function startOf({ entries, resumeAt }: Scan, until: number, now: number): numbe
   return from
 }
 
-/** The reason for a wake. Failed `Expiry` wakes are not reported, because the application never waits for them. */
+/** The reason for a wake. Failed `Expiry` wakes are not reported, because the app never waits for them. */
 type Purpose = 'Work' | 'Expiry'
 
 type Index = (query: DueQuery) => Promise<readonly Due[]>
 
-/** This node's wake attempts for one index entry. Times are monotonic. */
+/** This node's wake attempts for one index entry. `dueAt` is wall-clock time; the other times are monotonic. */
 interface Entry {
   readonly dueAt: number
   notBefore: number
   wakes: number
-  /** Consecutive failed loads. */
   failures: number
   silentSince?: number | undefined
 }

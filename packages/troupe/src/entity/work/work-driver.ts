@@ -24,9 +24,9 @@ import { ReminderCause } from '../causes/reminder-cause.ts'
 
 export interface Worker extends Owner {
   readonly inbox: Inbox
-  /** The loaded entity; undefined between a failure and the next load. */
+  /** The entity, or undefined while it is not loaded, has failed, is being repaired or has stopped. */
   readonly loaded: StoredEntity | undefined
-  /** Resolves with the entity once the store has caught up. */
+  /** Waits for any write backlog, then resolves with the loaded entity. */
   ready(): Promise<StoredEntity>
   /** Restarts the timeout of the actor's current message. */
   keepAlive(): void
@@ -36,26 +36,29 @@ export interface Worker extends Owner {
  * Runs one entity's stored work: reminders, incoming sends and receipt expiry.
  *
  * Work goes through the mailbox, one reminder or batch at a time, so it cannot starve calls. Reminders and sends need a
- * `WorkLimit` permit, except in `runBefore`. Calls proceed while they wait for one.
+ * `WorkLimit` permit, except in `runBefore`. Calls proceed while work waits for a permit.
  */
 export class WorkDriver {
   readonly #actor: Worker
-  /** Whether a `Work` message is in the mailbox or being handled. */
   #hasTurn = false
   #timerAt = Infinity
   #cancelTimer: (() => void) | undefined
   #waitsFor: WorkLimit | undefined
   #granted: WorkLimit | undefined
   #cancelGrantTimer: (() => void) | undefined
-  /** Whether a granted permit expired while the entity was busy with calls, so it goes first for the next one. */
+  /**
+   * Whether a granted permit expired while the entity was busy with calls. If so, the entity queues first for the next
+   * permit.
+   */
   #isOwed = false
   #onGrant: (() => void) | undefined
-  /** Batches of sends that wait for a `WorkLimit` permit. */
   readonly #parked: Arrival[] = []
   #releases: string[] = []
-  /** The number of receipt sweeps awaiting replies from other entities. */
   #askingCount = 0
-  /** By call id, why the store refused a reminder's write. The reminder's next run records that as a failure. */
+  /**
+   * The reasons why the store refused reminders' writes, by call id. The reminder's next turn records the refusal as a
+   * failure.
+   */
   readonly #refused = new Map<string, string>()
   #prefersBatch = false
   #lastReminderEndedAt = 0
@@ -91,7 +94,7 @@ export class WorkDriver {
     })
   }
 
-  /** Queues receipts for release. Ids beyond the limit are dropped; a later sweep releases them. */
+  /** Queues receipts for release. If the queue is full, ignores `ids`, which a later sweep releases. */
   release(ids: readonly string[]): void {
     if (this.#releases.length < RELEASES_MAX) this.#releases = this.#releases.concat(ids)
     this.#askForTurn()
@@ -118,9 +121,10 @@ export class WorkDriver {
   }
 
   /**
-   * Before a call, runs the reminders whose first attempt was due at its arrival. Repeating reminders get only
-   * `BRIEF_MS`, and none if the call already waited for a reminder. Returns false if the call must move to another
-   * node.
+   * Before a call, runs the reminders that were due when the call arrived, except retries. Repeats of a periodic
+   * reminder start only within the first `BRIEF_MS`, and are skipped if the call has already waited for a reminder.
+   *
+   * Returns false if this took `BRIEF_MS` or more and the node is leaving. The call must then move to another node.
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Waiting): Promise<boolean> {
     if (entity.record.freshAt > arrivedAt) return true
@@ -145,7 +149,6 @@ export class WorkDriver {
     return isBriefSince(startedAt, entity) || !this.#isLeaving
   }
 
-  /** Handles a batch of sends that has reached the front of the mailbox. */
   async receive(entity: StoredEntity, arrival: Arrival): Promise<void> {
     const permit = this.#acquire(entity, (arrival.call.key as CallKey).id)
     if (permit === undefined) return void this.#parked.push(arrival)
@@ -226,7 +229,8 @@ export class WorkDriver {
     if (callId === undefined) return mayRemind ? entity.changed() : undefined
     let permit = this.#acquire(entity, callId)
     if (permit === undefined && this.#isOwed) {
-      // A busy entity's permits would keep expiring behind its calls, so block the mailbox briefly to get one.
+      // Block the mailbox briefly to get a permit. Otherwise a busy entity's permits would keep expiring while it
+      // handles calls.
       await new Promise<void>((resolve) => {
         this.#onGrant = resolve
         this.#actor.environment.timers.after(BRIEF_MS, resolve, resolve)
@@ -254,7 +258,7 @@ export class WorkDriver {
     this.#actor.keepAlive()
     if (!entity.record.reminders.isDurable(reminder)) await entity.durable()
     const isOverdue = reminder.dueAt < entity.record.loadedAt - OVERDUE_MS
-    // The attempt is stored before it runs, so that the next owner can count a crash.
+    // An attempt that may crash the node is stored before it runs, so that the entity's next owner can count the crash.
     const storesAttempt = entity.record.attempts.mustStore(callId, isOverdue, !this.#hasRunOverdue)
     this.#hasRunOverdue ||= isOverdue
     const run = new MethodRun(
@@ -293,7 +297,10 @@ export class WorkDriver {
     entity.log.warn(fields, 'reminder failed; it will be retried')
   }
 
-  /** Applies a batch's sends in order, until one fails. Stops after `BRIEF_MS`, so that calls do not wait long. */
+  /**
+   * Applies a batch's sends in order, until one fails. Starts no further send after `BRIEF_MS`, so that calls do not
+   * wait long.
+   */
   async #runBatch(entity: StoredEntity, arrival: Arrival): Promise<void> {
     const { inbox, environment } = this.#actor
     const { history, attempts } = entity.record
@@ -357,8 +364,8 @@ export class WorkDriver {
   }
 
   /**
-   * Stores that an attempt is starting, unless earlier crashes postpone it. Ignores crashes before `since`, which other
-   * work caused.
+   * Stores the start of an attempt, unless earlier crashes postpone the attempt. Ignores crashes before `since`,
+   * because other work caused them.
    */
   async #storeAttempt(
     entity: StoredEntity,
@@ -386,7 +393,8 @@ export class WorkDriver {
   }
 
   /**
-   * Takes a permit and returns the `WorkLimit` that issued it. If none is free, queues for one and returns undefined.
+   * Takes a permit and returns the `WorkLimit` that issued it. If no permit is free, joins the queue and returns
+   * undefined.
    */
   #acquire({ record }: StoredEntity, callId: string): WorkLimit | undefined {
     const { workLimit, suspectLimit } = this.#actor.environment
@@ -456,7 +464,7 @@ function asCall(first: Call, send: Send | undefined): Call {
   const { callId: id, method, args, trace } = send as Send
   const { type, caller, sequence, floor, isRetry, deadline, chain, replyTo, isSetup } = first
   const { until, holder, checkAt } = first.key as CallKey
-  // Fields are listed, because a spread makes a send 10% slower.
+  // List the fields, because a spread makes a send 10% slower.
   const key = { id, until, holder, checkAt }
   return {
     type,
@@ -485,6 +493,6 @@ const SOON_MS = 10_000
 /** How long a granted permit stays reserved while the entity's `Work` message waits behind calls. */
 const GRANT_MS = 20
 const BRIEF_MS = 1_000
-/** A reminder that is this overdue when its entity loads may have crashed the previous node. */
+/** A reminder that is more overdue than this when its entity loads may have crashed the previous node. */
 const OVERDUE_MS = 1_000
 const RELEASES_MAX = 10_000

@@ -1,8 +1,8 @@
 /**
  * Bounds the reminders and sends that one node runs at once, fairly across entity types. Pure.
  *
- * A freed permit goes to the waiting type that holds the fewest. A type that holds none may exceed the limit by one, so
- * hanging work of other types cannot block it.
+ * A freed permit goes to the waiting type that holds the fewest permits. A type without permits gets one even above the
+ * limit, so that hanging work of other types cannot block it.
  */
 export class WorkLimit {
   running = 0
@@ -14,7 +14,7 @@ export class WorkLimit {
     this.#limit = limit
   }
 
-  /** Returns whether a permit was taken; if so, `release` it later. */
+  /** Takes a permit if possible. After a true result, call `release`. */
   tryAcquire(type: string): boolean {
     const share = this.#shareOf(type)
     if (share.waiters.size > 0 || !this.#hasRoom(share)) return false
@@ -24,8 +24,8 @@ export class WorkLimit {
   }
 
   /**
-   * Queues `grant`, which is called once a permit is taken for it. Use after `tryAcquire` fails. `goesFirst` queues it
-   * at the front.
+   * Queues `grant`, to be called with a permit already taken. Use after `tryAcquire` fails. `goesFirst` puts `grant` at
+   * the front of the queue.
    */
   wait(type: string, grant: () => void, goesFirst = false): void {
     const share = this.#shareOf(type)
