@@ -10,7 +10,7 @@ interface Node {
 }
 
 /**
- * Explains that this node is not ready because no node with the required role coordinates an entity type. Returns
+ * Explains why this node is not ready, if it waits for nodes with another role to coordinate an entity type. Returns
  * undefined if the network, the store or a missing role could be the cause.
  */
 export function awaitedTypesProblem({ app, cluster, shards }: Node): string | undefined {

@@ -3,8 +3,8 @@ import { byAge } from '@troupe/cluster/spi'
 import { type AllocationStrategy, leastShards, type ShardHost } from '@troupe/sharding'
 
 /**
- * Like `leastShards`, but prefers the app version that joined last, rather than the highest. So a version may be a
- * commit hash, and a rollback moves shards to the nodes that will stay.
+ * Like `leastShards`, but prefers the app version that joined the cluster last, rather than the highest version.
+ * Versions can therefore be commit hashes, and a rollback moves shards to the nodes that will stay.
  */
 export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
   const even = leastShards({ shards })
@@ -22,22 +22,22 @@ export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
 }
 
 /**
- * Returns the hosts that run the app version being deployed. Versions are ordered by their oldest member, so a
- * restarted old node attracts no shards. If a node of the newest version stops after another version's node has
- * started, the deploy counts as rolled back.
+ * Returns the hosts that run the app version being deployed. Versions are ordered by their oldest member, so restarting
+ * an old node does not make its version the newest. The deploy counts as rolled back if a node of the newest version
+ * stops after a node of another version has started.
  */
 export function stayingHosts(
   hosts: readonly ShardHost[],
   members: readonly Member[],
 ): readonly ShardHost[] {
   const isHost = ({ node }: Member): boolean => hosts.some((host) => host.node.uid === node.uid)
-  // Ignore members that lack a role common to all hosts, such as API nodes: they never hosted shards.
+  // Ignore members that lack a role common to all hosts, such as API nodes, because they host no shards.
   const [first = [], ...others] = members.filter(isHost).map(({ roles }) => roles)
   const needed = first.filter((role) => others.every((roles) => roles.includes(role)))
   const oldestFirst = byAge(
     members.filter(({ roles }) => needed.every((role) => roles.includes(role))),
   )
-  // Members younger than the youngest host are still starting.
+  // Ignore members younger than the youngest host, which are presumably still starting.
   const started = oldestFirst.slice(0, oldestFirst.findLastIndex(isHost) + 1)
   const latest = [...new Set(started.map(({ appVersion }) => appVersion))].at(-1)
   const isUndone = started.some((member) => member.appVersion === latest && !isHost(member))

@@ -8,7 +8,6 @@ export interface CreatedDep {
   readonly node: NodeContext
 }
 
-/** Returns the function that disposes a dependency as `await using` would, or undefined if it has no disposer. */
 export function disposerOf(dep: unknown): (() => unknown) | undefined {
   const own = dep as Partial<AsyncDisposable & Disposable> | undefined
   if (own?.[Symbol.asyncDispose] !== undefined) return () => own[Symbol.asyncDispose]?.()

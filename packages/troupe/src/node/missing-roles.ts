@@ -6,7 +6,7 @@ import type { Timers } from '../timers.ts'
 /** Tracks the app's roles that no member has, and reports them in logs and metrics. */
 export class MissingRoles {
   readonly #cluster: Cluster
-  /** The entity types and actors that need each role, excluding this node's roles. */
+  /** The entity types and actors that need each role. Roles that this node has are omitted. */
   readonly #needs: ReadonlyMap<string, readonly string[]>
 
   constructor(app: App, cluster: Cluster, timers: Timers) {
@@ -18,7 +18,7 @@ export class MissingRoles {
     void this.#logChanges(timers)
   }
 
-  /** The missing roles; empty until this node has joined and knows the members. */
+  /** The missing roles; empty until this node has joined the cluster. */
   get all(): readonly string[] {
     if (this.#needs.size === 0 || this.#cluster.selfMember === undefined) return []
     const members = this.#cluster.state.members.filter(({ status }) => status !== 'Down')

@@ -41,7 +41,7 @@ export class Monitor {
     // Resume on failure, because a custom CRDT's `toJSON` may throw.
     const resumed = Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume)
     Receptionist.get(system).register(MONITORS, system.systemActorOf(resumed, 'troupe-monitor'))
-    // Record dead letters in the subscription's filter, so that a flood of them fills no mailbox.
+    // Record dead letters inside the subscription's filter, so that a flood of them cannot fill a mailbox.
     system.eventStream.subscribe(
       DeadLetterEvents,
       system.ignoreRef,
@@ -148,7 +148,8 @@ export class Monitor {
 
   #value(name: string): Crdt | undefined {
     let value: Crdt | undefined
-    // Read by subscribing, which reports current values synchronously, needs no typed key, and does not delay expiry.
+    // Read through a subscription, which reports the current value synchronously, needs no typed key, and does not
+    // delay the key's expiry.
     const unsubscribe = this.#node.data.subscribePrefix<Crdt>(name, (change) => {
       if (change.name === name) value = change.value
     })
@@ -163,7 +164,7 @@ function textOf(value: Crdt | undefined): string {
 }
 
 function replicaOf(value: Crdt | undefined): Replica {
-  // A missing value gets digest zero, to match a never-updated value, which other nodes do not receive.
+  // Give a missing value the digest of an empty value (zero), because a value that was never updated is not replicated.
   const { high = 0, low = 0 } = value?.digest ?? {}
   return {
     json: value && shownCrdt(value),

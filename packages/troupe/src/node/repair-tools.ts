@@ -22,8 +22,8 @@ import { workIdOf } from '../record/work/work-items.ts'
 import { listWork, readWork } from './work-reader.ts'
 
 /**
- * Serves operators' commands to inspect and repair stored entities. Reads go to the store, and changes to the entity's
- * owner.
+ * Serves operators' commands to inspect and repair stored entities. It reads the store directly, but sends changes to
+ * the entity's owner.
  */
 export class RepairTools {
   readonly #environment: Environment
@@ -67,7 +67,8 @@ export class RepairTools {
   }
 
   /**
-   * Maps a key of `entities` to its type's name. Unknown names pass through, because the store may hold removed types.
+   * Maps a key of the app's `entities` to its type name. Returns an unknown name unchanged, because the store may hold
+   * removed types.
    */
   #nameOf(type: string): string {
     return this.#environment.caller.types.get(type)?.definition.name ?? type
@@ -76,7 +77,7 @@ export class RepairTools {
   async #list(query: WorkQuery): Promise<WorkPage> {
     const { persistence, caller } = this.#environment
     const type = query.type && this.#nameOf(query.type)
-    // Throw for a mistyped type name, rather than return an empty list.
+    // Reject a mistyped type name, rather than return an empty list.
     if (type !== undefined && (await persistence.ids({ tag: type, limit: 1 })).length === 0)
       caller.type(type)
     return await listWork(this.#environment, { ...query, type })
@@ -133,7 +134,8 @@ export class RepairTools {
   async #edit(entity: Target, action: 'Retry' | 'Drop', workId: string): Promise<Repaired> {
     const first = await this.#firstSend(entity, workId)
     if (action === 'Retry' && first !== undefined) {
-      // The target entity also postpones a send that has crashed nodes, so retry it there too.
+      // If the send has crashed nodes, its target entity postpones it too, so also send the retry command to the
+      // target.
       const slash = first.key.indexOf('/')
       const target = { type: first.key.slice(0, slash), id: first.key.slice(slash + 1) }
       if (await this.#postpones(target, first.workId))
@@ -143,8 +145,8 @@ export class RepairTools {
   }
 
   /**
-   * Returns the first queued send to the target of send `workId`. Returns undefined for a reminder or task, and rejects
-   * for an unknown id.
+   * If `workId` is a send, returns the oldest queued send to the same target. Returns undefined for a reminder or task.
+   * Rejects for an unknown id.
    */
   async #firstSend(entity: Target, workId: string): Promise<WorkItem | undefined> {
     const { type, id } = entity
@@ -183,7 +185,7 @@ export class RepairTools {
       throw new TroupeError('UNKNOWN_ENTITY', message)
     }
     const startedAt = timers.elapsed()
-    // Wait until all members' releases are known, because nodes on release 0.2.0 would not reply.
+    // Wait until all members are known to run a release after 0.2.0, because older nodes ignore repair commands.
     while (!cluster.allReadRows && !timers.isStopped) {
       if (timers.elapsed() - startedAt >= RELEASES_MS)
         throw refused(
@@ -195,7 +197,10 @@ export class RepairTools {
     return JSON.parse(await this.#repeat({ type, id }, create, startedAt)) as Repaired
   }
 
-  /** Retries a repair, which is idempotent, until the owner replies. Resolves with the encoded result. */
+  /**
+   * Resends an idempotent repair command until the entity's owner replies or time runs out. Resolves with the encoded
+   * result.
+   */
   async #repeat(
     { type, id }: Target,
     create: (replyTo: ActorRef<Reply>) => Command,

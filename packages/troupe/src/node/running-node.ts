@@ -92,8 +92,8 @@ export const LINK_SETTINGS: Partial<ClusterSettings> = {
 }
 
 /**
- * Gives a leaving node extra time, so that a method started at the last moment gets the default `methodTimeout` plus
- * jitter.
+ * Gives a leaving node extra time, so that a method that starts just before the leave timeout can still use the default
+ * `methodTimeout`.
  */
 const FINISHING = {
   extraMs: 34_000,
@@ -129,9 +129,9 @@ export interface NodeOptions {
   readonly messages?: MessageRecorder | undefined
   /** Whether the previous process with this name has certainly exited, as under `troupe dev`. */
   readonly isPredecessorGone?: boolean
-  /** How long running tasks may go on after SIGTERM. Default 5 s. */
+  /** How long a task may keep running after SIGTERM. Default 5 s. */
   readonly drainMs?: number | undefined
-  /** The shard allocation for types without their own. Default `leastShards`. */
+  /** The shard allocation strategy for entity types that set none. Default `leastShards`. */
   readonly allocation?: AllocationStrategy | undefined
   /** Receives the warnings about stored data that does not fit the app. Default: the node's log. */
   readonly mismatchLog?: Pick<Logger, 'warn'> | undefined
@@ -142,7 +142,6 @@ interface DepViews {
   viewOf(name: string, dep: unknown): unknown
 }
 
-/** An app on one cluster member, real or simulated. */
 export class RunningNode implements AppNode, Environment, Transport {
   readonly #store: PersistenceStore
   readonly app: App
@@ -192,7 +191,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     node.#drainTasks(options.drainMs ?? DRAIN_MS)
     // Use the store directly: this check only warns, so its failure must not mark `persistence` unhealthy.
     node.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})
-    // Reading `mayUseRows` starts querying the members' features, before the first entity needs them.
+    // Reading `mayUseRows` starts asking the other members which features they support, so that the first entity need
+    // not wait to use rows.
     if (node.caller.types.size > 0) void node.mayUseRows
     await app.setup?.(node)
     if (options.opensLater !== true) node.open()
@@ -250,7 +250,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.filler.start()
     appSetups.set(this.system, 'Ended')
     ClusterSharding.get(this.system).endStandby()
-    // Start the extension even without singletons, so that other app versions learn that this node lacks theirs.
+    // Start the extension even if the app has no singletons, so that nodes on other app versions learn that this node
+    // cannot host their singletons.
     ClusterSingleton.get(this.system)
   }
 
@@ -303,7 +304,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const { share, isBacklog } = caller.loadOf(type, id, now)
     if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
-    // A call to a lightly loaded entity waits behind at most one call per entity. Queries skip the backlog.
+    // A call to a lightly loaded entity waits behind at most one call per entity, so count only those calls. Queries
+    // bypass the backlog.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (
       caller.types.get(type)?.definition.queries.has(method) ||
@@ -414,7 +416,8 @@ export class RunningNode implements AppNode, Environment, Transport {
       const owned =
         disposerOf(dep) && ownDep?.({ name, dep: dep as object, factory: create, node: this })
       const { coordinatedShutdown: shutdown } = this.system
-      // Dispose in reverse order, since a dependency may use earlier ones. Each step has its own timeout.
+      // With `disposesInReverse`, later dependencies are disposed first, because they may use earlier ones. Each step
+      // has its own timeout.
       const step = disposesInReverse ? Object.keys(factories).length - index : 0
       addShutdownStep(
         shutdown,
@@ -425,7 +428,8 @@ export class RunningNode implements AppNode, Environment, Transport {
           const dispose = owned ?? disposerOf(dep)
           if (dispose === undefined) return
           await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
-          // If the app has tasks, the phase's timeout includes their grace period, which disposers must not use.
+          // If the app has tasks, the shutdown phase's timeout includes their grace period. Subtract it from the
+          // disposer's limit.
           const limitMs =
             disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
           await disposeWithin(dispose, limitMs, this.timers)
@@ -440,7 +444,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     return [...this.taskSlots.values()].some(({ size }) => size > 0)
   }
 
-  /** After SIGTERM, keeps this node's shards for up to `drainMs`, until running tasks finish. No new task starts. */
+  /** After SIGTERM, keeps this node's shards until its running tasks have finished, for at most `drainMs`. */
   #drainTasks(drainMs: number): void {
     if (!this.#hasTasks) return
     const { coordinatedShutdown: shutdown } = this.system
@@ -492,7 +496,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     const capacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
     const shards = sharding.start(entityType(this, entry, capacity), {
       ...common,
-      // Unbounded, because the entity limits its own waiting calls.
+      // The mailbox is unbounded, because the entity limits its own waiting calls.
       settings: { ...settings, mailboxCapacity: 0 },
       standby: true,
       mayHost,
@@ -507,8 +511,8 @@ export class RunningNode implements AppNode, Environment, Transport {
 }
 
 /**
- * Decides from the store's startup self-test whether to store rows. If it was inconclusive, only apps that need rows
- * do.
+ * Decides whether to store rows, based on the store's startup self-test. After an inconclusive test, rows are stored
+ * only if the app needs them.
  */
 function trustsRows(app: App, { rowProbe }: ProbedStore): boolean {
   if (rowProbe?.type !== 'Inconclusive') return rowProbe?.type !== 'Failed'

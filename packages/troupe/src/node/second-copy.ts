@@ -1,4 +1,5 @@
-// Warns when a process loads a second installation of `troupe`. Entry points for Node.js import this for its effect.
+// Warns when a process loads a second installation of `troupe`. The Node.js entry points import this file for that side
+// effect.
 
 const COPIES = Symbol.for('troupe.copies')
 /** Matches this file's URL, and captures the package's folder. Does not match when Troupe is bundled. */

@@ -27,8 +27,8 @@ export interface StartOptions<Deps = unknown> extends Pick<
   /** A file with the PostgreSQL password. It overrides the URL's password, and is reread for each new connection. */
   readonly storePasswordFile?: string | undefined
   /**
-   * The node's name. Default `node-1`, `node-2` and so on. With `cluster.seeds`, the node's durable keys are stored
-   * under it, so keep it unique and stable.
+   * The node's name. Default `node-1`, `node-2` and so on, or `node` with `cluster.seeds` or a custom store. With
+   * `cluster.seeds`, durable keys are stored under this name, so keep it unique and stable.
    */
   readonly name?: string | undefined
   /**
@@ -59,7 +59,7 @@ interface Internals extends Pick<
   'opensLater' | 'timeline' | 'drainMs' | 'allocation'
 > {
   readonly isDev?: boolean
-  /** Called after the app's `setup`, before the node is ready. */
+  /** Called after the app's `setup`, before `startNode` waits for the node to be ready. */
   readonly onSetUp?: (node: RunningNode) => void
 }
 
@@ -136,8 +136,8 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // With `entity()` types, all members must share one store anyway, so do not compare store identities, which change
-    // when data is imported.
+    // An app with `entity()` types needs one shared store anyway. Skip comparing the members' store identities, because
+    // importing data changes the identity.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store

@@ -1,4 +1,4 @@
-/** Checks a store's items against an app, for `troupe check`. Memory use is independent of the store's size. */
+/** Checks a store's items against an app, for `troupe check`. Items are checked one at a time, to save memory. */
 import { reasonOf } from '@troupe/actor'
 import { type App, definitionsOf, listingsOf } from '../api/app.ts'
 import { Definition } from '../api/entity.ts'
@@ -54,7 +54,6 @@ export class StoreCheck {
   readonly #definitions: ReadonlyMap<string, Definition>
   readonly #limit: number
   readonly #findings = new Map<string, Finding & { lastId?: string }>()
-  /** The ids of the checked entities that have rows; tracked only if `limit` is finite. */
   readonly #sampled = new Set<string>()
   /** The current era (row key prefix) of each entity whose deleted rows are still being erased. */
   readonly #eras = new Map<string, string | undefined>()
@@ -71,8 +70,8 @@ export class StoreCheck {
   }
 
   /**
-   * Checks one item of the store. An entity's rows must come together, after the entity. Throws for another app's
-   * store.
+   * Checks one item of the store. Pass each entity before its rows, and its rows consecutively. Throws if the store
+   * belongs to another app.
    */
   add(item: Item): void {
     if (item.kind === 'setting' && item.name === APP && item.value !== this.#app.name)
@@ -99,8 +98,8 @@ export class StoreCheck {
   }
 
   /**
-   * Checks whether the item belongs to a persistent behavior rather than an `entity()` type. Event-only behaviors have
-   * no `bytes`.
+   * Checks whether the item belongs to a persistent behavior rather than an `entity()` type. A behavior that stores
+   * only events has no `bytes`.
    */
   #isOfBehavior({ id, bytes }: Entity): boolean {
     if (bytes === undefined || !id.includes('|')) return true
@@ -108,8 +107,8 @@ export class StoreCheck {
   }
 
   /**
-   * Reports a persistent behavior as unchecked. Ids are arbitrary, so at most `PREFIXES_MAX` id prefixes are listed
-   * separately.
+   * Reports a persistent behavior as unchecked, grouped by id prefix. Ids are arbitrary, so at most `PREFIXES_MAX`
+   * prefixes get their own group.
    */
   #noteUnchecked({ id, deleted, revision }: Entity): void {
     if (deleted || revision === 0) return
@@ -119,7 +118,6 @@ export class StoreCheck {
     this.#report('BEHAVIOR_UNCHECKED', isListed ? target : { type: 'other ids', id })
   }
 
-  /** Checks an entity's record. Throws if a node could not load it. */
   #checkEntity(definition: Definition | undefined, entity: Target, item: Entity): void {
     const { id, bytes, version = 1 } = item
     const count = this.counts.get(entity.type) ?? 0
@@ -129,7 +127,6 @@ export class StoreCheck {
     this.counts.set(entity.type, count + 1)
     const stored = decodeRecordAndState(bytes, id)
     const { record } = stored
-    // Do not count a deleted entity, whose record lingers.
     if (!('value' in stored)) this.counts.set(entity.type, count)
     if (definition === undefined) {
       // Report a deleted entity too if it has undelivered sends.

@@ -2,7 +2,7 @@ import { timeoutHints } from '@troupe/actor/spi'
 import type { Cluster } from '@troupe/cluster'
 import type { MissingRoles } from './missing-roles.ts'
 
-/** Adds the likely cause, if known, to timeouts of asks to sharded actors and singletons. */
+/** Adds the likely cause, if known, to the timeout error of an ask to a sharded actor or singleton. */
 export function explainTimeouts(cluster: Cluster, missingRoles: MissingRoles): void {
   timeoutHints.set(cluster.system, (path) => {
     const name = TARGET.exec(path)?.[1]

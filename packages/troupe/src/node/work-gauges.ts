@@ -13,10 +13,10 @@ interface Census {
 }
 
 /**
- * Gauges for the amount and age of the cluster's stored reminders, sends and tasks. Reads the store only while metrics
- * are scraped, and at most 5% of the time.
+ * Gauges for the number and age of the cluster's stored reminders, sends and tasks. The store is read only while
+ * metrics are scraped, and at most 5% of the time.
  *
- * Only the first few due or failing entities are read. Each other one counts as one item, so large values are lower
+ * Only the first few due or failing entities are read. Each unread entity counts as one item, so large counts are lower
  * bounds.
  */
 export class WorkGauges {
@@ -31,7 +31,6 @@ export class WorkGauges {
     MetricSources.get(environment.system).add({ counts, figures: FIGURES })
   }
 
-  /** Waits up to `WAIT_MS` for a recount, if one is due. */
   async refresh(): Promise<void> {
     const counting = this.#start()
     if (counting !== undefined)
@@ -43,7 +42,7 @@ export class WorkGauges {
     const startedAt = timers.elapsed()
     if (startedAt < this.#notBefore || !persistence.canPeek || caller.types.size === 0)
       return undefined
-    // Ignore failures, which Persistence reports, and keep the last count.
+    // If counting fails, keep the last count. `Persistence` reports the failure.
     return (this.#counting ??= detached(() => this.#count())
       .catch(() => {})
       .then(() => {
@@ -57,8 +56,8 @@ export class WorkGauges {
     const at = environment.timers.now()
     const marked = await environment.persistence.ids({ tag: FAILING_TAG, limit: LISTED_MAX })
     const due = await dueEntities(environment, { until: at, limit: LISTED_MAX })
-    // Also sample entities due later: they may have in-flight sends, or failing work that release 0.3.0 stored without
-    // `FAILING_TAG`.
+    // Also sample entities that are due later. They may have sends in flight, or failing work, which release 0.3.0 did
+    // not tag with `FAILING_TAG`.
     const after = { dueAt: at, id: '' }
     const later = environment.hasDueIndex
       ? await dueEntities(environment, { until: at + PAUSE_MS_MAX, after, limit: READS_MAX })
@@ -79,8 +78,8 @@ export class WorkGauges {
         if (item.attempts > 0) census.failing++
       }
     }
-    // `FAILING_TAG` may be stale, so trust it only if the sample shows a failure. An unknown due time (0) does not
-    // count as overdue.
+    // `FAILING_TAG` may be stale, so count unread tagged entities only if the sample contains a failure. A due time of
+    // 0 means unknown, not overdue.
     const failing = census.failing > 0 ? marked.filter((id) => !sample.has(id)) : []
     const overdue = due.filter(({ id, dueAt }) => dueAt > 0 && !sample.has(id)).map(({ id }) => id)
     census.failing += failing.length

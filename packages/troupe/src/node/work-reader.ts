@@ -15,17 +15,19 @@ import { DUE_TAG } from '../record/tags.ts'
 
 export interface EntityWork {
   readonly items: readonly WorkItem[]
-  /** Why items are missing, if any are unreadable. */
   readonly damage: string | undefined
 }
 
 export interface StoredWork extends EntityWork, Pick<WorkItems, 'repeating'> {}
 
-/** Lists one page of reminders, sends and tasks, grouped by entity in due order. Pages are bounded in size and time. */
+/**
+ * Lists one page of reminders, sends and tasks, grouped by entity. A page ends after about `PAGE_ITEMS` items or
+ * `PAGE_MS`.
+ */
 export async function listWork(
   environment: Environment,
   query: WorkQuery,
-  // Failing work is due within `PAUSE_MS_MAX`; the extra minute covers clock skew.
+  // The retry of failing work is due within `PAUSE_MS_MAX`. The extra minute covers clock skew.
   until: number = query.isFailing
     ? environment.timers.now() + PAUSE_MS_MAX + 60_000
     : Number.MAX_SAFE_INTEGER,
@@ -62,7 +64,8 @@ export async function readWork(environment: Environment, due: Due): Promise<Enti
   if (state === undefined) return { items: [], damage: undefined }
   const now = timers.now()
   const { items, damage } = await storedWork(persistence, due, state, now)
-  // If the entity cannot load, show that as a failed attempt of each due item, because the entity cannot record it.
+  // An entity that cannot load cannot record failures either, so report its load error as a failed attempt of each due
+  // item.
   const isDue = (item: WorkItem): boolean => item.dueAt <= now
   const lastError = items.some(isDue) ? await whyNotLoaded(environment, id, state) : undefined
   if (lastError === undefined) return { items, damage }
@@ -120,7 +123,6 @@ export async function dueEntities(
   return (await persistence.ids(query)).map((id) => ({ id, dueAt: 0 }))
 }
 
-/** Returns why this node cannot load the state, or undefined if it can. */
 export async function whyNotLoaded(
   { caller, guard }: Environment,
   id: string,
@@ -140,7 +142,7 @@ export async function whyNotLoaded(
 }
 
 const INDEX_PAGE = 1_000
-/** The most concurrent store reads. Few, to leave most pool connections to calls. */
+/** The limit on concurrent store reads. It is low, to leave most database connections for calls. */
 const READS_MAX = 4
 const PAGE_ITEMS = 500
 const PAGE_MS = 2_000

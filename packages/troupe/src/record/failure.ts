@@ -46,8 +46,8 @@ export function toFailure(error: unknown): Failure {
 }
 
 /**
- * Appends the innermost cause of `error` to a message such as "fetch failed", shortening it because `lastError` keeps
- * only 300 characters.
+ * Appends the innermost cause of `error` to a message such as "fetch failed". Truncates the original message to leave
+ * room for the cause, because `lastError` keeps only 300 characters.
  */
 export function withCause(failure: Failure, error: unknown): Failure {
   let cause = error
@@ -69,8 +69,8 @@ export function withCause(failure: Failure, error: unknown): Failure {
 }
 
 /**
- * Rebuilds the error with the caller's stack. Except for a `UserError` or `TroupeError`, the original stack is kept in
- * `cause`.
+ * Rebuilds the error with the caller's stack. The original stack is kept in `cause`, unless the error is a `UserError`
+ * or `TroupeError`.
  */
 export function toError({ kind, message, code, details, name, stack }: Failure): Error {
   if (kind === 'Troupe') return new TroupeError(code as TroupeErrorCode, message)

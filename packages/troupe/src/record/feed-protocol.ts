@@ -8,27 +8,25 @@ import type { ActorRef } from '@troupe/actor'
 import type { Failure } from './failure.ts'
 
 export interface Subscriber {
-  /** The subscriber's id on its node. */
   readonly number: number
   readonly kind: 'Watch' | 'Follow'
   readonly name: string
   readonly args: string
   /** The encoded user; undefined for a trusted service. */
   readonly user: string | undefined
-  /** Whether the subscriber's query or access rule may already have run on a node that has stopped. */
+  /** Whether the subscriber's query or access rule may have run before, and crashed its node. */
   readonly isRetry: boolean
 }
 
 /** Opens, changes or closes a node's feed of updates from an entity. Nodes on release 0.2.0 do not reply. */
 export interface FeedRequest {
   readonly type: 'Feed'
-  /** The subscribing member's uid. */
   readonly node: string
   /** The feed's id. A higher id replaces the node's earlier feed. */
   readonly feed: number
   /** The request's sequence number, from 1. 0 closes the feed. */
   readonly number: number
-  /** The last update that the node has handled. */
+  /** The sequence number of the last update that the node has handled. */
   readonly ack: number
   readonly wantsReply: boolean
   readonly add: readonly Subscriber[]
@@ -45,11 +43,14 @@ export interface Update extends Partial<News> {
   readonly feed: number
   /** The update's sequence number, from 1. 0 means that the entity does not know this feed. */
   readonly number: number
-  /** The last request that the entity has handled. */
+  /** The sequence number of the last request that the entity has handled. */
   readonly seen: number
 }
 
-/** An update's content. Apply the fields in order, so that revoked subscribers see no new stream entries. */
+/**
+ * An update's content. Apply the fields in their declared order, so that subscribers in `ended` receive no new stream
+ * entries.
+ */
 export interface News {
   readonly ended: readonly (readonly [subscriber: number, failure: Failure])[]
   readonly admitted: readonly number[]
@@ -86,7 +87,10 @@ export function streamOf(method: string): string | undefined {
 
 const END_QUERY = '\0end of '
 export const RENEW_MS = 10_000
-/** An entity drops a node's subscriptions after this long without a request, and their users leave `self.watchers`. */
+/**
+ * After this long without a request from a node, an entity drops that node's subscriptions, and removes their users
+ * from `self.watchers`.
+ */
 export const LEASE_MS = 30_000
 export const REPLY_MS = 5_000
 export const TICK_MS = 500

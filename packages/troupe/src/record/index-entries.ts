@@ -9,7 +9,6 @@ import type { InspectedIndex } from '../api/index-types.ts'
 export interface Entry extends IndexEntry {
   readonly name: string
   readonly parts?: InspectedIndex['parts']
-  /** The index function's failure, which leaves the entity unindexed. */
   readonly error?: TroupeError
 }
 
@@ -20,7 +19,7 @@ export function storedName({ name: type, indexVersion }: Definition, name: strin
   return `${type}|${name}@${indexVersion}`
 }
 
-/** Computes the index entries, if any. Decodes `encoded` first, so that they match the state as stored. */
+/** Computes the index entries from the encoded state, so that they match the state as stored. */
 export function entriesOf(
   definition: Definition,
   encoded: string | undefined,
@@ -55,7 +54,6 @@ export function entriesOfState(definition: Definition, state: unknown): readonly
   })
 }
 
-/** Computes the index entries for a commit. Throws INVALID_KEY. */
 export function checkedEntries(
   definition: Definition,
   encoded: string | undefined,

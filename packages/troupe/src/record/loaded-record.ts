@@ -19,11 +19,10 @@ export interface RecordEnvironment extends Capacity {
   readonly memory: Memory
 }
 
-/** A record upgraded to its entity type's version. */
 export interface Upgraded extends EntityRecord {
   readonly decoded?: unknown
   readonly isUpgraded?: boolean
-  /** The stored state, if `state` is the result of `migrate`. */
+  /** The state as stored, before `migrate` ran; undefined if it needed no migration. */
   readonly unmigrated?: {
     readonly state: string
     readonly version: number
@@ -81,14 +80,17 @@ export class LoadedRecord {
   readonly storeId: string
   readonly loadedAt: number
   readonly history: CallHistory
-  /** Whether there are cleanup changes, which need no write of their own. */
+  /** Whether receipts have been released since the last write. Such changes can often wait for the next write. */
   isUntidy = false
   readonly #environment: RecordEnvironment
   readonly #definition: Definition
   #state: string | undefined
   #tags: readonly string[] = []
   #indexEntries: readonly Entry[] | undefined
-  /** The state before `migrate`, written until a method commits, so that a rolled-back app can read it. */
+  /**
+   * The state before `migrate`. Writes store this state until `storeMigratedState` is called, so that a rolled-back app
+   * can still read it.
+   */
   #unmigrated: Upgraded['unmigrated']
   #isUpgraded: boolean
   // These fields are created lazily, because most entities use few of them.
@@ -99,12 +101,12 @@ export class LoadedRecord {
   #tasks: Tasks | undefined
   #revision: number
   #committed: Committed
-  /** The next `#revision` and `#committed`, once the write in flight succeeds. */
+  /** The values that `#revision` and `#committed` take once the pending write succeeds. */
   #writingRevision: number
   #committing: Committed
-  /** When to erase call results from before the entity's deletion, even if it has state again. */
+  /** When to erase the call results from before the entity was deleted, even if the entity has since been recreated. */
   #scrubAt = 0
-  /** The earliest due or expiry time written to the store; 0 before the first write. */
+  /** The earliest due or expiry time that the last write stored; 0 before the first write. */
   #listedAt = 0
 
   constructor(
@@ -141,12 +143,10 @@ export class LoadedRecord {
     return this.#isUpgraded
   }
 
-  /** The stored state, while it still predates `migrate`. */
   get unmigrated(): Upgraded['unmigrated'] {
     return this.#unmigrated
   }
 
-  /** The record's estimated memory, excluding caches. */
   get bytes(): number {
     const state = this.#state
     const older = this.#unmigrated?.state
@@ -198,7 +198,10 @@ export class LoadedRecord {
     return this.#reminders?.dueAt ?? Infinity
   }
 
-  /** No reminder, other than a retry, is due before this time, so earlier calls need not wait for one. */
+  /**
+   * A lower bound on the reminders' due times, ignoring retries. A call that arrived earlier need not wait for a
+   * reminder.
+   */
   get freshAt(): number {
     return this.#reminders?.freshAt ?? Infinity
   }
@@ -208,26 +211,28 @@ export class LoadedRecord {
     return this.#outbox?.dueAt ?? Infinity
   }
 
-  /** When to erase expired receipts. It lags the first expiry, so that one write erases many. */
+  /** When to erase expired receipts. This is later than the first expiry, so that one write erases many receipts. */
   get sweepAt(): number {
     const { earliest } = this.history
     if (earliest >= UNTIL_RELEASED) return Infinity
     return Math.ceil(earliest) + (this.#state === undefined ? 60_000 : 600_000)
   }
 
-  /** Returns when to wake the entity for a reminder or send. */
   wakeAt(now: number): number {
     return Math.min(this.remindAt, this.#outbox?.wakeAt(now) ?? Infinity)
   }
 
-  /** Whether the store may wrongly list the entity as due, with no pending work whose write would correct that. */
+  /**
+   * Whether the store may wrongly list the entity as due, and no pending work will cause a write that corrects the
+   * listing.
+   */
   hasStaleListing(now: number): boolean {
     const workAt = Math.min(this.remindAt, this.sweepAt, this.#tasks?.dueAt ?? Infinity)
     const hasWork = workAt <= now || this.isDelivering
     return !hasWork && this.#listedAt <= now && this.#revision > 0
   }
 
-  /** Applies the whole change, or throws and applies nothing. Returns the ids of its sends. */
+  /** Applies the whole change, or throws and applies nothing. Returns the ids of the added sends. */
   apply(change: Change, newId: () => string): string[] | undefined {
     const { state, isDeleted = false, rows, reminders, tasks, sends, isSetup = false } = change
     const { storeId: entity } = this
@@ -240,7 +245,7 @@ export class LoadedRecord {
     if (tasks) checkRunCounts(isDeleted ? undefined : this.#tasks, tasks, entity)
     // This is the last step that can throw, and the first that changes the record.
     const sendIds = sends && this.outbox.add(sends, { entity, mayUseRows, isSetup, newId })
-    // If the state is equal, keep the old string, because queries recognize the state by identity.
+    // Keep the old string if the state is unchanged, because queries recognize the state by identity.
     if (isNewState) this.#state = state
     this.#tags = tags
     this.#indexEntries = entries
@@ -285,7 +290,7 @@ export class LoadedRecord {
     const rows = changes.length > 0 ? changes : undefined
     let dueAt = Math.min(this.wakeAt(now), this.#tasks?.wakeAt(now) ?? Infinity)
     if (state === undefined && dueAt === Infinity) {
-      // A deleted entity keeps its receipts until no retry can come, and is then woken to remove them.
+      // A deleted entity keeps its receipts while retries can still arrive, and is then woken to remove them.
       const endAt = Math.max(this.history.sessionsEndAt, this.#attempts?.lastExpiry(now) ?? 0)
       if (endAt < now && !record.hasReceipts && !hasRows(record))
         return this.#removal({ id, epoch, after, fence }, rows, now)
@@ -295,7 +300,7 @@ export class LoadedRecord {
     const expiresAt = fence === undefined ? Infinity : this.#expiresAt(now)
     this.#listedAt = Math.min(dueAt, expiresAt)
     this.#writingRevision = after + Math.max(history.events.length, 1)
-    // Without state, use version 1, which any release can read.
+    // A record without state gets version 1, which every version of the app can read.
     const version = state === undefined ? 1 : (this.#unmigrated ?? this.#definition).version
     const mayFail =
       record.suspects !== undefined ||
@@ -338,7 +343,7 @@ export class LoadedRecord {
   }
 
   /**
-   * Deletes rows, reminders and tasks. Keeps the call history and outbox, because retries can still come and sends are
+   * Deletes rows, reminders and tasks. Keeps the call history for retries, and the outbox so that pending sends are
    * still delivered.
    */
   #clear(): void {
@@ -352,7 +357,6 @@ export class LoadedRecord {
     this.#scrubAt = Math.ceil(this.history.sessionsEndAt) + 1
   }
 
-  /** Returns when to wake the entity to erase receipts, results or deleted rows. */
   #expiresAt(now: number): number {
     const scrubAt = this.#scrubAt > now ? this.#scrubAt : Infinity
     const eraseAt = this.#data?.garbage === undefined ? Infinity : Math.floor(this.loadedAt)
@@ -364,7 +368,8 @@ export class LoadedRecord {
     const { after, fence } = head
     const emptied = { ...head, events: [], state: null, forgetUpTo: after, tags: [] }
     const removes = this.#environment.mayUseRows && fence !== undefined
-    // While a member lacks row support the record must stay, so give it an expiry for later removal.
+    // The record cannot be removed while a member lacks row support, so give it an expiry that triggers a later
+    // removal.
     const expiresAt = removes || fence === undefined ? undefined : now
     this.#listedAt = expiresAt ?? Infinity
     this.#writingRevision = removes ? 0 : after + 1
@@ -378,12 +383,11 @@ function roundUp(time: number, step: number): number {
   return Math.ceil(time / step) * step
 }
 
-/** The memory overhead of a reminder, task or tag. */
 const ENTRY_BYTES = 400
 /** The expiry of client results is rounded up to this step, so that most writes leave the store's index unchanged. */
 const RESULTS_STEP_MS = 300_000
 /**
- * The batching interval for removing deleted entities. Each removal forces its shard's new entities to retry their
- * first write.
+ * Deleted entities are removed in batches at this interval, because each removal makes new entities in the same shard
+ * retry their first write.
  */
 const REMOVAL_BATCH_MS = 5_000

@@ -9,7 +9,6 @@ export type Kind = 'Cache' | 'Empty' | 'Stored'
 export class Holding<H extends Holder = Holder> {
   readonly holder: H
   bytes = 0
-  /** The list containing this entry; undefined while it holds nothing. */
   list: RecencyList | undefined
   older: Holding | undefined
   newer: Holding | undefined
@@ -22,13 +21,13 @@ export class Holding<H extends Holder = Holder> {
 /**
  * Keeps a node's entities and caches within a memory limit. Pure.
  *
- * Over the limit, it evicts entities without stored state, then other entities, then caches, each least recently used
- * first. Caches take at most a quarter, so reading one large collection passivates few entities.
+ * Over the limit, it evicts entities without stored state, then other entities, then caches, in least recently used
+ * order. Caches get at most a quarter of the limit, so reading a large collection evicts few entities.
  */
 export class Memory {
   readonly bytesMax: number
   evictions = 0
-  /** The part of `bytesMax` lent to waiting calls, when they exceed their own memory budget. */
+  /** The part of `bytesMax` that is lent to waiting calls while they exceed their own memory budget. */
   lent = 0
   readonly #lists: Readonly<Record<Kind, RecencyList>> = {
     Cache: new RecencyList(),
@@ -50,7 +49,7 @@ export class Memory {
     return this.bytes > Math.max(this.bytesMax - this.lent, this.bytesMax / 4)
   }
 
-  /** Marks `holding` as most recently used, and sets its size. May evict any consumer, including this one. */
+  /** Marks `holding` as most recently used, and sets its size. May evict any holding, including this one. */
   use(holding: Holding, kind: Kind, bytes: number): void {
     const { Cache, Empty, Stored } = this.#lists
     holding.list?.remove(holding)
@@ -79,7 +78,10 @@ export class Memory {
     return released
   }
 
-  /** Tries to evict the least recently used consumer. A busy one becomes the newest, so the next search skips it. */
+  /**
+   * Tries to evict the least recently used holding. If it is busy, marks it as the newest, so that the next search
+   * skips it.
+   */
   #releaseOldest(list: RecencyList): boolean {
     const oldest = list.oldest as Holding
     list.remove(oldest)
@@ -121,5 +123,5 @@ class RecencyList {
 
 /** This test is fast: V8 rejects one-byte strings without scanning them. */
 const BEYOND_LATIN_1 = /[\u0100-\uFFFF]/
-/** `#trim` gives up after this many consumers refuse eviction, to bound its cost. */
+/** `#trim` gives up after this many holdings refuse eviction, to bound its cost. */
 const KEPT_MAX = 8

@@ -8,21 +8,23 @@ import type { FeedRequest } from './feed-protocol.ts'
 export type Command =
   | Call
   | FeedRequest
-  /** Runs due reminders, sends and tasks. */
   | { readonly type: 'Wake'; readonly replyTo: ActorRef<Reply> }
   | { readonly type: 'Inspect'; readonly replyTo: ActorRef<Reply> }
   /** Asks which of these reminders, sends and tasks can still be retried. Nodes on release 0.2.0 do not reply. */
   | { readonly type: 'Holds'; readonly work: readonly string[]; readonly replyTo: ActorRef<Reply> }
   /**
-   * Asks which of one node's calls are waiting or running, and so need no retry. `abandoned` lists calls whose clients
-   * have disconnected. Nodes on release 0.3.0 do not reply.
+   * Asks which calls of the node `caller` are waiting or running, and so need not be resent. `abandoned` lists calls
+   * whose clients have disconnected. Nodes on release 0.3.0 do not reply.
    */
   | {
       readonly type: 'Awaits'
       readonly caller: string
       readonly sequences: readonly number[]
       readonly abandoned: readonly number[]
-      /** The caller's node is stopping, so its clients' calls are marked `isInterrupted`. */
+      /**
+       * Whether the calling node is stopping. If so, the entity sets `isInterrupted` on the listed calls that came from
+       * clients.
+       */
       readonly isStopping?: boolean | undefined
       readonly replyTo: ActorRef<Reply>
     }
@@ -41,8 +43,8 @@ export type Command =
       readonly replyTo: ActorRef<Reply>
     }
   /**
-   * Stores the migrated state with its defaults, if the owner's `shapeOf` equals `shape`. Nodes on release 0.3.0 do not
-   * reply.
+   * Stores the state with migrations and defaults applied, if `shape` equals the receiving node's `shapeOf` for the
+   * type. Nodes on release 0.3.0 do not reply.
    */
   | { readonly type: 'Rewrite'; readonly shape: string; readonly replyTo: ActorRef<Reply> }
   /** Sent by the entity to itself, to run stored work. */
@@ -51,19 +53,20 @@ export type Command =
   | { readonly type: 'Commit' }
   | { readonly type: 'Stop' }
 
-/** An operator's change to a stored entity. Each names its exact target, so duplicates and delays are harmless. */
+/**
+ * An operator's change to a stored entity. It names an exact `workId` or `generation`, so duplicates and delays are
+ * harmless.
+ */
 export type Repair =
   | { readonly action: 'Retry' | 'Drop'; readonly workId: string }
-  /** Purges the stored record, if it has this `generation`. */
   | { readonly action: 'Purge'; readonly generation: number }
 
 export interface Call {
   /**
-   * `Deliver` carries sends with sequence numbers, and `CallAs` a `user`. Nodes on release 0.2.0 ignore both, because
-   * they cannot deduplicate those sends or apply access rules.
+   * `Deliver` carries sends with sequence numbers. `CallAs` carries a `user`. Nodes on release 0.2.0 ignore both types,
+   * because those nodes cannot deduplicate numbered sends or apply access rules.
    */
   readonly type: 'Call' | 'Deliver' | 'CallAs'
-  /** The encoded end user, for `CallAs`. */
   readonly user?: string | undefined
   readonly method: string
   readonly args: string
@@ -76,8 +79,8 @@ export interface Call {
   /** When the caller stops retrying, on its wall clock. */
   readonly deadline: number
   /**
-   * How much longer the client will wait. Absent for calls that are never shed under overload: sends, most nested
-   * calls, and calls from release 0.3.0.
+   * How much longer the client will wait. Absent for calls that are not shed under overload, such as sends, most nested
+   * calls, and calls from nodes on release 0.3.0.
    */
   readonly leftMs?: number | undefined
   readonly key: CallKey | undefined
@@ -91,13 +94,13 @@ export interface Call {
   /** Whether this nested call's id derives from a call id that an end user chose. */
   readonly isForUser?: boolean | undefined
   /**
-   * Set if a client's call passed through a stopping node or entity, so the client may retry it elsewhere. Releases up
-   * to 0.9.0 ignore this.
+   * Set if a client's call passed through a stopping node or entity, so the client might retry the call through another
+   * node. Releases up to 0.9.0 ignore this field.
    */
   readonly isInterrupted?: boolean | undefined
   /** For a send, the trace that caused it. */
   readonly trace?: Trace | undefined
-  /** A batch's sends after the first. Nodes on release 0.2.0 ignore them. */
+  /** The second and later sends of a batch. Nodes on release 0.2.0 ignore them. */
   readonly more?: readonly Send[] | undefined
 }
 
@@ -114,9 +117,9 @@ export interface Send {
 /** The deduplication key of a call that may be retried through another node. */
 export interface CallKey {
   readonly id: string
-  /** The latest time for a retry. */
+  /** The time until which the call can be retried. */
   readonly until: number
-  /** A hash of method and arguments, for keys that the application chose. */
+  /** A hash of the method and arguments of a call with an idempotency key. Its nested calls inherit the hash. */
   readonly fingerprint?: string | undefined
   /** The entity whose reminder, send or task can retry the call. The receipt stays until that work finishes. */
   readonly holder?: string | undefined
@@ -140,17 +143,19 @@ export function isFromClient(call: Call): boolean {
   return call.key !== undefined && (call.attemptKey !== undefined || kindOf(call) === 'Client')
 }
 
-/** Checks whether an end user made this call, or an outer call that led to it. */
+/** Checks whether an end user made this call, directly or through enclosing calls. */
 export function isForUser(call: Call): boolean {
   return call.user !== undefined || call.isForUser === true
 }
 
-/** Checks whether this call, or an outer call that led to it, has an idempotency key. */
+/** Checks whether this call or an enclosing call has an idempotency key. */
 export function isKeyed({ key }: Call): boolean {
   return key?.fingerprint !== undefined
 }
 
-/** Builds the id of a series of numbered sends to one target, which stores only the last number that it applied. */
+/**
+ * Builds the id of a series of numbered sends to one target. The target stores only the last number that it applied.
+ */
 export function seriesId(random: string): string {
   return SERIES_KEY + random
 }
@@ -159,7 +164,6 @@ export function numberedId(series: string, number: number): string {
   return `${series}.${number}`
 }
 
-/** Returns a send's series id; undefined for an unnumbered send. */
 export function seriesOf(callId: string): string | undefined {
   return callId.startsWith(SERIES_KEY) ? callId.slice(0, callId.lastIndexOf('.')) : undefined
 }
@@ -171,12 +175,15 @@ export function numberOf(callId: string): number {
 export type Outcome = { readonly type: 'Result'; readonly value: string } | Failure
 
 export type Reply =
-  /** A call's outcome. `isVolatile` means that it was not stored, so a concurrent attempt could end differently. */
+  /**
+   * A call's outcome. `isVolatile` means that the outcome was not stored, so a concurrent attempt could end
+   * differently.
+   */
   | (Outcome & {
       readonly isVolatile?: true
       /**
-       * Set if the entity is unchanged, but a nested call may have changed another entity, or the method read an end
-       * user's `callId`.
+       * Set on the reply to a nested call that left its entity unchanged, but may have changed another entity or read
+       * an end user's `callId`.
        */
       readonly hasNestedChange?: true
       /** How many sends were applied. Default: 1 for a result, 0 for a failure. */
@@ -206,7 +213,7 @@ export function shed(reason: string): Reply {
 }
 
 export interface Origin {
-  /** Whether the call may fail with OVERLOADED. Otherwise a shed call is retried until its timeout. */
+  /** Whether the call may fail with OVERLOADED. If not, a shed call is usually retried until its timeout. */
   readonly isRefusable?: boolean | undefined
   readonly hasHungUp?: (() => boolean) | undefined
 }
@@ -237,21 +244,21 @@ export interface Request {
   readonly more?: readonly Send[] | undefined
   /** Called if the reply shows that the call has changed no entity. */
   readonly onUnchanged?: (() => void) | undefined
-  /** Called when this nested call is shed under overload without running. Returns an error, or undefined to retry. */
+  /**
+   * Called when this nested call is shed under overload without running. Returns the error to throw, or undefined to
+   * retry the call.
+   */
   readonly onShed?: (() => Error | undefined) | undefined
-  /** Receives the call's id, for the call timeline. */
   readonly onSend?: ((id: string) => void) | undefined
 }
 
 /** How long after its deadline a call is still accepted and deduplicated, to allow for clock skew. */
 export const SKEW_MS = 30_000
-/** The key prefix for external clients' call ids. */
 export const CLIENT_KEY = 'client:'
 export const IDEMPOTENCY_KEY = 'key:'
 const SERIES_KEY = 'series:'
 /** How often an entity asks a receipt's `holder` whether the call can still be retried. */
 export const HOLDER_CHECK_MS: number = 3_600_000
-/** How long idempotency keys are kept. */
 export const KEY_RETENTION_MS: number = 24 * 3_600_000
 /** `CallKey.until` of a send, whose receipt stays until its sender releases it. */
 export const UNTIL_RELEASED: number = Number.MAX_SAFE_INTEGER

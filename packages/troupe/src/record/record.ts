@@ -30,16 +30,20 @@ export interface EntityRecord {
   readonly reminders?: readonly Reminder[] | undefined
   readonly outbox?: readonly StoredSend[] | undefined
   readonly sessions?: readonly StoredSession[] | undefined
-  /** The latest deadline of any dropped caller session. Retries with deadlines up to it are refused. */
+  /**
+   * The latest deadline among the dropped caller sessions. An unknown retry whose deadline is no later than this is
+   * refused.
+   */
   readonly forgotten?: number | undefined
   /**
-   * The client sessions, which releases up to 0.3.0 cannot read. While set, this holds the true `forgotten`, and the
-   * outer one is raised for those releases.
+   * The client sessions, which releases up to 0.3.0 cannot read. If set, `clients.forgotten` holds the true value of
+   * `forgotten`, and the record's own `forgotten` is raised for those releases.
    */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
   /**
-   * The call id of the reminder or send whose attempt has begun. Nodes on release 0.2.0 drop this field and `suspects`.
+   * The call id of the reminder or send whose attempt was stored to detect a crash. Nodes on release 0.2.0 drop this
+   * field and `suspects`.
    */
   readonly running?: string | undefined
   readonly suspects?: readonly Suspect[] | undefined
@@ -53,19 +57,18 @@ export interface EntityRecord {
 export interface DataSummary {
   readonly era?: string | undefined
   readonly streams?: readonly StreamSummary[] | undefined
-  /** The key where erasing deleted rows resumes. */
+  /** The row key at which the erasure of deleted rows resumes. */
   readonly erasing?: string | undefined
 }
 
 /** A stream's bounds. Entries after `trimmed` are visible; those after `erased` are still stored. */
 type StreamSummary = readonly [name: string, erased: number, trimmed: number, last: number]
 
-/** The retry state of a reminder, send or task. */
 export interface Retried {
   readonly dueAt: number
   readonly failures?: number | undefined
   readonly lastError?: string | undefined
-  /** For a send, when its first attempt failed. Nodes on release 0.2.0 do not set it. */
+  /** For a send, when its first attempt failed. Nodes on release 0.2.0 do not set this field. */
   readonly since?: number | undefined
 }
 
@@ -120,7 +123,7 @@ export interface ReminderSummary {
 export interface TaskSummary {
   /** When a run last committed, by task name. */
   readonly committedAt?: Readonly<Record<string, number>> | undefined
-  /** Until this time, a task run counts as failing. Lets writes tag the entity without reading its runs. */
+  /** Until this time, some task run counts as failing. This lets a write set `FAILING_TAG` without reading the runs. */
   readonly failingUntil?: number | undefined
   /** When the node that runs the tasks last wrote this record. */
   readonly aliveAt: number
@@ -171,17 +174,15 @@ export interface KeyRange {
   readonly to: string
 }
 
-/** Returns the range of keys starting with `letter/`. */
 export function rowsOf(letter: string): KeyRange {
   return { from: `${letter}/`, to: `${letter}0` }
 }
 
-/** Makes any id short and well-formed enough for a row key. */
+/** Returns `id` if it is short printable ASCII that suits a row key, or else a hash of it. */
 export function rowId(id: string): string {
   return /^[ -}]{1,100}$/.test(id) ? id : `~${digest(JSON.stringify(id))}`
 }
 
-/** Pads a number so that it sorts numerically. */
 export function sortable(number: number): string {
   return String(number).padStart(16, '0')
 }
@@ -205,7 +206,10 @@ export function encodeRecord(record: EntityRecord, version: number): Encoded {
   return { bytes: joined(parts), version }
 }
 
-/** Encodes the parts as one UTF-8 buffer. A large state is copied only once, and ASCII skips conversion. */
+/**
+ * Encodes the parts as one UTF-8 buffer, without first joining a large state into one string. ASCII parts skip the
+ * UTF-8 conversion.
+ */
 function joined(parts: readonly string[]): Buffer {
   if ((parts[1]?.length ?? 0) < 4_096) return Buffer.from(parts.join(''))
   const lengths = parts.map((part) => Buffer.byteLength(part))
@@ -222,7 +226,7 @@ export function decodeRecord({ bytes }: Encoded, id: string): EntityRecord {
   return { ...record, state: JSON.stringify(record.state) }
 }
 
-/** Like `decodeRecord`, but faster if the state is needed as a value. `value` is absent without state. */
+/** Like `decodeRecord`, but returns the decoded state as `value`, which is faster than decoding it separately. */
 export function decodeRecordAndState(
   bytes: Uint8Array,
   id: string,
@@ -249,7 +253,9 @@ function parseRecord(text: string, id: string): ParsedRecord {
   return json
 }
 
-/** Parses the `data` field from a record's first 4 KiB. Returns undefined if they do not suffice. */
+/**
+ * Parses the `data` field from a record's first 4 KiB. Returns undefined if the whole record must be parsed instead.
+ */
 export function dataIn({ bytes }: Encoded): Pick<EntityRecord, 'data'> | undefined {
   const head = Buffer.from(bytes.subarray(0, 4_096)).toString()
   const [found, data] =
@@ -269,7 +275,7 @@ export function readable<T>(id: string, read: () => T): T {
   }
 }
 
-/** Returns a record's state with a single `JSON.parse`, or undefined if it needs `decodeRecord` and `decode`. */
+/** Returns a record's state using a single `JSON.parse`. Returns undefined if the record needs full decoding. */
 export function plainStateOf({ bytes }: Encoded): unknown {
   try {
     const text = (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes)).toString()

@@ -1,12 +1,12 @@
 /**
- * A large JSON text split into parts of a few kilobytes, each kept as text and as values. Pure.
+ * A large JSON text split into parts of a few kilobytes, each kept both as text and as parsed values. Pure.
  *
  * Copying values is several times faster than parsing, and comparing is faster than serializing. The values come only
  * from `JSON.parse` and are never exposed, so they cannot differ from the text.
  */
 export class SplitJson {
   readonly text: string
-  /** The parts of the value, wrapped in a one-element array. */
+  /** The parts of a one-element array that wraps the value. */
   readonly #parts: readonly Part[]
 
   constructor(text: string, parts: readonly Part[] = [{ text, count: 1 }]) {
@@ -50,7 +50,6 @@ interface Part {
 }
 
 interface Inner {
-  /** The key in the parent object; undefined in an array. */
   readonly key: string | undefined
   readonly isArray: boolean
   readonly parts: readonly Part[]
@@ -62,7 +61,7 @@ function partCount(parts: readonly Part[]): number {
   return parts.reduce((sum, { inner }) => sum + (inner ? partCount(inner.parts) : 0), parts.length)
 }
 
-/** Sums the lengths of the parts that are slow to copy: unparsed ones, and those with many small entries. */
+/** Sums the lengths of the parts that are slow to copy, because they are unparsed or have many small entries. */
 function costlyLength(parts: readonly Part[], isArray: boolean): number {
   let length = 0
   for (const part of parts) {
@@ -121,7 +120,10 @@ function nextParts(
   return isSame ? before : parts
 }
 
-/** Splits changed children into parts, estimating their size from `before` so that nothing is serialized twice. */
+/**
+ * Splits the changed children in `run` into parts. Estimates their size from the old part `before`, so that nothing is
+ * serialized twice.
+ */
 function divided(run: readonly unknown[], isArray: boolean, before: Part): Part[] {
   if (before.text.length < 2 * PART_LENGTH) return [flat(run, isArray)]
   if (run.length === 1) return [nested(run[0], isArray, before)]
@@ -183,7 +185,7 @@ function copyOf(json: unknown): unknown {
   return copy
 }
 
-/** Checks whether both serialize identically, including key order. */
+/** Checks whether two values serialize identically, including key order. */
 function isEqual(json: unknown, parsed: unknown): boolean {
   if (typeof json !== 'object' || json === null) return json === parsed
   if (typeof parsed !== 'object' || parsed === null) return false

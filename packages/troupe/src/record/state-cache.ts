@@ -3,10 +3,10 @@ import { type Holder, Holding, type Memory } from './memory.ts'
 import { SplitJson } from './split-json.ts'
 
 /**
- * Decodes and encodes one entity's state, caching a large state as a `SplitJson` until the node needs the memory. Pure.
+ * Decodes and encodes one entity's state. Caches a large state as a `SplitJson` until the node needs the memory. Pure.
  *
- * The cache slows calls that move most of the state, such as a queue's `shift`, and calls on a large dictionary, so
- * many such calls suspend it.
+ * The cache slows down calls that move most of the state, such as a queue's `shift`, and calls on a large dictionary.
+ * After many such calls, caching is suspended for a while.
  */
 export class StateCache implements Holder {
   readonly #memory: Memory
@@ -56,9 +56,15 @@ function nextScore(score: number, isCostly: boolean): number {
   return score < COSTLY_CALLS_MAX ? score + 1 : -PAUSE_CALLS
 }
 
-/** Estimated bytes of a `SplitJson` per character of text. Actual use is typically 4, but 30 for empty containers. */
+/**
+ * The estimated bytes of a `SplitJson` per character of text. The real figure is typically 4, but 30 for a list of
+ * empty containers.
+ */
 const SPLIT_FACTOR = 8
 const LENGTH_MIN = 16_384
-/** Slow calls tolerated before caching is suspended. A new `SplitJson` causes about one per nesting level. */
+/**
+ * The number of slow calls tolerated before caching is suspended. A new `SplitJson` causes about one slow call per
+ * nesting level.
+ */
 const COSTLY_CALLS_MAX = 8
 const PAUSE_CALLS = 256

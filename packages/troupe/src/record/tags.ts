@@ -10,7 +10,6 @@ export const DUE_TAG = '|due'
 /** Marks entities whose reminders, sends or tasks may have failed, so that the metrics can skip other entities. */
 export const FAILING_TAG = '|failing'
 
-/** Returns a state's tags: the type's name, and the application's own. */
 export function tagsOf({ name, tags }: Definition, state: unknown): readonly string[] {
   if (tags === undefined) return [name]
   const own = tags(state)

@@ -1,8 +1,7 @@
-/** Gateway access control, for HTTP and WebSockets. */
 import { timingSafeEqual } from 'node:crypto'
 
 /**
- * The access policy. `'local'` needs no token, allows only loopback requests, and returns full errors. An undefined
+ * The access policy. `'local'` needs no token, requires a loopback Host header, and returns full errors. An undefined
  * `token` disables entity calls and the dashboard.
  */
 export type Access = 'local' | { readonly token: string | undefined }
@@ -27,7 +26,6 @@ export function isSameToken(given: string | undefined, token: string): boolean {
 export const FOREIGN_REQUEST =
   'a local cluster refuses a foreign Host or Origin; use localhost or 127.0.0.1'
 
-/** Checks an `Authorization` header. Returns false if the node has no token. */
 export function hasToken(header: string | undefined, token: string | undefined): boolean {
   return token !== undefined && isSameToken(/^Bearer +(.+)$/i.exec(header ?? '')?.[1], token)
 }

@@ -3,7 +3,6 @@ import type { ServerResponse } from 'node:http'
 import type { AddressInfo, Server } from 'node:net'
 import { TroupeError, type TroupeErrorCode } from '../errors.ts'
 
-/** Starts listening, and resolves with the port. Rejects with START_FAILED. */
 export async function listen(server: Server, host: string, port: number): Promise<number> {
   try {
     await once(server.listen(port, host), 'listening')

@@ -40,8 +40,8 @@ export async function serveNode(
   options: StartOptions & { readonly logger: Logger },
   http: HttpOptions,
 ): Promise<ServedNode> {
-  // Log unhandled rejections instead of crashing: calls are retried on other nodes, so one missing `await` would crash
-  // every node.
+  // Log unhandled rejections instead of crashing. Calls are retried on other nodes, so one missing `await` could
+  // otherwise crash every node.
   const { logger } = options
   process.on('unhandledRejection', (err) =>
     logger.error({ err }, 'unhandled promise rejection; look for a missing await'),
@@ -81,7 +81,7 @@ export async function serveNode(
   }
 }
 
-/** Creates, for tests, the HTTP server of `troupe start`, with no token set. It does not listen. */
+/** Creates the HTTP server of `troupe start` for tests. The server has no token, and does not listen. */
 export async function unboundServer(
   node: RunningNode,
   onError: (error: unknown) => void,
@@ -97,12 +97,10 @@ export async function unboundServer(
 }
 
 interface ServerHooks {
-  /** Returns the node, even before it is ready. */
   readonly starting?: () => RunningNode | undefined
   readonly onError?: (error: unknown) => void
 }
 
-/** Creates a node's HTTP server. `current` returns undefined during startup. */
 function serverOf(
   current: () => Served | undefined,
   appRoutes: () => HttpListener,

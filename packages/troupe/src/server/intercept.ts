@@ -1,5 +1,6 @@
 /**
- * Intercepts requests to an app's server by replacing `emit`, because a listener cannot hide them from other listeners.
+ * Intercepts requests to an app's server by replacing `emit`, because an event listener cannot hide a request from
+ * other listeners.
  */
 import type { Server } from 'node:http'
 
@@ -7,7 +8,7 @@ interface Emitter {
   readonly emit: (event: string, ...args: unknown[]) => boolean
 }
 
-/** Passes `name` events to `handle` first. The server's listeners get them only if it returns false. */
+/** Passes `name` events to `handle` first. The server's listeners get an event only if `handle` returns false. */
 export function intercept<Args extends unknown[]>(
   server: Server,
   name: 'request' | 'upgrade',

@@ -7,7 +7,10 @@ import { isGatewayPath } from './gateway/http-gateway.ts'
 import { watchUpgrade } from './websocket-unanswered.ts'
 
 export class AppSockets {
-  /** A separate, non-listening server for the app's WebSocket library, which might otherwise refuse Troupe's paths. */
+  /**
+   * A separate, non-listening server for the app's WebSocket library. On the main server, the library might refuse
+   * Troupe's paths.
+   */
   readonly server: Server = createServer()
   readonly #node: RunningNode
   readonly #open = new Set<Duplex>()
@@ -29,8 +32,8 @@ export class AppSockets {
   }
 
   /**
-   * Keeps an invalid frame from crashing the node: `ws` closes the connection, then throws if the socket has no `error`
-   * listener. All other exceptions keep their default effect.
+   * Keeps an invalid frame from crashing the node. After such a frame, `ws` closes the connection, and throws if the
+   * socket has no `error` listener. Other exceptions keep their default effect.
    */
   readonly #surviveInvalidFrame = (error: unknown, origin: string): void => {
     const { code, message } = Object(error) as NodeJS.ErrnoException

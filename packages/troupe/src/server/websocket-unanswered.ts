@@ -1,4 +1,4 @@
-/** Closes upgrades that the app ignores, since Node.js applies no timeout to them. */
+/** Closes upgrade requests that the app ignores, because Node.js applies no timeout to them. */
 import { subscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
@@ -23,8 +23,8 @@ export function closeIfUnanswered(request: IncomingMessage, socket: Duplex): voi
 }
 
 /**
- * Closes an upgrade socket unless the app starts reading it. Needed because a late reply to an earlier pipelined
- * request looks like the upgrade's response.
+ * After an HTTP response on an upgrade's connection, closes the socket unless the app starts reading it. The response
+ * may belong to an earlier pipelined request, so it does not prove that the app handled the upgrade.
  */
 function afterReply(message: unknown): void {
   const socket = upgraded.get((message as { socket: Socket }).socket)

@@ -14,7 +14,7 @@ export interface SocketRoute {
   readonly frameBytesMax: number
   /** Takes over a new socket, and must reply to its pings. */
   accept(socket: WebSocket, request: IncomingMessage): void
-  /** Closes the connections at shutdown. Further upgrades get a 503. */
+  /** Closes the route's connections at shutdown. Further upgrades get a 503. */
   close(): void
 }
 
@@ -50,15 +50,14 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
 }
 
 /**
- * Marks `server` as created by the node. Upgrades for non-Troupe paths go to `app` if it wants them, and otherwise
- * become plain requests.
+ * Marks `server` as created by the node. Upgrades for other paths than Troupe's go to `app` if `app.wants` them, and
+ * are otherwise served as plain requests.
  */
 export function markOwnServer(server: Server, app: OtherUpgrades): void {
   ownServers.set(server, app)
   if (!routesOf.has(server)) server.on('upgrade', routesOn(server).listener)
 }
 
-/** Throws unless `server` is an HTTP server. `name` is the calling API function. */
 export function checkServer(server: Server, name: string): void {
   if (typeof server?.closeAllConnections === 'function') return
   const message = `${name} needs a node:http server: the result of app.listen() in Express, or fastify.server`
@@ -66,8 +65,8 @@ export function checkServer(server: Server, name: string): void {
 }
 
 /**
- * Applies `exclusive`, and ignores anything else, because existing programs pass `serveGateway` options or a `forEach`
- * index.
+ * Applies the `exclusive` option. Ignores other values, because existing programs pass `serveGateway` options or a
+ * `forEach` index as `options`.
  */
 export function applyUpgradeOptions(server: Server, options: UpgradeOptions | undefined): void {
   const exclusive = options?.exclusive ?? false
@@ -86,10 +85,10 @@ interface OtherUpgrades {
 
 interface Routes {
   /**
-   * Upgrade handlers by path. They outlive their node, or its clients' tokens would reach the app's WebSocket handler.
+   * Upgrade handlers by path. They stay after their node stops, because reconnecting clients would otherwise send their
+   * tokens to the app's WebSocket handler.
    */
   readonly upgrades: Map<string, Upgrade>
-  /** The paths that a running node still serves. */
   readonly open: Set<string>
   readonly listener: Upgrade
 }
@@ -137,8 +136,8 @@ function routesOn(server: Server): Routes {
 }
 
 /**
- * Removes `Sec-WebSocket-Key`, so that the app's listeners can log or refuse an upgrade, but not accept it. A `ws`
- * server then only sends a 400, which this function suppresses.
+ * Removes `Sec-WebSocket-Key`, so that the app's listeners can log or refuse an upgrade, but not accept it. Also
+ * suppresses the 400 response that a `ws` server sends for the missing key.
  */
 function hideHandshake(request: IncomingMessage, socket: Duplex): void {
   // A truly invalid key must still get its 400.
@@ -150,8 +149,8 @@ function hideHandshake(request: IncomingMessage, socket: Duplex): void {
 }
 
 /**
- * Makes Node.js serve unwanted upgrades as plain requests, where supported. Node.js 26 needs this: it consumes an
- * upgrade request's body, so `serveWithoutUpgrade` would wait forever.
+ * Makes Node.js serve unwanted upgrades as plain requests, if it supports `shouldUpgradeCallback`. Node.js 26 consumes
+ * an upgrade request's body, so `serveWithoutUpgrade` would wait forever there.
  */
 export function declineUpgrades(
   server: Server & { shouldUpgradeCallback?: (request: IncomingMessage) => boolean },
@@ -174,7 +173,7 @@ function hideOffer(server: Server, request: IncomingMessage): void {
   delete headersDistinct['upgrade']
   headers.connection = 'close'
   headersDistinct['connection'] = ['close']
-  // Replace `rawHeaders` only when the request is emitted, because shortening them earlier makes Node.js throw.
+  // Replace `rawHeaders` only when the request is emitted, because shortening that array earlier makes Node.js throw.
   const replaceRawHeaders = (emitted: IncomingMessage): void => {
     if (emitted !== request) return
     request.rawHeaders = Object.entries(headersDistinct).flatMap(([name, values = []]) =>
@@ -210,7 +209,10 @@ export function serveWithoutUpgrade(
 function optionsOf(
   maxPayload: number,
 ): ServerOptions & { closeTimeout: number; maxFragments: number } {
-  /** Adds a reason where `ws` closes with a bare code, and limits reasons to a close frame's 123 bytes. */
+  /**
+   * Adds a reason when `ws` closes a socket with only a code, and truncates reasons to the 123 bytes that a close frame
+   * allows.
+   */
   class ExplainingSocket extends WebSocket {
     override close(code?: number, reason?: string | Buffer): void {
       if (code === undefined || Buffer.isBuffer(reason)) return super.close(code, reason)
@@ -226,7 +228,7 @@ function optionsOf(
     clientTracking: false,
     autoPong: false,
     maxPayload,
-    // A proxy may split the largest message into fragments of 1 KiB.
+    // Allow enough fragments for a proxy that splits the largest message into 1 KiB pieces.
     maxFragments: 64 + Math.ceil(maxPayload / 1_024),
     closeTimeout: 2_000,
     WebSocket: ExplainingSocket as typeof WebSocket,

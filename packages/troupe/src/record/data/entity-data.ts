@@ -23,7 +23,6 @@ export interface DataChange {
   readonly streams: ReadonlyMap<string, Bounds>
 }
 
-/** A range of deleted or trimmed rows that await erasure. */
 export interface Garbage extends KeyRange {
   /** The trimmed stream; undefined for rows from before the entity's deletion. */
   readonly stream: string | undefined
@@ -116,7 +115,7 @@ export class EntityData {
     }
   }
 
-  /** Logically deletes all rows; they are erased later. */
+  /** Marks all rows as deleted. They are erased from the store later. */
   clear(): void {
     if (this.era === undefined) return
     this.era = undefined
@@ -130,8 +129,8 @@ export class EntityData {
   }
 
   /**
-   * Queues `keys`, the first page of the range `garbage`, for erasure. Read that page only after the delete or trim is
-   * durable.
+   * Queues `keys`, the first page of the range `garbage`, for erasure. The caller must read that page after the delete
+   * or trim is durable.
    */
   erase(garbage: Garbage, keys: readonly string[], isLastPage: boolean): void {
     // Skip live rows: if the entity was recreated during the read, its new rows can lie within the range.
@@ -171,7 +170,9 @@ export class EntityData {
     return { era, streams: streams.length > 0 ? streams : undefined, erasing: this.#erasing }
   }
 
-  /** Marks the write in flight as stored. Returns its rows, or none if the entity was deleted since. */
+  /**
+   * Marks the pending write as stored. Returns its row changes, which are empty if the entity has since been deleted.
+   */
   written(): Changes {
     const rows = this.#writing
     this.#writing = NO_CHANGES

@@ -50,7 +50,6 @@ export function entryPath(name: string, seq: number): string {
   return `s/${name}/${sortable(seq)}`
 }
 
-/** Returns the path range of entries with `after < seq < before`. */
 export function entryPaths(name: string, { after, before }: Window): KeyRange {
   return { from: entryPath(name, after + 1), to: entryPath(name, before) }
 }
@@ -94,8 +93,8 @@ export interface Window {
 }
 
 /**
- * Returns the range that `options` select. Throws if the stream was reset or trimmed past the reader's position.
- * `label` names the stream.
+ * Returns the range of stream entries that `options` select. Throws if the stream was reset, or trimmed past the
+ * reader's position.
  */
 export function windowOf({ trimmed, last }: Bounds, options: StreamOptions, label: string): Window {
   const { after: asked, last: count = Infinity } = options

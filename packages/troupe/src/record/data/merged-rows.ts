@@ -1,4 +1,3 @@
-/** Overlays stored rows with changes that are not written yet. */
 import { isKeyBefore, type Row, type RowRange } from '@troupe/persistence'
 import type { KeyRange } from '../record.ts'
 import type { Changes } from './entity-data.ts'
@@ -12,8 +11,8 @@ export interface Scan extends KeyRange {
 export type ReadRange = (range: RowRange) => Promise<readonly Row[]>
 
 /**
- * Iterates over the stored rows in `scan`, overlaid with `layers` of unwritten changes, oldest first. The layers are
- * copied, so later changes are not seen.
+ * Iterates over the stored rows in `scan`, with unwritten changes applied on top. `layers` holds those changes, oldest
+ * first. It is copied, so later changes are not seen.
  */
 export function mergedRows(
   scan: Scan,
@@ -37,7 +36,6 @@ async function* merge(
   const precedes = (a: string, b: string): boolean =>
     reverse ? isKeyBefore(b, a) : isKeyBefore(a, b)
   const puts = [...changes].filter((change): change is [string, string] => change[1] !== undefined)
-  // Sort backward, so that `pop` returns the next row.
   puts.sort(([a], [b]) => (precedes(a, b) ? 1 : -1))
   let { from, to, limit: left } = scan
   for (let size = FIRST_PAGE; left > 0 && isKeyBefore(from, to); size = PAGE_ROWS) {
@@ -72,5 +70,5 @@ export function isLastPage(page: readonly Row[], { limit, bytesMax }: RowRange):
 
 export const PAGE_ROWS = 1_000
 export const PAGE_BYTES: number = 1024 * 1024
-/** The rows in the first page. Few, because many loops end early. */
+/** The number of rows in the first page. It is small, because many loops end early. */
 const FIRST_PAGE = 100

@@ -11,7 +11,7 @@ export class RowCache implements Holder {
     this.#memory = memory
   }
 
-  /** Returns null for a row known to be absent, undefined on a miss. */
+  /** Returns null for a row known to be absent, or undefined on a cache miss. */
   get(path: string): string | null | undefined {
     const text = this.#values.get(path)
     if (text !== undefined) this.#memory.use(this.#holding, 'Cache', this.#bytes)

@@ -28,9 +28,8 @@ import { isLive, type Receipt, receiptOf } from './receipt.ts'
 import { isOverdue, Sessions } from './sessions.ts'
 
 export interface Capacity {
-  /** Whether the store and all members support rows. */
   readonly mayUseRows: boolean
-  /** Whether receipts may be stored in client sessions, which the entity's next owner must be able to read. */
+  /** Whether receipts may be stored in client sessions. Requires that the entity's next owner can read that format. */
   readonly mayUseClientSessions?: boolean
   /** The memory limit for the receipts of an entity that cannot use rows. */
   readonly resultBytesMax: number
@@ -43,7 +42,7 @@ export interface Run {
 }
 
 export interface Verdict {
-  /** The reply, sent once the entity is durable. */
+  /** The reply, to be sent once the entity's pending changes are stored. */
   readonly reply: Reply
   readonly needsWrite: boolean
   /** Set if a user's new call reused an idempotency key, so the stored reply needs an access check. */
@@ -54,10 +53,11 @@ export type HistoryWrite = Pick<Write, 'events' | 'forgetUpTo'> &
   Pick<EntityRecord, 'sessions' | 'forgotten' | 'clients' | 'hasReceipts' | 'receiptRows'>
 
 /**
- * Ensures that a call changes its entity at most once: decides whether it runs, and which receipt is kept. Pure.
+ * Ensures that a call changes its entity at most once, by keeping receipts (stored outcomes) for retries. Pure.
  *
- * For each call, one at a time: read its receipts unless `knows` is true, call `decide`, run the method if there is no
- * verdict, then call `conclude` and `forget`. The receipt must be in the same write as the method's change.
+ * Handle one call at a time: read its receipts unless `knows` returns true, and call `decide`. If that returns no
+ * verdict, run the method and call `conclude`. Finally call `forget`. The receipt must be in the same write as the
+ * method's change.
  */
 export class CallHistory {
   readonly #entity: string
@@ -96,7 +96,6 @@ export class CallHistory {
     return Math.min(this.#log?.earliest ?? Infinity, this.#rows?.earliest ?? Infinity)
   }
 
-  /** The estimated memory of the receipts and results, including overhead. */
   get bytes(): number {
     const log = this.#log
     const others = 8 * (this.#clients?.bytes ?? 0) + (this.#rows?.bytes ?? 0)
@@ -107,7 +106,7 @@ export class CallHistory {
     return Math.max(this.#sessions.lastExpiry(), this.#clients?.lastExpiry ?? -Infinity)
   }
 
-  /** When the first result in a client session expires. Any later write erases it. */
+  /** When the first result in a client session expires. The next write after that time erases the result. */
   get clientResultsEndAt(): number {
     return this.#clients?.firstResultExpiry ?? Infinity
   }
@@ -120,7 +119,6 @@ export class CallHistory {
     return this.#clients.lastExpiry >= now
   }
 
-  /** Returns the ids of the receipts that `decide` needs for `call`. */
   idsOf(call: Call, now: number): string[] {
     const { key, attemptKey } = call
     const ids = key === undefined ? [] : [seriesOf(key.id) ?? key.id]
@@ -169,7 +167,7 @@ export class CallHistory {
     return known?.reply && this.conclude(call, { reply: known.reply, hasChanged: false }, now)
   }
 
-  /** Records a method's outcome, so that retries get the same reply. */
+  /** Records a method's outcome for retries of `call`, and returns the reply to send. */
   conclude(call: Call, { reply, hasChanged, reach }: Run, now: number): Verdict {
     if (reply.type === 'Retry') return { reply, needsWrite: false }
     if (kindOf(call) === 'Send') return this.#concludeSend(call.key as CallKey, reply, now)
@@ -200,8 +198,8 @@ export class CallHistory {
   }
 
   /**
-   * Returns the expiry of an expired failure receipt for this call's key, if pending work still keeps it. The failed
-   * run's nested calls then still have receipts too, so the new run must give its nested calls different ids.
+   * Returns when the stored failure for this call's key expired, if pending work still keeps its receipt. The receipts
+   * of the failed run's nested calls then also remain, so a new run must use different nested call ids.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
     const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
@@ -224,8 +222,8 @@ export class CallHistory {
   }
 
   /**
-   * Erases the log's expired receipts. Returns the receipts, from the log and `heldRows`, whose `holder` must be asked
-   * whether it still needs them. `heldRows` come from `ReceiptRows.sweep`, and must be loaded.
+   * Erases the log's expired receipts. Returns the receipts that are due for a check, in which their `holder` entity is
+   * asked whether it still needs them. `heldRows` are the ids from `ReceiptRows.sweep`, and must be loaded.
    */
   sweep(heldRows: readonly string[], now: number): Receipt[] {
     const held: Receipt[] = []
@@ -261,8 +259,8 @@ export class CallHistory {
   }
 
   /**
-   * Tries to store the receipt in a client session. Only first attempts with ordinary timeouts qualify, because
-   * sessions are few and each lasts until its last receipt expires.
+   * Tries to store the receipt in a client session. Only first attempts with ordinary timeouts qualify, because an
+   * entity has few sessions, and a long-lived receipt would keep one occupied.
    */
   #addToClient(call: Call, receipt: Receipt, now: number): boolean {
     if (receipt.until > now + CLIENT_SESSION_MS) return false
@@ -272,8 +270,8 @@ export class CallHistory {
   }
 
   /**
-   * Moves receipts from client sessions to the log, even if it is full, because receipt rows must not change during a
-   * lookup.
+   * Moves receipts from client sessions to the log, even if the log is full. Rows cannot be used, because a row lookup
+   * may be in progress.
    */
   #downgrade(now: number): void {
     const log = (this.#log ??= new ReceiptLog([], now))
@@ -282,8 +280,8 @@ export class CallHistory {
   }
 
   /**
-   * Returns the `forgotten` deadline to store for releases up to 0.3.0. They cannot read client sessions, so it is
-   * raised to make them refuse those clients' retries.
+   * Returns the `forgotten` deadline to store for releases up to 0.3.0. Those releases cannot read client sessions, so
+   * the deadline is raised to make them refuse retries of the calls in those sessions.
    */
   #forgottenByReleased(): number | undefined {
     const { forgotten } = this.#sessions
@@ -319,8 +317,8 @@ export class CallHistory {
   }
 
   /**
-   * Stores a send's receipt even if nothing changed, because a duplicate that arrives after later sends might change
-   * something.
+   * Stores a successful send's receipt even if the method changed nothing, because a duplicate that arrives after later
+   * sends might change something.
    */
   #concludeSend(key: CallKey, reply: Outcome, now: number): Verdict {
     if (reply.type === 'Failure') return { reply, needsWrite: false }
@@ -347,7 +345,10 @@ export class CallHistory {
     return isLive(receipt, now) ? receipt : undefined
   }
 
-  /** Stores a receipt where it already is. A new one goes into the log, or into a row if the log is full. */
+  /**
+   * Updates a receipt in place. A new receipt goes into the log, or into a row if the log is full and rows are
+   * available.
+   */
   #put(receipt: Receipt, now: number): void {
     const log = this.#log
     const isRow =
@@ -397,18 +398,18 @@ function refusal(code: TroupeErrorCode, message: string): Verdict {
   return { reply: toFailure(new TroupeError(code, message)), needsWrite: false }
 }
 
-/** Returns the id of the receipt row for a result too large for its caller's session. */
+/** Returns the id of the receipt row that holds a result that did not fit in its caller's session. */
 function resultId({ caller, sequence }: Call): string {
   return `result:${caller}.${sequence}`
 }
 
-/** The size beyond which the receipt log and the sessions each overflow into rows. */
+/** The size limit of the receipt log, and separately of the callers' sessions. Beyond it, they overflow into rows. */
 export const INLINE_BYTES_MAX: number = 256 * 1024
 /** Results up to this length stay in their caller's session, and never move to a row. */
 const SESSION_RESULT_LENGTH = 256
-/** The most receipts in a log that cannot overflow into rows. */
+/** The maximum number of receipts in a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000
 /** The longest receipt lifetime in a client session: the default call timeout, plus clock skew. */
 const CLIENT_SESSION_MS = CALL_TIMEOUT_MS + 4 * SKEW_MS
-/** How long a released receipt stays, because a node with a slow clock may still accept a duplicate of its send. */
+/** How long a receipt is kept after its release, because a node with a slow clock may still accept a duplicate send. */
 const RELEASED_MS = CALL_TIMEOUT_MS + 2 * SKEW_MS

@@ -4,8 +4,8 @@ import type { StoredClient, StoredResult } from '../record.ts'
 import type { Receipt } from './receipt.ts'
 
 /**
- * The receipts of clients that number their calls. They are stored in the entity's record and dropped once
- * acknowledged, so they cost no event or row. Pure.
+ * The receipts of clients that number their calls. These receipts are stored in the entity's record until the client
+ * acknowledges them, so they need no event or row. Pure.
  */
 export class ClientSessions {
   bytes = 0
@@ -25,7 +25,6 @@ export class ClientSessions {
     return last
   }
 
-  /** The earliest expiry of a session with a nonempty result, or Infinity. */
   get firstResultExpiry(): number {
     let first = Infinity
     for (const { until, results } of this.#sessions.values())
@@ -41,7 +40,7 @@ export class ClientSessions {
     return session && result && { id, until: session.until, value: result[2] }
   }
 
-  /** Whether the client has acknowledged this id, making a request with it a late duplicate. */
+  /** Whether the client has acknowledged the reply to call `id`. If so, a request with this id is a late duplicate. */
   isAcknowledged(id: string): boolean {
     const number = numberIn(id)
     return (
@@ -64,7 +63,7 @@ export class ClientSessions {
     return true
   }
 
-  /** Removes and returns the receipts, but remembers which calls were acknowledged. */
+  /** Removes and returns the receipts, but keeps the acknowledgements. */
   takeReceipts(): Receipt[] {
     const receipts: Receipt[] = []
     for (const [session, { until, results }] of this.#sessions) {
@@ -112,7 +111,9 @@ interface Session {
   readonly results: Map<number, StoredResult>
 }
 
-/** Parses the sequence number in a client's call key. Returns undefined for users' keys, which have an extra prefix. */
+/**
+ * Parses the sequence number in a client's call key. Returns undefined for other keys, including those of end users.
+ */
 function numberIn(keyId: string): CallNumber | undefined {
   return keyId.startsWith(CLIENT_KEY) ? parseCallId(keyId.slice(CLIENT_KEY.length)) : undefined
 }
@@ -121,7 +122,7 @@ function bytesOf([, , value]: StoredResult): number {
   return sizeOf(value) + 16
 }
 
-// Small limits, because every write of the entity includes its sessions.
+// These limits are small, because every write of the entity includes its client sessions.
 const SESSIONS_MAX = 8
 const RESULT_LENGTH_MAX = 512
 const BYTES_MAX = 8 * 1024

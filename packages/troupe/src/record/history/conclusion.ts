@@ -16,7 +16,6 @@ import {
 export interface Reach {
   /** The method read `self.callId`, and may have passed it to another service. */
   readonly hasReadCallId: boolean
-  /** The method used `self.call`. */
   readonly hasCalled: boolean
   /** A nested call may have changed an entity. */
   readonly hasNestedChange: boolean
@@ -52,7 +51,8 @@ export function conclusionOf(
   const isApplied = hasChanged || (reach !== undefined && hasLastingEffect(call, reply, reach))
   if (!isApplied) {
     const isSmall = sizeOf(toStored(reply)) <= READ_LENGTH_MIN
-    // Store a retry's outcome: another attempt may still arrive, and must not succeed after the caller was refused.
+    // Store the outcome of a retry, except for a large result. Another attempt may still arrive, and must not succeed
+    // after the caller has received a failure.
     const isStored = call.isRetry && (reply.type === 'Failure' || isSmall)
     if (!isStored) return isSmall ? VOLATILE : FORGOTTEN
   }
@@ -75,14 +75,14 @@ export function isKeyedByUser(call: Call): boolean {
   return call.user !== undefined && kindOf(call) === 'Idempotent'
 }
 
-/** Whether a run that left its entity unchanged must not be repeated under the same id. */
+/** Whether a method run must not be repeated under the same call id, although it left its own entity unchanged. */
 function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
   const isResult = reply.type === 'Result'
   if (kindOf(call) === 'Client')
     return call.user !== undefined && (reach.hasNestedChange || reach.hasReadCallId)
   if (call.user !== undefined && isResult && reach.hasReadCallId)
     return kindOf(call) === 'Idempotent'
-  // A run with nested calls may have changed other entities, and a second run could call different ones.
+  // Nested calls may have changed other entities, and a second run of the method could call different entities.
   return (
     reach.hasCalled &&
     (isResult ? kindOf(call) === 'Idempotent' : reach.keepsFailures && isKeyed(call))
@@ -90,9 +90,9 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
 }
 
 /**
- * Returns a receipt's expiry. An end user can deliberately resend a call id, so such ids are kept for a day. Receipts
- * of users' calls and of failures outlive those of their nested calls; otherwise a second run would skip the nested
- * calls.
+ * Returns a receipt's expiry. An end user can deliberately resend a call id, so such ids are kept for a day. The
+ * receipt of a user's call or of a failure must outlive the receipts of its nested calls, or a second run would skip
+ * those calls.
  */
 function retainedUntil(call: Call, reply: Outcome, reach: Reach, now: number): number {
   const { until } = call.key as CallKey
@@ -114,8 +114,8 @@ const STORED_REPLY: Conclusion = {
   attemptReceipt: undefined,
 }
 /**
- * How much longer a receipt is kept to outlive its nested calls' receipts. With default timeouts, each nesting level
- * needs about two minutes.
+ * The extra lifetime that lets a receipt outlive the receipts of its nested calls. With default timeouts, each nesting
+ * level needs about two minutes.
  */
 const NESTED_MARGIN_MS = 15 * 60_000
 /** If a call had no effect, a result longer than this is not kept for retries. */

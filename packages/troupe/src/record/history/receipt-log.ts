@@ -6,16 +6,15 @@ import { expiryOf, isLive, type Receipt } from './receipt.ts'
 /**
  * Receipts stored as events, and all held in memory (format 1). Pure.
  *
- * A write appends new receipts and drops the oldest events once they expire, so its cost is independent of the log's
- * size. A long-lived receipt would block that trimming, so whenever the log doubles, later writes gradually copy the
- * live receipts to the end.
+ * A write appends new receipts and drops the oldest events once they expire, so its cost does not usually depend on the
+ * log's size. A long-lived receipt would keep its event from being dropped. So whenever the log doubles, writes
+ * gradually copy the live receipts to its end.
  */
 export class ReceiptLog {
   bytes = 0
   /** No stored receipt expires before this time. */
   earliest: number = Infinity
   readonly #receipts = new Map<string, Receipt>()
-  /** Each event's receipts, by revision, oldest first. */
   readonly #events = new Map<number, readonly Receipt[]>()
   readonly #unwritten = new Map<string, Receipt>()
   /** The number of receipts in `#events`, including expired and replaced ones. */
@@ -115,7 +114,7 @@ export class ReceiptLog {
     this.#receipts.set(receipt.id, receipt)
   }
 
-  /** Whether the receipt is still needed. Drops it from memory if it has expired. */
+  /** Checks whether the receipt is still needed. Drops it from memory if it has expired. */
   #keep(receipt: Receipt, now: number): boolean {
     const { id } = receipt
     if (this.#receipts.get(id) !== receipt) return false
@@ -138,7 +137,7 @@ export function bytesOf({ id, value }: Receipt): number {
 }
 
 const EVENT_RECEIPTS = 32
-/** A sweep rewrites a log up to this size. From a larger log, it drops only the oldest expired events. */
+/** A sweep rewrites the whole log if it is at most this large. Otherwise it drops only the oldest expired events. */
 const REWRITE_BYTES_MAX = 1024 * 1024
-/** Limits receipts copied per write. Large enough to rewrite a log of `REWRITE_BYTES_MAX` in one write. */
+/** Limits the receipts copied per write. The limit lets one write copy a whole log of `REWRITE_BYTES_MAX`. */
 const COPIES_MAX = 30_000

@@ -7,10 +7,10 @@ import { expiryOf, type Receipt } from './receipt.ts'
  * Receipts stored as rows (format 2). Memory holds only unwritten changes, and receipts looked up for the next calls.
  * Pure.
  *
- * A Bloom filter of stored ids spares most new calls the lookup. After the entity loads, the filter is unused until the
- * existing rows have been scanned into it, one page every few lookups.
+ * A Bloom filter of the stored ids lets most new calls skip the lookup. After the entity loads, the filter is unused
+ * until all existing rows have been scanned into it.
  *
- * Lookups and sweeps must not overlap each other or a change.
+ * Lookups, sweeps and changes must not overlap.
  */
 export class ReceiptRows {
   /** No receipt expires before this time. Undefined when there are no rows. */
@@ -20,7 +20,7 @@ export class ReceiptRows {
   #unwritten = new Map<string, Change>()
   #writing: ReadonlyMap<string, Change> | undefined
   #filter = new IdFilter()
-  /** The row key at which filling the Bloom filter resumes; undefined once it is complete. */
+  /** The row key at which the scan that fills the Bloom filter resumes; undefined once the scan is complete. */
   #unscanned: string | undefined
   /** The number of receipts erased or replaced since the Bloom filter was created. */
   #outdated = 0
@@ -35,7 +35,10 @@ export class ReceiptRows {
     return this.#filter.bytes
   }
 
-  /** Counts a store lookup. Periodically returns a row range to pass to `scanned`, which fills the Bloom filter. */
+  /**
+   * Counts a store lookup. While the Bloom filter is incomplete, periodically returns a row range to read and pass to
+   * `scanned`.
+   */
   nextScan(): KeyRange | undefined {
     if (this.#unscanned === undefined || ++this.#lookups % LOOKUPS_PER_SCAN !== 0) return undefined
     return { from: this.#unscanned, to: EXPIRIES.to }
@@ -91,8 +94,9 @@ export class ReceiptRows {
   }
 
   /**
-   * Erases the expired receipts in `page`, the first page of `EXPIRIES`, which must be read with no unwritten changes.
-   * Returns the ids of receipts whose `checkAt` has passed: look them up, and `put` each again.
+   * Erases the expired receipts in `page`, which must be the first page of `EXPIRIES`, read while no changes were
+   * unwritten. Returns the ids of receipts whose `checkAt` has passed. The caller must look these up and `put` them
+   * again.
    */
   sweep(page: readonly Row[], isLastPage: boolean, now: number): string[] {
     // Rebuild the Bloom filter, which cannot remove ids. This is safe here, because there are no unwritten changes.
@@ -159,11 +163,11 @@ function expiryKey(row: string, receipt: Receipt): string {
 
 export const EXPIRIES: KeyRange = rowsOf('x')
 const RECEIPTS = rowsOf('c')
-/** The most receipt ids that one `sweep` returns. Few, because each may have a 1 MiB result. */
+/** The limit on receipt ids that one `sweep` returns. It is low, because each receipt may hold a 1 MiB result. */
 const HELD_MAX = 32
 /**
- * One page of rows is scanned into the Bloom filter per this many lookups. So a quiet entity never scans, and a busy
- * one scans faster than it adds rows.
+ * The number of lookups per page of rows scanned into the Bloom filter. A quiet entity thus rarely scans, and a busy
+ * entity scans faster than it adds rows.
  */
 const LOOKUPS_PER_SCAN = 8
 const EMPTY = new Uint8Array(0)

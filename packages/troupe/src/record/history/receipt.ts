@@ -5,12 +5,11 @@ export interface Receipt extends CallKey {
   readonly value: StoredOutcome
 }
 
-/** Checks that a receipt is unexpired. One with a `holder` lasts until it is released. */
+/** Checks that a receipt has not expired. A receipt with a `holder` does not expire until it is released. */
 export function isLive(receipt: Receipt | undefined, now: number): receipt is Receipt {
   return receipt !== undefined && (receipt.until >= now || receipt.holder !== undefined)
 }
 
-/** Returns when to erase the receipt, or to ask its `holder` whether it is still needed. */
 export function expiryOf({ checkAt, until }: Receipt): number {
   return checkAt ?? until
 }

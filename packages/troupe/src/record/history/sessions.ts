@@ -10,11 +10,11 @@ import {
 import type { EntityRecord, StoredSession } from '../record.ts'
 
 /**
- * Deduplicates the retries of calling nodes. Each call acknowledges its node's finished calls, so an entity keeps only
- * unacknowledged replies. Pure.
+ * Deduplicates retried calls, with one session per calling node. Each call acknowledges the replies that its node has
+ * received, so the entity keeps only unacknowledged replies. Pure.
  */
 export class Sessions {
-  /** Approximate characters of the replies. */
+  /** The approximate total length of the kept replies. */
   bytes = 0
   readonly #sessions = new Map<string, Session>()
   #forgotten: number | undefined
@@ -36,7 +36,9 @@ export class Sessions {
     return this.#forgotten
   }
 
-  /** Returns the earlier reply to `call`; `Expired` if it may have been dropped; undefined for a new call. */
+  /**
+   * Returns the earlier reply to `call`, `Expired` if that reply may have been dropped, or undefined for a new call.
+   */
   find(call: Call, now: number): Known | 'Expired' | undefined {
     const session = this.#sessions.get(call.caller)
     const known = session?.replies.get(call.sequence)
@@ -44,8 +46,8 @@ export class Sessions {
     const isExpired =
       call.sequence < (session?.floor ?? 0) ||
       isOverdue(call, now) ||
-      // The retry may belong to a dropped session, even before its deadline if the node that dropped it had a wrong
-      // clock.
+      // The retry may belong to a dropped session. A node with a wrong clock can drop a session before the call's
+      // deadline.
       (call.isRetry && call.deadline <= (this.#forgotten ?? -Infinity))
     return isExpired ? 'Expired' : undefined
   }

@@ -10,7 +10,6 @@ export function afterFailure(work: Retried, reason: string, now: number, jitter:
   return { dueAt: now + backoffMs(failures, jitter), failures, lastError: reason.slice(0, 300) }
 }
 
-/** Returns how long to postpone work that was running during `crashes` crashes. */
 export function crashPauseMs(crashes: number): number {
   return crashes < 2 ? 0 : Math.min(10_000 * 5 ** (crashes - 2), PAUSE_MS_MAX)
 }
@@ -18,15 +17,15 @@ export function crashPauseMs(crashes: number): number {
 /**
  * Stops one entity's reminders and sends from crashing node after node. Pure.
  *
- * Work that is on time just runs. Work that a new owner finds overdue may have crashed the previous owner, so its
- * attempt is stored before it runs. An owner that finds a stored attempt counts a crash, making that work a suspect.
- * From the second crash, a suspect is postponed increasingly, and a node runs such suspects one at a time, to identify
- * the culprit.
+ * Work that is overdue when the entity loads may have crashed the previous node, so its attempt is stored before it
+ * runs. If the next load finds that stored attempt, it counts a crash and marks the work as a suspect. After two
+ * crashes, a suspect is postponed for increasing periods. A node runs such suspects one at a time, to identify the
+ * culprit.
  */
 export class Attempts {
   #running: string | undefined
   #suspects: Suspect[]
-  /** Set after a crash: every overdue attempt is then stored, not only the first. */
+  /** Set after a crash. Every overdue attempt is then stored before it runs, not only the first. */
   #isCareful = false
 
   /** `isReload` means that this same actor loaded the entity last time, which rules out a crash. */
@@ -38,8 +37,8 @@ export class Attempts {
   }
 
   /**
-   * Checks whether this work must run apart from other suspects. A single crash probably had another cause, so that
-   * takes two.
+   * Checks whether this work must run apart from other suspects. This requires two crashes, because a single crash
+   * probably had another cause.
    */
   mustRunAlone(callId: string): boolean {
     const suspect = this.#find(callId)
@@ -47,14 +46,13 @@ export class Attempts {
   }
 
   /**
-   * Checks whether to store an attempt before it runs, to detect a crash. Storing the first overdue attempt suffices:
-   * if a later one crashes the node, the next owner finds the stored attempt, or runs the culprit first.
+   * Checks whether to store an attempt before it runs, to detect a crash. Storing the first overdue attempt suffices.
+   * If later work crashes the node, the next owner either finds the stored attempt or runs that later work first.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
     return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))
   }
 
-  /** Records that the crash guard blamed this work for an incident at `at`. */
   blamed(callId: string, at: number, now: number): void {
     const suspect = this.#find(callId)
     if (suspect?.blamedAt === at) return
@@ -71,8 +69,8 @@ export class Attempts {
   }
 
   /**
-   * Records that the attempt ended without a crash. After a failure, the work need not run alone, but keeps its crash
-   * count, because it may not have reached the crashing code.
+   * Records that the attempt ended without a crash. Failed work no longer needs to run alone. It keeps its crash count,
+   * because it may have failed before reaching the code that crashes.
    */
   end(callId: string, hasSucceeded: boolean): void {
     this.#running = undefined
@@ -108,9 +106,9 @@ export class Attempts {
 }
 
 export const BACKOFF_MS_MAX = 300_000
-/** The crash count for work first blamed by the crash guard, which postpones it about four minutes. */
+/** The minimum crash count of work that the crash guard has blamed. It postpones the work by about four minutes. */
 export const BLAMED_CRASHES = 4
 export const PAUSE_MS_MAX: number = 6 * 3_600_000
-/** A crash record is dropped this long after its work became due, because the work was presumably canceled. */
+/** A crash record is dropped this long after its `notBefore`, because the work was presumably canceled. */
 const KEPT_MS = 24 * 3_600_000
 const SUSPECTS_MAX = 64

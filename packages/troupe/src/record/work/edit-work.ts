@@ -26,9 +26,11 @@ export interface StoredWork {
 export interface Edit {
   readonly record: EntityRecord
   readonly rows: readonly RowChange[]
-  /** When the remaining work is due; Infinity if there is none. */
   readonly dueAt: number
-  /** The edited reminder, send or task. Undefined if this entity, as a send's target, held only its crash count. */
+  /**
+   * The edited reminder, send or task. Undefined if this entity is a send's target, and stored only the crash count of
+   * that send.
+   */
   readonly work: Reminder | StoredSend | StoredTask | undefined
 }
 
@@ -84,8 +86,8 @@ interface EditedSends {
 }
 
 /**
- * Edits a send stored inline in the record. Sends keep their order, so a retry applies to the first send to that
- * target.
+ * Edits a send that is stored in the record itself. Sends are delivered in order, so a retry also makes earlier sends
+ * to the same target due.
  */
 function editInline(
   { outbox = [] }: EntityRecord,
@@ -124,7 +126,7 @@ function editParcels(
       rows.push({ type: 'Put', key: first.key, bytes: toBytes({ ...first.parcel, dueAt: 0 }) })
       return { send, parts: { sendRows: { ...summary, dueAt: now } } }
     }
-    // The row's retry state belongs to its first send, so reset it if that send is dropped.
+    // The row's retry state belongs to the row's first send, so reset the state if that send is dropped.
     const left = {
       type,
       id,

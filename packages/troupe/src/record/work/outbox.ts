@@ -18,10 +18,9 @@ import {
 } from '../record.ts'
 import { afterFailure } from './attempts.ts'
 
-/** An uncommitted send. It gets its id at commit. */
 export interface NewSend extends Target, Omit<Send, 'callId'> {}
 
-/** Sends to one target that travel together. Report the outcome to `finished`. */
+/** Sends to one target that travel together. Report the outcome to `Outbox.finished`. */
 export interface Batch extends Target {
   readonly sends: readonly [Send, ...Send[]]
   /** Whether the sending entity's previous owner may already have attempted the batch. */
@@ -40,9 +39,9 @@ export interface Release extends Target {
 /**
  * One entity's unconfirmed sends: a queue per target, each with at most one batch in flight. Pure.
  *
- * A few sends are stored in the entity's record, each with its own receipt at the target, as release 0.2.0 expects.
- * More are stored as rows, one per `Parcel`. Sends added after that get sequence numbers, so their target stores one
- * receipt for all.
+ * While there are few sends, they are stored in the entity's record, and the target keeps a receipt for each, as
+ * release 0.2.0 expects. A larger outbox is stored as rows, one per `Parcel`. New sends then get sequence numbers, so
+ * that the target needs only one receipt for the whole series.
  */
 export class Outbox {
   count = 0
@@ -51,20 +50,18 @@ export class Outbox {
   /** The queues that have durable sends and no batch in flight, by due time. */
   readonly #waiting = new Heap<Queue>()
   #inFlight = 0
-  /** Slow batches, which do not count toward `IN_FLIGHT_MAX`. */
   readonly #slow = new Set<Batch>()
-  /** The summary of the stored sends, until their rows are read. They precede all sends in memory. */
+  /** The summary of the sends in unread rows; undefined once they are read. These sends precede all sends in memory. */
   #unread: OutboxSummary | undefined
   /** The parcels that the next write changes; undefined unless sends are stored as rows. */
   #dirty: Set<Parcel> | undefined
   #nextParcel = 0
   /**
-   * Parcels numbered below `#closedBelow` have entered a write and take no more sends; those below `#storedBelow` are
-   * durable.
+   * Parcels numbered below `#closedBelow` are part of a write, and accept no more sends. Parcels below `#storedBelow`
+   * are durable.
    */
   #closedBelow = 0
   #storedBelow = 0
-  /** Queues whose first send is not durable yet. */
   #unstored: Queue[] = []
   #deliveredSinceWrite = 0
   #releases: Release[] = []
@@ -108,7 +105,7 @@ export class Outbox {
     return this.#inFlight > 0
   }
 
-  /** When a batch is next due, or the rows must be read. */
+  /** When the next batch is due, or when the stored rows must be read. */
   get dueAt(): number {
     if (this.#unread !== undefined) return this.#queues.size > 0 ? 0 : this.#unread.dueAt
     if (this.#inFlight - this.#slow.size >= IN_FLIGHT_MAX) return Infinity
@@ -116,8 +113,8 @@ export class Outbox {
   }
 
   /**
-   * Whether to write now, to remove delivered sends. Each write repeats all inline sends, so a long list waits until a
-   * fifth is delivered.
+   * Whether to write now, to remove delivered sends. Each write repeats all sends stored in the record, so while
+   * batches are in flight, such a write waits until a fifth of the sends are delivered.
    */
   get needsWrite(): boolean {
     const delivered = this.#deliveredSinceWrite
@@ -135,7 +132,9 @@ export class Outbox {
     )
   }
 
-  /** Returns the ids of all loaded sends and their series, including delivered ones not yet removed by a write. */
+  /**
+   * Returns the call ids and series ids of all loaded sends, including delivered sends that no write has removed yet.
+   */
   ids(): string[] {
     const waiting = this.all().flatMap(({ callId }) => [callId, seriesOf(callId) ?? callId])
     return [...waiting, ...this.#releases.flatMap(({ keys }) => keys)]
@@ -177,7 +176,6 @@ export class Outbox {
     this.#offerStored(now)
   }
 
-  /** Marks the due batches as in flight, and returns them. */
   start(now: number): Batch[] {
     const batches: Batch[] = []
     while (this.#unread === undefined && this.dueAt <= now) {
@@ -193,7 +191,7 @@ export class Outbox {
         if (sends.length > 0 && !(fits && parcel.series === series)) break
         sends.push(...parcel.sends)
       }
-      // After a failure, retry one send only: the rest would probably be wasted.
+      // After a failure, retry only the first send, because sending the rest would probably be wasted.
       sends.length = retry.failures ? 1 : Math.min(sends.length, queue.sendsMax)
       this.#inFlight++
       batches.push({
@@ -246,7 +244,7 @@ export class Outbox {
     return first.retry
   }
 
-  /** Returns when to wake the entity: for a retry, or in case its node stops mid-attempt. */
+  /** Returns when to wake the entity, either to retry a send or to resume delivery if this node stops. */
   wakeAt(now: number): number {
     // Round to seconds, so that most writes leave the store's index unchanged.
     const recoveryAt = Math.ceil(now / RECOVERY_MS + 1) * RECOVERY_MS
@@ -342,7 +340,7 @@ export class Outbox {
       if (parcel.sends.length === 0) parcels.shift()
     }
     if (series !== undefined && !parcels.some((parcel) => parcel.series === series)) {
-      // Start a new series for later sends, because the target's receipt for this one is about to expire.
+      // Start a new series for later sends, because the target's receipt for the finished series is about to expire.
       if (queue.series === series) queue.series = undefined
       keys.push(series)
     }
@@ -379,13 +377,16 @@ interface Queue extends Target {
   parcels: Parcel[]
   series: string | undefined
   lastNumber: number
-  /** Limits the next batch after a target applied only part of one, because it is slow or runs release 0.2.0. */
+  /**
+   * The limit on sends in the next batch. Lowered after a target applied only part of a batch, as a slow target or one
+   * on release 0.2.0 does.
+   */
   sendsMax: number
   /** Whether the app's `setup` added sends. Not stored. */
   hasSetup: boolean
 }
 
-/** Sends to one target that were stored by one write. */
+/** A group of sends to one target, added by the same write. */
 interface Parcel {
   readonly target: Target
   readonly number: number
@@ -437,7 +438,6 @@ export function checkOutboxSize(count: number, characters: number, entity: strin
   )
 }
 
-/** Throws OUTBOX_FULL if new plus undelivered sends exceed the limit. */
 function checkBacklog(count: number, characters: number, entity: string): void {
   if (count <= SENDS_MAX && characters <= CHARACTERS_MAX) return
   throw new TroupeError(
@@ -446,14 +446,17 @@ function checkBacklog(count: number, characters: number, entity: string): void {
   )
 }
 
-/** Beyond this many, sends are stored as rows. */
+/** With more than this many sends, the outbox is stored as rows. */
 export const INLINE_SENDS_MAX = 64
 const INLINE_CHARACTERS_MAX = 64 * 1024
 export const SEND_ROWS: KeyRange = rowsOf('s')
 const SENDS_MAX = 10_000
 const CHARACTERS_MAX = 8 * 1024 * 1024
 const PARCEL_SIZE_MAX = 32 * 1024
-/** A batch's limit in characters. Even at three bytes each, it fits in one message. */
+/**
+ * A batch's limit in characters, which only a single large send can exceed. Even at three bytes per character, a full
+ * batch fits in one message.
+ */
 const BATCH_SIZE_MAX = 300 * 1024
 const IN_FLIGHT_MAX = 128
 const RECOVERY_MS = 1_000

@@ -18,15 +18,15 @@ export type ReminderChanges = ReadonlyMap<string, Reminder | undefined>
 /**
  * One entity's reminders, in the order in which they run. Pure.
  *
- * A few are stored in the entity's record. More become rows, indexed by queue and due time, and read by page as they
- * fall due. Replacing an unread reminder leaves a stale index entry, which is deleted when its page is read.
+ * While there are few reminders, they are stored in the entity's record. Larger numbers are stored as rows, indexed by
+ * queue and due time, and read in pages as they fall due. Replacing an unread reminder leaves a stale index entry,
+ * which is deleted when its page is read.
  *
  * With another `Layout`, this class holds one task's runs instead.
  */
 export class Reminders {
   readonly #layout: Layout
   readonly #entries = new Map<string, Entry>()
-  /** The queues of first attempts, repeats and retries. */
   readonly #queues: readonly [Queue, Queue, Queue]
   /** The number of unread index entries, including stale ones. */
   #unreadCount = 0
@@ -34,7 +34,6 @@ export class Reminders {
   readonly #changed = new Set<string>()
   /** The ids of reminders that the next write changes; undefined unless reminders are stored as rows. */
   #dirty: Set<string> | undefined
-  /** Index entries that the next write deletes. */
   #stale: string[] = []
   #erasesRows = false
   /** The first `order` assigned since the entity was loaded. */
@@ -67,7 +66,7 @@ export class Reminders {
     return this.#entries.size
   }
 
-  /** Whether a retry is pending. Unread stale index entries cause false positives. */
+  /** Whether a retry may be pending. Stale index entries that are still unread cause false positives. */
   get mayHaveFailed(): boolean {
     return this.#queues[RETRIES].dueAt < Infinity
   }
@@ -77,7 +76,7 @@ export class Reminders {
     return Math.min(this.freshAt, this.#queues[RETRIES].dueAt)
   }
 
-  /** The earliest due time, excluding retries. */
+  /** A lower bound on the reminders' due times, ignoring retries. */
   get freshAt(): number {
     return Math.min(this.#queues[FIRSTS].dueAt, this.#queues[REPEATS].dueAt)
   }
@@ -119,7 +118,7 @@ export class Reminders {
     return dueAt > now ? undefined : this.#queues.find((queue) => queue.dueAt === dueAt)?.first
   }
 
-  /** Returns the next reminder to run before a call that arrived at `arrivedAt`; never a retry. */
+  /** Returns the next reminder that must run before a call that arrived at `arrivedAt`. Retries are not considered. */
   before(arrivedAt: number, withRepeats: boolean): Reminder | undefined {
     const [firsts, repeats] = this.#queues
     const queue = withRepeats && repeats.dueAt < firsts.dueAt ? repeats : firsts
@@ -144,7 +143,10 @@ export class Reminders {
     return queue.unreadAt < Infinity ? queue.page(FULL_PAGE) : undefined
   }
 
-  /** Checks that a reminder is durable. It must not run before then, or a crash could lose its call id. */
+  /**
+   * Checks whether a reminder has been stored. An unstored reminder must not run, because a crash could lose its call
+   * id.
+   */
   isDurable(reminder: Reminder): boolean {
     return (this.#entries.get(reminderId(reminder))?.write ?? 0) <= this.#durableWrites
   }
@@ -169,8 +171,8 @@ export class Reminders {
   }
 
   /**
-   * Loads one index page. `values` are the reminder rows that its entries point to, read any time after the entity was
-   * loaded.
+   * Loads one index page. `values` are the reminder rows that the page's entries point to. They may have been read at
+   * any time since the entity was loaded.
    */
   read(page: Page, index: readonly Row[], values: readonly (Uint8Array | undefined)[]): void {
     const queue = this.#queues.find((each) => each.number === page.queue)
@@ -251,14 +253,17 @@ export class Reminders {
 export interface Layout {
   readonly rows: KeyRange
   readonly index: KeyRange
-  /** Beyond this many, entries are stored as rows. */
+  /** With more than this many entries, all are stored as rows. */
   readonly inlineMax: number
   readonly queueOf: (entry: Reminder) => QueueNumber
 }
 
 type QueueNumber = 0 | 1 | 2
 
-/** One queue of reminders by due time: those in memory, and the read position in its stored index. */
+/**
+ * One queue of reminders, ordered by due time. Holds the loaded reminders, and the read position in the queue's stored
+ * index.
+ */
 class Queue {
   readonly number: number
   readonly #index: KeyRange
@@ -276,7 +281,7 @@ class Queue {
     return Math.min(this.heap.first?.reminder.dueAt ?? Infinity, this.unreadAt)
   }
 
-  /** The earliest reminder; undefined if an unread one may precede it. */
+  /** The earliest reminder; undefined if the queue is empty or an unread reminder may be earlier. */
   get first(): Reminder | undefined {
     const entry = this.heap.first
     if (entry === undefined) return undefined

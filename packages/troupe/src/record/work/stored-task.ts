@@ -9,7 +9,7 @@ import { afterFailure, BLAMED_CRASHES, crashPauseMs, PAUSE_MS_MAX } from './atte
  * attempts; `since` is when the run began to wait or fail.
  */
 export interface StoredTask extends Reminder {
-  /** The latest attempt's number, stored before it runs. */
+  /** The latest attempt's number, stored before the attempt runs. */
   readonly attempt?: number | undefined
   /** The number of failures of `run`, which count toward the task's `attempts` limit. */
   readonly spent?: number | undefined
@@ -21,11 +21,14 @@ export interface StoredTask extends Reminder {
   readonly startedAt?: number | undefined
   /** The incarnation of the node that made the latest attempt. */
   readonly node?: string | undefined
-  /** The number of node crashes during this run. */
+  /** The crash count that determines the delay before the next attempt. A long attempt lowers it. */
   readonly crashes?: number | undefined
-  /** The number of crashes since an attempt last lasted an hour. Read it with `streakOf`. */
+  /** The number of consecutive crashes, which a long attempt resets. Read it with `streakOf`. */
   readonly streak?: number | undefined
-  /** The crashes in `streak`, weighted: a crash counts a quarter if the attempt committed after its first seconds. */
+  /**
+   * A weighted count of the crashes in `streak`. A crash counts 0.25 if the task committed after the attempt's first
+   * seconds, and 1 otherwise.
+   */
   readonly suspicion?: number | undefined
   /** The time of the last crash guard report included in `crashes`. */
   readonly blamedAt?: number | undefined
@@ -45,7 +48,10 @@ export function begun(task: StoredTask, attempts: number, node: string, now: num
   return { ...task, attempt, node, startedAt: now, dueAt: RUNNING, isFailed: undefined }
 }
 
-/** Records that `run` or the `failed` handler threw. After the last attempt, the handler is due immediately. */
+/**
+ * Records that `run` or the `failed` handler threw. If `run` has used its last attempt, the handler becomes due
+ * immediately.
+ */
 export function failed(
   task: StoredTask,
   attempts: number,
@@ -66,8 +72,8 @@ export function postponed(task: StoredTask, reason: string, { now, jitter }: Mom
 }
 
 /**
- * Marks the run as permanently failed. It stays due hourly, so that operators see it and a later app version can handle
- * it.
+ * Marks the run as permanently failed. It becomes due again every hour, so that operators see it and a later app
+ * version can handle it.
  */
 export function givenUp(task: StoredTask, now: number): StoredTask {
   return { ...task, isFailed: true, dueAt: now + REVISIT_MS }
@@ -81,12 +87,11 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
 }
 
 /**
- * Records a crash of the run's node, last alive at `aliveAt`, without using up an attempt. Repeated crashes postpone
- * the run, less so after long attempts. Jitter separates runs that crashed together.
+ * Records that the run's node crashed, without using up an attempt. The node was last alive at `aliveAt`. Repeated
+ * crashes postpone the run, less so after long attempts. Jitter separates runs that crashed together.
  *
- * A run that slowly exhausts memory resembles a healthy run on failing nodes, so the time between starts grows only
- * quadratically. Crashes count less if the run makes commits, which probably, but not certainly, bring it nearer
- * completion.
+ * The time between starts grows only quadratically, because a run that slowly exhausts memory looks like a healthy run
+ * on failing nodes. A crash counts less if the run was committing, because commits usually mean progress.
  */
 export function crashed(
   task: StoredTask,
@@ -113,24 +118,24 @@ export function crashed(
 }
 
 /**
- * Returns the number of consecutive crashes. Falls back to `crashes`, because release 0.4.0 does not maintain `streak`.
+ * Returns the number of consecutive crashes. Falls back to `crashes`, because nodes on release 0.4.0 do not set
+ * `streak`.
  */
 export function streakOf({ crashes, streak }: StoredTask): number {
   return crashes === undefined ? 0 : (streak ?? crashes)
 }
 
-/** Checks for `FAILING_STREAK` consecutive crashes; fewer probably had another cause. */
+/** Checks for at least `FAILING_STREAK` consecutive crashes. With fewer, the run is probably not their cause. */
 export function keepsCrashing(task: StoredTask): boolean {
   return streakOf(task) >= FAILING_STREAK
 }
 
-/** Returns until when the run counts as failing; 0 if it is healthy. */
+/** Returns the time until which the run counts as failing, or 0 if it is healthy. */
 export function failingUntil(task: StoredTask): number {
   if (task.failures === undefined && !keepsCrashing(task)) return 0
   return (task.startedAt ?? task.dueAt) + recoveryMs(keepsCrashing(task))
 }
 
-/** Records a failed attempt for a run that the crash guard blamed for a crash. */
 export function blamed(
   task: StoredTask,
   attempts: number,
@@ -154,14 +159,13 @@ export function retried(task: StoredTask, now: number): StoredTask {
 }
 
 /**
- * Whether an earlier attempt may have crashed its node. A failed attempt on another node counts, because its leftover
- * callbacks could have.
+ * Whether an earlier attempt may have crashed its node. This includes a failed attempt on another node, whose leftover
+ * callbacks may have caused a crash.
  */
 export function isSuspect(task: StoredTask, node: string): boolean {
   return task.crashes !== undefined || (task.failures !== undefined && task.node !== node)
 }
 
-/** Returns how long an attempt must last before its task no longer counts as failing. */
 export function recoveryMs(isAfterCrashes: boolean): number {
   return isAfterCrashes ? LONG_MS : RECOVERED_MS
 }
@@ -187,7 +191,7 @@ const REVISIT_MS = 3_600_000
 const RECOVERED_MS = 60_000
 const BRIEF_MS = 10_000
 const LONG_MS = 600_000
-/** Commits this early in an attempt may only announce its start, so they are ignored. */
+/** Commits in this opening period of an attempt do not count as progress, because they may only announce its start. */
 const OPENING_MS = 5_000
 const HEALTHY_MS = 3_600_000
 const FAILING_STREAK = 3

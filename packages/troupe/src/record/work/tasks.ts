@@ -10,8 +10,8 @@ export type TaskChanges = ReadonlyMap<string, ReadonlyMap<string, StoredTask | u
 /**
  * One entity's tasks. Pure.
  *
- * While a run is active or awaits a task slot, the entity holds a task lease: the store lists it as due shortly, and
- * writes keep postponing that time. So the scheduler wakes the entity only if its node stops writing, as after a crash.
+ * While a run is active or awaits a task slot, the entity holds a task lease: a due time in the near future, which its
+ * writes keep postponing. If the node crashes, that time passes, and the scheduler wakes the entity.
  */
 export class Tasks {
   readonly lanes: Map<string, Lane> = new Map()
@@ -49,17 +49,14 @@ export class Tasks {
     return [...this.lanes.values()].some((lane) => lane.active.size > 0 || lane.isWaiting)
   }
 
-  /** When a write must renew the task lease. */
   get renewAt(): number {
     return this.needsLease ? this.#leaseEndsAt - RENEWAL_MS : Infinity
   }
 
-  /** When a run must next be started, or read from the store. */
   get dueAt(): number {
     return Math.min(...Array.from(this.lanes.values(), ({ dueAt }) => dueAt))
   }
 
-  /** Returns when to wake the entity, as of the last `write`. */
   wakeAt(now: number): number {
     return Math.min(this.dueAt || now, this.needsLease ? this.#leaseEndsAt : Infinity)
   }
@@ -94,7 +91,7 @@ export class Tasks {
   write(now: number, rows: RowChange[]): TaskSummary | undefined {
     this.writes++
     this.#isAnswered = false
-    // Renew only after half the task lease, so that most writes leave the store's index unchanged.
+    // Renew the task lease only once half of it has passed, so that most writes leave the store's index unchanged.
     if (this.needsLease && this.#leaseEndsAt - now < LEASE_MS / 2)
       this.#leaseEndsAt = now + LEASE_MS
     const names: [string, ReminderSummary][] = []
@@ -121,26 +118,24 @@ export class Tasks {
   }
 
   /**
-   * Whether a change may still be stored by a write whose outcome is unknown. `writes` is `this.writes` at the time of
-   * the change.
+   * Whether a change is part of a write whose outcome is still unknown. `writes` is the value of `this.writes` when the
+   * change was made.
    */
   isInDoubt(writes: number): boolean {
     return this.writes > writes && !this.#isAnswered
   }
 }
 
-/** The runs of one task. Each task has its own queue, so that one without free task slots cannot delay others. */
+/** The runs of one task. Each task has its own queue, so that a task without free slots cannot delay other tasks. */
 export class Lane {
   readonly name: string
   readonly runs: Reminders
   /** The attempts running on this node, by `reminderId`. */
   readonly active: Map<string, StoredTask> = new Map()
   /**
-   * Whether the store lists attempts as running on the entity's previous owner. No run starts until `takeInherited` is
-   * called.
+   * Whether attempts were stored as running when the entity was loaded. No run starts until `takeInherited` is called.
    */
   isInherited: boolean
-  /** Whether a due run is queued for a task slot. */
   isWaiting = false
   /** No run starts before this time, because the task slot queue was full. */
   deferredUntil = 0
@@ -158,7 +153,7 @@ export class Lane {
     this.isInherited = this.runs.pageOf(RUNNING_QUEUE) !== undefined
   }
 
-  /** When the next run is due; 0 until the previous owner's attempts are taken over. */
+  /** When the next run is due; 0 until `takeInherited` has handled the attempts left by a previous owner. */
   get dueAt(): number {
     if (this.isInherited) return 0
     const { dueAt } = this.runs
@@ -166,7 +161,6 @@ export class Lane {
     return Math.max(dueAt, this.deferredUntil)
   }
 
-  /** Returns the page to read before `takeInherited` or `next`. */
   pageFor(now: number): Page | undefined {
     return this.isInherited ? this.runs.pageOf(RUNNING_QUEUE) : this.runs.pageFor(now, 'All')
   }
@@ -196,7 +190,7 @@ export class Lane {
   }
 }
 
-/** Throws if `changes` would exceed the limit on the runs of a task. `tasks` is undefined without stored runs. */
+/** Throws if `changes` would exceed `TASKS_MAX` runs of one task. */
 export function checkRunCounts(
   tasks: Tasks | undefined,
   changes: TaskChanges,

@@ -13,7 +13,7 @@ import {
 import { keepsCrashing, recoveryMs, type StoredTask, streakOf } from './stored-task.ts'
 import type { WorkItem } from '../../client/repair-reports.ts'
 
-/** Hashes a call id for use in the CLI, which would parse an id starting with `-` as an option. */
+/** Hashes a call id into an id for the CLI. A raw call id could start with `-`, and be parsed as an option. */
 export function workIdOf(callId: string): string {
   return `w${createHash('sha256').update(callId).digest('hex').slice(0, 15)}`
 }
@@ -32,7 +32,7 @@ export class WorkItems {
   readonly #turns = new Map<string, number>()
   readonly #sendAt: number
 
-  /** `sendAt` is the due time reported for untried sends, which store none. */
+  /** `sendAt` is the due time to report for sends that were never attempted, since they have no stored due time. */
   constructor(entity: Target, record: EntityRecord, sendAt: number) {
     this.#entity = entity
     this.#record = record

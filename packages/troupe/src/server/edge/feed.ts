@@ -2,7 +2,10 @@ import { type Crdt, formatDigest } from '@troupe/crdt'
 import { LayoutWriter } from '@troupe/crdt/wire'
 import { checkOf, type Cursor, type Delta } from '../../edge/protocol.ts'
 
-/** A client's position in one CRDT. Deltas come from the CRDT's change index, so nothing is queued. */
+/**
+ * Tracks how much of one CRDT a client has received. Deltas are built from the CRDT's change index, so nothing is
+ * queued.
+ */
 export class Feed {
   readonly #isDerived: boolean
   #cursor: Cursor | undefined
@@ -18,7 +21,8 @@ export class Feed {
   }
 
   next(value: Crdt, epoch: string): Pick<Delta, 'isReset' | 'state' | 'end'> {
-    // No digest for a derived set: each node numbers its elements independently, so equal digests prove nothing.
+    // Omit the digest of a derived set. Each node numbers the set's elements independently, so equal digests would not
+    // imply equal contents.
     const digest = this.#isDerived ? '' : formatDigest(value.digest)
     const since = this.#resumeAt(value, epoch, digest)
     writer.reset()
@@ -26,7 +30,8 @@ export class Feed {
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
     // Append layout metadata, such as key order, after the state, where older clients ignore it.
     writer.raw(writer.layout())
-    // A delta without changes is also the last, because the change index's final entries may have been pruned.
+    // Treat a delta without changes as the last delta, because the final entries of the change index may have been
+    // pruned.
     const isLast = changes >= value.changes || changes === (since ?? 0)
     this.#cursor = isLast
       ? { epoch, changes: value.changes, digest }

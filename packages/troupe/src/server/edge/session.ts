@@ -40,7 +40,10 @@ export class Session {
   readonly #hub: Hub
   readonly #peer: Peer
   readonly #channels = new Map<number, Channel>()
-  /** Pending replies, built only when sent so that they carry the latest state. */
+  /**
+   * Functions that build the pending replies. Each runs just before sending, so that its reply carries the latest
+   * state.
+   */
   readonly #due = new Map<Channel | 'control', () => ToClient>()
   #state: 'new' | 'authorizing' | 'open' | 'closed' = 'new'
   #access: EdgeAccess = false

@@ -44,7 +44,7 @@ export function acceptClients(node: RunningNode, server: Server, isLocal: boolea
   const accept = (socket: WebSocket, request: IncomingMessage): void => {
     const session = new Session(hub, {
       authorize: (token) => edge.authorize({ token, request }, node),
-      // Yields to the event loop, so that one large download does not delay the other clients.
+      // `setImmediate` yields to the event loop, so that one large download does not delay the other clients.
       send: (frame, onSent) => socket.send(frame, () => setImmediate(onSent)),
       close: (code, reason) => socket.close(code, reason),
     })

@@ -46,7 +46,9 @@ export function addActorRoutes(
 
 const MAY_FOLLOW_THROW = ['CALL_TIMED_OUT', 'ASK_TIMED_OUT', 'HANDLER_FAILED', 'NOT_DELIVERED']
 
-/** Finds the actor's exception in the timeline, because an ask's error lacks its text. */
+/**
+ * Describes the target actor's exception from the call timeline, because the error of a failed ask may not include it.
+ */
 async function failureSince(since: number, target: string, backend: Backend): Promise<string> {
   await backend.collectMessages?.()
   const { name, error } =
@@ -98,8 +100,8 @@ export async function keyReport(
       `no node has the key "${shortened(name)}"; the keys are: ${keys}`,
     )
   }
-  // Compare content hashes as well as digests: a node that joined after a value was mutated in place cannot detect that
-  // mutation.
+  // `digest` does not reflect in-place mutations, and a node that joined after a mutation does not report
+  // `changedInPlace`. So also compare `content`, a hash of the current values.
   const contents = new Set(replicas.flatMap((each) => each?.content ?? []))
   return {
     agree:

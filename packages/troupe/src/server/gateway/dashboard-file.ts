@@ -1,6 +1,5 @@
 import { readFile } from 'node:fs/promises'
 
-/** Reads a prebuilt dashboard file; undefined for unknown names. */
 export async function dashboardFile(
   name: string,
 ): Promise<{ readonly text: string; readonly type: string } | undefined> {

@@ -29,7 +29,7 @@ export function findRequestOf({ req }: Context): FindRequest {
     limit,
     after,
   } as FindRequest
-  // Validate before the request is passed to another process.
+  // Validate the request here, because the backend may pass it to another process.
   boundsOf(request)
   return request
 }

@@ -18,8 +18,8 @@ import {
 } from './http-replies.ts'
 
 /**
- * Serves an authorized entity call whose path needs no decoding, bypassing the router, which takes a third of a call's
- * time. Returns undefined for other requests.
+ * Serves a simple, authorized entity call without the router, which would take a third of the call's time. Returns
+ * undefined for requests that need the router.
  */
 export function serveCall(
   backend: Backend,
@@ -45,7 +45,10 @@ export function serveCall(
   )
 }
 
-/** Makes an entity call and builds its HTTP reply. `id` is a function, so that the headers are checked first. */
+/**
+ * Makes an entity call and builds its HTTP reply. `id` is a function, so that invalid headers are reported before an
+ * invalid id.
+ */
 export async function callReply(
   backend: Backend,
   request: IncomingMessage,
@@ -110,7 +113,7 @@ function attemptOf(headers: IncomingHttpHeaders): Attempt | undefined {
   return { callId: callId ?? randomUUID(), isRetry, deadline }
 }
 
-/** Reads the body, counting it toward the node's memory budget meanwhile. */
+/** Reads the request body. Its bytes count toward the node's memory budget while it is being read. */
 export async function bodyOf(request: IncomingMessage, backend: Backend): Promise<Buffer> {
   const chunks: Buffer[] = []
   let length = 0
@@ -163,7 +166,7 @@ function numberHeader(
   return text === undefined ? undefined : wholeNumber(String(text), name, max)
 }
 
-/** Decodes an idempotency key, percent-encoded because headers hold only ASCII. */
+/** Decodes an idempotency key. Clients percent-encode the key, because headers hold only ASCII. */
 function percentDecoded(text: string): string {
   try {
     return decodeURIComponent(text)

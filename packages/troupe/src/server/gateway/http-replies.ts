@@ -11,7 +11,7 @@ import type { Duration } from '../../duration.ts'
 /** The gateway's backend: one node, or the launcher in front of several. */
 export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
   call: RunningNode['callEncoded']
-  /** Returns the reason to shed a call under overload, if any. The launcher's backend has neither this nor `count`. */
+  /** Returns the reason to shed a call under overload, if any. The launcher's backend lacks this method and `count`. */
   refusalOf?: RunningNode['refusalOf']
   /** Counts buffered request bytes toward the node's memory budget. */
   count?(bytes: number): void
@@ -19,20 +19,22 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   hasFailed?(): boolean
   isReady(): boolean
   isCutOff?(): boolean
-  /** The roles that the app needs and no member has. */
   missingRoles?(): readonly string[]
   /** Explains why the node is not ready, if the deploy order may be the cause. */
   deployProblem?(): string | undefined
   now(): number
   metrics(): Promise<string>
   gather(query: Query): Promise<readonly NodeAnswer[]>
-  /** Injects a fault, and resolves with the node's name. */
+  /**
+   * Injects a fault, under `troupe dev` only. Resolves with the affected node's name, or undefined if all nodes were
+   * healed.
+   */
   fault?: (
     fault: AnyFault,
     node: string | undefined,
     options: { hold: boolean; delay: Duration | undefined },
   ) => Promise<string | undefined>
-  /** Messages an actor, under `troupe dev` only. Resolves with the encoded reply. */
+  /** Sends a message to an actor, under `troupe dev` only. For an ask, resolves with the encoded reply. */
   send?(message: ActorMessage, node: string | undefined): Promise<string>
   /** The call timeline, under `troupe dev` only. */
   readonly timeline?: Timeline

@@ -39,8 +39,8 @@ export function metricsOf({
         for (const metric of await successorInTime())
           if (!registries.some((each) => each.getSingleMetric(metric.name)))
             copied.registerMetric(metric as unknown as Metric)
-        // Use the format of the app's registry, because exemplars need OpenMetrics. That format allows only one `# EOF`
-        // and no empty line.
+        // Use the format of the app's registry, because exemplars need OpenMetrics. An OpenMetrics page must have
+        // exactly one `# EOF`, and no empty lines.
         for (const each of [register, copied]) each.setContentType(shared.contentType)
         const texts = await Promise.all(registries.map((each) => each.metrics()))
         return texts.reduce((page, text) => page.replace(/# EOF\n$/, '') + text.trimStart())
@@ -55,8 +55,8 @@ export function metricsOf({
 }
 
 /**
- * Reads the default registry of `@prometheus-io/client`, prom-client's successor, if the app has loaded it. Troupe does
- * not depend on that package, so it cannot import it.
+ * Reads the default registry of `@prometheus-io/client`, prom-client's successor, if the app has loaded that package.
+ * It is found in the module cache, because Troupe does not depend on it.
  */
 async function successorMetrics(): Promise<Copy[]> {
   const { cache } = createRequire(import.meta.url)
@@ -82,7 +82,6 @@ async function copiesOf(registry: Registry): Promise<Copy[]> {
   }))
 }
 
-/** A metric value from `@prometheus-io/client`, in a shape that prom-client can format. */
 interface Copy {
   readonly name: string
   get(): unknown

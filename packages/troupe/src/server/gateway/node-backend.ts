@@ -10,7 +10,6 @@ import { metricsOf } from './metrics-page.ts'
 
 export interface Served {
   readonly node: RunningNode
-  /** Reports on the cluster; absent in tests. */
   readonly monitor?: Monitor
   metrics(): Promise<string>
 }

@@ -1,4 +1,3 @@
-/** The routes under `/_troupe/repair/`. They take no body. */
 import type { Context, Hono } from 'hono'
 import { TroupeError } from '../../errors.ts'
 import { idOf } from '../../client/http-ids.ts'
@@ -41,7 +40,7 @@ export function addRepairRoutes(
   })
 }
 
-/** Rejects `|`, which separates type and id in the store. */
+/** Rejects a type name that contains `|`, the store's separator between type and id. */
 function typeOf(type: string): string {
   if (!type.includes('|')) return type
   throw new TroupeError('UNKNOWN_ENTITY', 'the name of an entity type has no "|"')

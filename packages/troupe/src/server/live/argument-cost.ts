@@ -1,4 +1,4 @@
-/** Limits the cost of decoding a user's arguments, which a size limit alone cannot. Pure. */
+/** Limits the cost of decoding a user's arguments, because even small inputs can be slow to decode. Pure. */
 import { TroupeError } from '../../errors.ts'
 
 /** Estimates the number of values in JSON, much faster than parsing. */

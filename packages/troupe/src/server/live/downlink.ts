@@ -17,17 +17,20 @@ interface Waiting {
 /**
  * Schedules the frames for one client.
  *
- * Replies are sent immediately. Subscription events wait while about a second of traffic is unacknowledged. This keeps
- * kernel and proxy buffers short, so watches skip stale results and replies overtake events. Large frames are split, so
- * that a slow link does not look dead.
+ * Replies are sent immediately. Subscription events wait while about a second's worth of traffic is unacknowledged.
+ * Kernel and proxy buffers thus stay short, so that watches can skip stale results and replies can overtake events.
+ * Large frames are split, so that a slow link does not look dead.
  */
 export class Downlink {
   /** Whether the client acknowledges frames and reassembles split ones. Clients up to release 0.3.0 do not. */
   isConfirmed = false
   readonly #outlet: Outlet
-  /** Waiting events by subscription ref, sent round-robin, one part each. */
+  /** The waiting events, by subscription ref. They are sent round-robin, one part per turn. */
   readonly #ready = new Map<number, Waiting>()
-  /** Waiting multipart events, oldest first. Only the oldest is in `#ready`, so they do not slow each other. */
+  /**
+   * The waiting multipart events, oldest first. Only the oldest is also in `#ready`, so that they do not slow each
+   * other.
+   */
   readonly #large = new Map<number, Waiting>()
   #unconfirmed = 0
   /** The characters that the client acknowledged in the current and the previous second. */
@@ -49,13 +52,13 @@ export class Downlink {
     this.#outlet.write(frame)
   }
 
-  /** Writes the frame that ends the request `ref`. */
   reply(ref: number, frame: string): void {
     for (let offset = 0; offset < frame.length;) offset = this.#sendPart(ref, frame, offset)
   }
 
   /**
-   * Writes an event of subscription `ref` when there is room. Await it before passing that subscription's next event.
+   * Writes an event of subscription `ref` when there is room. Await the result before passing that subscription's next
+   * event.
    */
   event(ref: number, frame: string): Promise<void> | void {
     const isLarge = this.#isLarge(frame)
@@ -80,7 +83,6 @@ export class Downlink {
     waiting.resolve()
   }
 
-  /** Records that the client received `length` more characters. */
   confirmed(length: number): void {
     const known = Math.min(length, this.#unconfirmed)
     this.#unconfirmed -= known
@@ -124,9 +126,12 @@ export class Downlink {
 }
 
 /**
- * Characters per part of a split frame. Even at three bytes each, a part crosses a 12 kB/s link within the client's
- * heartbeat interval.
+ * The characters per part of a split frame. Even at three bytes per character, a part crosses a 12 kB/s link within the
+ * client's heartbeat interval.
  */
 const PART_LENGTH = 16 * 1024
-/** The minimum send window. It must exceed the length that a client receives before acknowledging. */
+/**
+ * The minimum send window, in characters. It must exceed `CONFIRM_LENGTH`, because a client acknowledges only after
+ * receiving that much.
+ */
 const WINDOW_MIN = 2 * CONFIRM_LENGTH

@@ -3,7 +3,6 @@ import { HEAD_LENGTH_MAX, TIMEOUT_MS_MAX, type ToNode } from '../../client/live-
 
 export interface Parsed {
   readonly head: ToNode
-  /** The still-encoded payload. */
   readonly value: string
 }
 

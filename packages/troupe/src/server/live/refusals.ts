@@ -8,7 +8,6 @@ export type Audience = 'User' | 'Service' | 'Local'
 export interface Refusal {
   readonly code: string
   readonly message: string
-  /** The encoded details of a `UserError`. */
   readonly details?: string
 }
 
@@ -25,7 +24,8 @@ export function refusalOf(error: unknown, audience: Audience, name: string): Ref
     return audience === 'Local' ? { code: 'INTERNAL', message: String(error) } : undefined
   const { code, message } = error
   if (audience !== 'User') return { code, message }
-  // Expose only this call's own validation errors: a nested call's would name another entity or method.
+  // Show a user only the validation errors of the user's own call. A nested call's error would reveal another entity or
+  // method.
   const isOwn =
     message.startsWith(`${name} has no schema`) ||
     /^invalid arguments for [\w-]+\.(.*?): /s.exec(message)?.[1] === name

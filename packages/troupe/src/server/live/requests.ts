@@ -38,7 +38,6 @@ interface Open {
   resume?: (() => void) | undefined
 }
 
-/** Serves the calls and subscriptions of one authenticated connection. */
 export class Requests {
   readonly limits: Limits
   readonly #sessions: Sessions
@@ -95,7 +94,7 @@ export class Requests {
     this.#count(-1, -characters)
   }
 
-  /** Counts a call's start (1) or end (-1). A start that exceeds a limit is counted, then throws. */
+  /** Counts a call's start (1) or end (-1). If a start exceeds a limit, this throws, but the call is still counted. */
   #count(calls: 1 | -1, characters: number): void {
     const { limits } = this
     const sessions = this.#sessions
@@ -172,15 +171,15 @@ export class Requests {
   }
 
   /**
-   * Delivers one event; returns false once the subscription ends. Inlined in the loop, it would keep each event in
-   * memory until the next.
+   * Delivers one event, and returns false if the subscription has ended. This is a separate method, because the
+   * caller's loop would keep each event in memory until the next arrives.
    */
   async #deliverNext(ref: number, open: Open): Promise<boolean> {
     const event = await open.subscription.next()
     if (event === undefined) return false
     if (event.type === 'Lost') throw new TroupeError('NODE_STOPPED', 'the node has stopped')
     if (this.#open.get(ref) !== open) return false
-    // During this wait, a watch skips results and a stream subscription falls behind.
+    // While this event waits to be sent, a watch skips intermediate results, and a stream subscription falls behind.
     await this.#channel.downlink.event(ref, eventFrame(ref, event))
     if (this.#open.get(ref) !== open) return false
     if (event.type === 'Entries' && --open.credit === 0)
@@ -202,7 +201,7 @@ export class Requests {
       head.t === 'watch'
         ? encode(this.#argumentsOf(value), 'the arguments of a watch', WATCH_ARGUMENT_BYTES_MAX)
         : ''
-    // Short arguments are not counted: the subscription limit bounds them.
+    // Do not count short arguments, because the limit on subscriptions already bounds their total.
     const characters = args.length > 1_024 ? args.length : 0
     const sessions = this.#sessions
     if (characters > 0 && this.#user !== undefined) {
@@ -234,8 +233,8 @@ export class Requests {
   }
 
   /**
-   * Throws FORBIDDEN if a user requests a name that is not defined for this kind of request, which keeps internal names
-   * unreachable.
+   * Throws FORBIDDEN unless the name in a user's request is a declared method, query or stream that suits the request.
+   * This keeps internal names unreachable.
    */
   #checkName({ t, type, name }: Request<'call' | 'page' | 'watch' | 'follow'>): void {
     if (this.#user === undefined) return
@@ -296,5 +295,5 @@ function eventFrame(ref: number, event: Exclude<LiveEvent, { type: 'Lost' }>): s
 const MIB = 1024 * 1024
 const USER_LIMITS: Limits = { calls: 64, characters: 2 * MIB, subscriptions: 100 }
 const SERVICE_LIMITS: Limits = { calls: 4_096, characters: 64 * MIB, subscriptions: 100_000 }
-/** A user's connections together get this multiple of one connection's call limits. */
+/** All connections of one user together may use this multiple of one connection's call limits. */
 const USER_FACTOR = 8

@@ -33,7 +33,7 @@ export class Session implements Channel, Member {
   readonly #entrance: Entrance
   #requests: Requests | undefined
   /**
-   * The encoded user that open subscriptions run as. Undefined for a service; `MIXED` once a new token changes the
+   * The encoded user that open subscriptions run as. Undefined for a service. `MIXED` after a new token has changed the
    * user's data.
    */
   #user: string | undefined
@@ -43,7 +43,7 @@ export class Session implements Channel, Member {
   #adoptedRef = -1
   #userId: string | undefined
   #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
-  /** The deadline for receiving or verifying a token; in status `Open`, the time to request a new token. */
+  /** The deadline for receiving or verifying a token. In status `Open`, this is when to request a new token. */
   #statusUntil: number
   #heardAt: number
   #pingedAt: number
@@ -51,12 +51,12 @@ export class Session implements Channel, Member {
   /** Bytes received since the last complete frame. */
   #partialBytes = 0
   /**
-   * Bytes of pings and pongs between a message's fragments. Limited, because buffered fragments keep them in memory.
+   * The bytes of pings and pongs received between a message's fragments. They are limited, because the buffered
+   * fragments keep them in memory.
    */
   #paddingBytes = 0
   #unsentBytes = 0
   #heldBytes = 0
-  /** When sending last made progress. */
   #stalledSince = 0
   readonly downlink: Downlink = new Downlink({
     now: () => this.#now,
@@ -86,7 +86,6 @@ export class Session implements Channel, Member {
     return this.#partialBytes + this.#unsentBytes + this.#heldBytes
   }
 
-  /** Accounts for received bytes, before their frames are handled. */
   read(bytes: number): void {
     if (this.#status === 'Closed') return
     this.#heardAt = this.#now
@@ -128,8 +127,8 @@ export class Session implements Channel, Member {
     else if (head.t === 'check') void this.#check(head, this.#requests)
     else {
       this.#requests.receive(head, value)
-      // Under overload, pause reading instead of refusing: older clients give up on refused calls, and all clients end
-      // refused subscriptions.
+      // Under overload, pause reading from the socket instead of refusing requests. Older clients give up on a refused
+      // call, and all clients end a refused subscription.
       const isCall = head.t === 'call' || head.t === 'page'
       if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
       this.#slowedUntil = this.#now + SLOWED_MS
@@ -146,7 +145,7 @@ export class Session implements Channel, Member {
     this.#socket.send(frame, () => this.#sent(bytes))
     this.#sessions.buffered(bytes)
     const callsMax = this.#requests?.limits.calls ?? 0
-    // Drop a client that keeps calling without reading the replies; no other client reaches this limit.
+    // Drop a client whose unsent replies have piled up, usually because it keeps calling without reading them.
     if (this.#unsentBytes > Math.min(callsMax + 4, 128) * UNSENT_BYTES) this.abort(NOT_READING)
   }
 
@@ -166,7 +165,7 @@ export class Session implements Channel, Member {
       this.#pingedAt = now
       this.#socket.ping()
     }
-    // Send an unsolicited pong, because the client's ping may be stuck behind its upload.
+    // Send an unsolicited pong, because the client's ping may be queued behind a large frame that it is uploading.
     const isUploading = this.#partialBytes > 0 && now - this.#heardAt < UPLOAD_PONG_MS
     if (isUploading && this.#requests && now - this.#wroteAt > UPLOAD_PONG_MS) this.#pong()
     const [check] = this.#checks
@@ -252,7 +251,8 @@ export class Session implements Channel, Member {
     const { ref, token, isNewer } = head
     const check = { until: this.#now + TOKEN_MS }
     this.#checks.add(check)
-    // If `authenticate` throws, close the session only for a newer token: an older one may simply have expired.
+    // If `authenticate` throws, close the session only if the token is newer than the current token. An older token may
+    // simply have expired.
     const encoded = await this.#identify(token, isNewer)
     this.#checks.delete(check)
     const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined
@@ -328,7 +328,7 @@ export class Session implements Channel, Member {
     this.downlink.resume()
   }
 
-  /** Charges the rate limits, and pauses reading while one is exceeded or `#slowedUntil` is set. */
+  /** Charges `cost` to the rate limits. Pauses reading while a limit is exceeded or `#slowedUntil` is set. */
   #spend(cost: number): void {
     let isPaused = this.#slowedUntil > 0
     if (this.#entrance.audience === 'User' || this.#requests === undefined) {
@@ -350,7 +350,7 @@ const TOKEN_MS = 15_000
 const RENEW_MS = 300_000
 const PING_MS = 20_000
 const SILENCE_MS = 45_000
-/** The read pause under overload; well below the client's 15 s silence timeout. */
+/** How long reading from a socket pauses under overload; well below the client's 15 s silence timeout. */
 const SLOWED_MS = 4_000
 const STALL_MS = 60_000
 /** Subscription events wait while this many bytes are unsent. */

@@ -26,7 +26,6 @@ export interface Usage {
   characters: number
 }
 
-/** A node's live connections, with their shared timer and limits. */
 export class Sessions {
   readonly node: RunningNode
   readonly log: SparingLog
@@ -39,10 +38,11 @@ export class Sessions {
   readonly #allowances = new Map<string, Allowance>()
   /** Pending `authenticate` calls, by token. */
   readonly #checks = new Map<string, { readonly user: Promise<unknown>; readonly until: number }>()
-  /** Bytes of incomplete and unsent frames. */
   #bufferedBytes = 0
   #callCharacters = 0
-  /** The limit on buffered bytes. The same number also limits users' open arguments in `hasRoom`. */
+  /**
+   * The limit on buffered bytes. `hasRoom` also uses it as the limit on the argument length of users' open requests.
+   */
   readonly #bytesMax: number
   #isTicking = false
 
@@ -84,7 +84,8 @@ export class Sessions {
     this.all.add(session)
     this.anonymous.add(session)
     const [oldest] = this.anonymous
-    // Evict the oldest unauthenticated session, or connections without tokens could lock out all others.
+    // Evict the oldest unauthenticated session, so that connections that never send a token cannot lock out new
+    // clients.
     if (this.anonymous.size > ANONYMOUS_MAX || this.all.size > CONNECTIONS_MAX)
       oldest?.close(Close.unavailable, 'the node has too many connections')
     if (this.#isTicking) return
@@ -120,7 +121,7 @@ export class Sessions {
     return this.#bufferedBytes
   }
 
-  /** Charges a user's rate limit, across connections. Returns false if it is exceeded. */
+  /** Charges a user's rate limit, across connections. Returns false if the limit is exceeded. */
   spend(user: string, cost: number, now: number): boolean {
     const allowance = this.#allowances.get(user) ?? new Allowance(USER_RATE, now)
     this.#allowances.set(user, allowance)
@@ -128,15 +129,14 @@ export class Sessions {
   }
 
   /**
-   * Whether the node's memory budget is exhausted, and this user holds at least half. Arguments count triple, because a
-   * call keeps three copies.
+   * Whether the node's memory budget is exhausted, and this user holds at least half of it. Arguments count triple,
+   * because a call keeps three copies of them.
    */
   fillsNode({ characters }: Usage): boolean {
     const { budget } = this.node
     return budget.isFull && 3 * characters >= budget.waitingBytesMax / 2
   }
 
-  /** Whether the open calls and watches of all users leave room for a watch with large arguments. */
   get hasRoom(): boolean {
     return this.#callCharacters < this.#bytesMax
   }
