@@ -113,7 +113,7 @@ function Counts({ name, edge }: Replica): JSX.Element {
   )
 }
 
-/** Schedules one redraw per animation frame, since every replica reports every change. */
+/** Schedules at most one redraw per animation frame, since every replica reports every change. */
 function draw(): void {
   if (!isDrawDue) requestAnimationFrame(drawNow)
   isDrawDue = true

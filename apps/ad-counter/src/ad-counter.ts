@@ -14,7 +14,7 @@ export interface Deployment {
   sleep(ms: number): Promise<void>
 }
 
-/** Runs one round with all clients online and one with some offline, and checks the counts of each. */
+/** Runs two rounds, first with all clients online and then with some offline, and reports their view counts. */
 export async function runAdCounter(
   deployment: Deployment,
   config: AdCounterConfig,
@@ -95,7 +95,6 @@ async function runRound(run: Run): Promise<RoundReport> {
   return roundReport(round, { plan, visits, nodes, allStopped, agreedAfterMs })
 }
 
-/** Executes the plan's steps. On each view request, the client shows its first active ad. */
 async function follow({ deployment, clients, round, plan, pauseMs }: Run): Promise<Visit[]> {
   const visits: Visit[] = []
   for (const { type, client } of plan) {

@@ -12,7 +12,7 @@ const counter = adCounterApp([round])
 const app: App = defineApp({
   ...counter,
   async setup(node) {
-    // View counts survive a restart but the ad set does not, so republish the ads below their limit.
+    // View counts survive a restart but the ad set does not, so republish the ads that are below the view limit.
     const { data } = node
     await data.whenComplete({ timeoutMs: 30_000 })
     const isActive = (id: string): boolean =>

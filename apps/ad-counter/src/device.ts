@@ -12,7 +12,7 @@ export function viewsOf({ name }: Round, adId: string): Key<GCounter, ReadonlyGC
   return GCounterKey.create(`${name}/views/${adId}`)
 }
 
-/** Returns the active ads as of the device's last sync. Requires a subscription to them. */
+/** Returns the active ads as of the device's last sync. The device must subscribe to `activeAdsOf(round)`. */
 export function activeAds(edge: Edge, round: Round): string[] {
   const active = edge.read(activeAdsOf(round))
   return round.adIds.filter((adId) => active?.has(adId))
@@ -22,7 +22,7 @@ export function unsyncedViews(edge: Edge, round: Round, adId: string): number {
   return edge.unsynced(viewsOf(round, adId))
 }
 
-/** Records one view of an ad. Resolves once the view is stored; show the ad only then. */
+/** Records one view of an ad. Resolves once the device has stored the view; show the ad only then. */
 export function countView(edge: Edge, round: Round, adId: string): Promise<void> {
   return edge.update(viewsOf(round, adId), (views) => views.increment())
 }

@@ -9,15 +9,14 @@ export interface PlanOptions {
   readonly seed: number
 }
 
-/** Plans a round with all clients online. Each request goes to a random client. */
 export function onlinePlan({ clients, requests, seed }: PlanOptions): readonly Step[] {
   const below = lots(seed)
   return Array.from({ length: requests }, () => view(clients, below))
 }
 
 /**
- * Plans a round in which up to two clients start offline. The first reconnects after 60% of the requests, the second at
- * the end.
+ * Plans a round in which up to two clients start offline. The first client reconnects after 60% of the requests, and
+ * the second at the end.
  */
 export function offlinePlan({ clients, requests, seed }: PlanOptions): readonly Step[] {
   const below = lots(seed)

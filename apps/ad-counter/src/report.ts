@@ -99,7 +99,6 @@ function adReport(
   }
 }
 
-/** Returns whether every view was counted once, the replicas agree, and all clients withdrew ads at their limit. */
 export function isAsPromised({ rounds }: AdCounterReport): boolean {
   return rounds.every(
     (round) =>

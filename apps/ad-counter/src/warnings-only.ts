@@ -1,6 +1,5 @@
 import type { Logger } from 'troupe/actor'
 
-/** Creates a logger that writes only warnings and errors, one line each. */
 export function warningsOnly(
   write: (line: string) => void,
   bindings: Record<string, unknown> = {},

@@ -55,7 +55,10 @@ import { keeperActor } from './actors/keeper-actor.ts'
 import { servingActor, type ServingCommand } from './serving/leases/serving-actor.ts'
 import { StatsReplica } from './serving/sampling/stats-replica.ts'
 
-/** One node's in-memory state, and the actors that update it. Ad requests read it synchronously, outside any actor. */
+/**
+ * One node's in-memory state, and the actors that update it. Ad requests read the state synchronously, outside any
+ * actor.
+ */
 export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, ServeIndexParts {
   readonly name: string
   readonly system: ActorSystem
@@ -286,8 +289,8 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
 }
 
 /**
- * Wraps a behavior to restart on failure. That is safe because these actors keep their state in the node or the
- * replica.
+ * Wraps a behavior to restart on failure. A restart is safe because the wrapped actors keep their state in `AdNode` or
+ * in replicated data.
  */
 function restarted<M>(behavior: Behavior<M>): Behavior<M> {
   return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart())

@@ -33,8 +33,7 @@ export default defineApp({
     readyWhenCutOff: readyWhenCutOff(),
     replicator: {
       expireAfterMs: {
-        // `*` covers the ad index's buckets, whose names share no prefix. A bucket expires an hour after its entries
-        // do.
+        // `*` covers the ad index's buckets, whose names share no prefix. A bucket must outlive its entries.
         '*': CANDIDATE_TTL_MS + 3_600_000,
         campaigns: Infinity,
         takedowns: Infinity,

@@ -54,8 +54,8 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
     () => node.copies.list(),
   )
   api.hono.use(async ({ req }, next) => {
-    // Refresh the catalog only for GET requests and unknown campaign ids. Writes read the latest catalog themselves,
-    // and pauses and removals must not wait.
+    // Refresh the catalog only for a GET, or if the path has an unknown `advertiser|campaign` id. Writes read the
+    // latest catalog themselves, and pauses and removals must not be delayed.
     const isUnknown = (id: string): boolean => id.includes('|') && !node.catalog.campaign(id)
     if (req.method === 'GET' || req.path.split('/').some(isUnknown)) await sync.refresh()
     await next()
@@ -276,8 +276,8 @@ function spendOf(node: AdNode, campaign: CampaignData): z.output<typeof spend> {
 }
 
 /**
- * Returns a removed campaign's spend, for billing. Reads its reports, but prefers the figures of its retired entities,
- * which may be newer.
+ * Returns a removed campaign's spend, for billing. Prefers the figures from the campaign's retired entities, because
+ * the reports may lag behind them.
  */
 async function removedSpend(
   node: AdNode,

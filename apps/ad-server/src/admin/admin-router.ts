@@ -20,7 +20,8 @@ interface Operation<Body, Query> {
 }
 
 /**
- * A Hono app that requires a bearer token. Each route's declaration provides both its validation and its OpenAPI entry.
+ * A Hono app that requires a bearer token, except for `/openapi.json`. Each route's declaration provides both its
+ * validation and its OpenAPI entry.
  */
 export class AdminRouter {
   readonly hono = new Hono()
@@ -113,7 +114,7 @@ export class AdminRouter {
 }
 
 /**
- * Reads the request body. It drains an oversized body before throwing, or a client that is still sending would miss the
+ * Reads the request body. Drains an oversized body before throwing, so that a client that is still sending receives the
  * error.
  */
 async function readBody(c: Context, bytesMax: number): Promise<string> {

@@ -15,7 +15,8 @@ interface Terms {
 const checked = new WeakMap<CatalogData, Map<string, string | undefined>>()
 
 /**
- * Returns the reason that each campaign cannot serve, if any, by `campaignId`. A pause is not reported as a problem.
+ * Maps each `campaignId` to the reason that the campaign cannot serve, or to undefined. A pause is not reported as a
+ * problem.
  */
 export function campaignProblems(catalog: CatalogData): ReadonlyMap<string, string | undefined> {
   let problems = checked.get(catalog)

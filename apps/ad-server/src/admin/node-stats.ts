@@ -12,7 +12,7 @@ export function nodeStats(node: AdNode) {
     ...cluster.metrics.dropped,
     ...system.deadLetters.counts,
   ])
-  // Do not count messages on a broken link as dropped, since most arrived.
+  // Do not count a broken link's unconfirmed messages as dropped, since they usually arrived.
   dropped.delete('LinkBroken')
   const served = node.allCounters()
   if (served.get('lostClicks') > 0) dropped.set('ClickNotRecorded', served.get('lostClicks'))

@@ -15,22 +15,26 @@ export interface Head {
   /** The ids of the latest takedowns (pauses and removals), so that each is applied once. */
   readonly takedowns: readonly string[]
   /**
-   * Hashes of the latest removed items. Importing a file at startup restores such an item only if it is also in
+   * Hashes of recently removed items. A production node's startup import restores such an item only if it is also in
    * `fileTakedowns`.
    */
   readonly removed?: readonly string[]
   /**
-   * The pauses and removals made by a catalog file and not by the API. Absent if written by release 0.3.0 or earlier.
+   * The pauses and removals made by a catalog file, not by the API. Absent in a `Head` from release 0.3.0 or earlier.
    */
   readonly fileTakedowns?: readonly FileTakedown[]
   readonly imported?: Imported
-  /** Recently removed campaign entities. Absent if written by release 0.8.0 or earlier. */
+  /**
+   * The entities of campaigns that were recently removed or changed advertiser. Absent in a `Head` from release 0.8.0
+   * or earlier.
+   */
   readonly retired?: readonly Retired[]
 }
 
 /**
- * The hash of an item paused or removed by a catalog file, not by the API. A node's startup import may undo that. If a
- * reload made the change, only the reloading `node` may undo it, since other nodes' files may never have included it.
+ * A pause or removal made by a catalog file, not by the API. `item` is the item's hash. If `node` is null, any node's
+ * startup import may undo the change. If a reload on `node` made the change, other nodes may not undo it at startup,
+ * because their files may be outdated.
  */
 export type FileTakedown = readonly [item: string, node: string | null]
 
@@ -52,8 +56,8 @@ export interface CatalogState {
 
 /**
  * The source of truth for campaigns and sites. A catalog can be too large for one call or transaction, so a node adds
- * its changed parts one by one, and then commits the list of all parts. If another node has committed first, it
- * retries.
+ * the changed parts one by one, and then commits the list of all parts. The node retries if another node has committed
+ * first.
  */
 export const catalogEntity = entity('catalog', {
   state: { current: { revision: 0, parts: [], takedowns: [] } } as CatalogState,
@@ -85,8 +89,8 @@ export const catalogEntity = entity('catalog', {
       return true
     },
 
-    // During an upgrade, nodes on release 0.2.0 read the catalog through `update` and `import`. Their pauses and
-    // removals stay pending until the upgrade ends.
+    // During an upgrade, nodes on release 0.2.0 call `update` and `import`. These methods return a catalog in the old
+    // format, and refuse changes.
     update: ({ state }, _takedowns: unknown, change?: unknown) =>
       change === undefined && state.current.catalog ? state.current : refuseUntilUpgraded(),
     import: ({ state }, file: Uint8Array) =>

@@ -10,8 +10,8 @@ import { pasteHint, withoutFence, withoutPasteMarks } from './pasted-text.ts'
 import { checkImport, describeIssue } from './schema.ts'
 
 /**
- * Reads a JSON or YAML catalog. Throws INVALID_SCENARIO with the location of the problems. `current` is the catalog
- * already in memory, which counts against the heap limit.
+ * Reads a JSON or YAML catalog. Throws INVALID_SCENARIO if it is unreadable, invalid or too large. `current` is the
+ * catalog already in memory, which counts against the heap limit.
  */
 export async function readCatalog(file: string, current?: CatalogData): Promise<CatalogData> {
   const bytes = await readFile(file).catch((cause: Error) => {
@@ -26,8 +26,8 @@ export async function readCatalog(file: string, current?: CatalogData): Promise<
 }
 
 /**
- * The hash of the last file that the worker accepted. Reloading the same file usually changes nothing, so it needs less
- * heap.
+ * The hash of the last file that the worker accepted. Reloading that file usually changes nothing, so the reload needs
+ * less heap.
  */
 let lastSum: string | undefined
 /** The heap limit as reported by the parser worker; infinite until a worker has run. */

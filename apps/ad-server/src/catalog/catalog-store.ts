@@ -16,7 +16,7 @@ export interface Version {
 
 export interface Edit {
   readonly catalog: CatalogData
-  /** The ids of the takedowns (pauses and removals) that this version includes. */
+  /** The ids of the takedowns (pauses and removals) that this edit applies. */
   readonly takedowns?: readonly string[]
   readonly fileTakedowns?: Head['fileTakedowns']
   readonly retired?: Head['retired']
@@ -65,7 +65,6 @@ export class CatalogStore {
     return this.#read(this.#clock.monotonicMs() + timeoutMs)
   }
 
-  /** Commits the result of `edit`, rerunning `edit` if another node has committed first. */
   write(timeoutMs: number, edit: Editor): Promise<void> {
     const deadline = this.#clock.monotonicMs() + timeoutMs
     const attempts = async (): Promise<void> => {
@@ -91,15 +90,16 @@ export class CatalogStore {
       if (head === undefined || head.revision <= this.revision) return this.latest as Version
       if (head.catalog) return this.#keep({ head, catalog: gunzipped(head.catalog) })
       const parts = await this.#fetch(head.parts ?? [], deadline)
-      // Skip building the catalog if a concurrent read already has, because a second copy may not fit in the heap.
+      // A concurrent read may have built this revision already. Do not build it again, because a second copy may not
+      // fit in the heap.
       if (head.revision <= this.revision) return this.latest as Version
       if (parts !== undefined) return this.#keep({ head, catalog: fromParts(parts) })
     }
   }
 
   /**
-   * Reads the last imported file. Returns an empty catalog if a later import has replaced it; the caller's commit then
-   * fails anyway.
+   * Reads the last imported file. May return an empty catalog if another import has replaced that file meanwhile; the
+   * caller's commit then fails anyway.
    */
   async #readImport({ imported }: Head, deadline: number): Promise<CatalogData> {
     if (imported !== undefined)

@@ -105,12 +105,13 @@ export class CatalogSync {
     })
   }
 
-  /** Pauses or removes an item. Throws UNCONFIRMED unless a majority of the nodes has stopped serving it. */
+  /** Pauses or removes an item. Throws UNCONFIRMED unless a majority of the nodes acknowledges the change. */
   async takeDown(takedown: Change): Promise<void> {
     // Wait for a catalog refresh only if this node does not know the item yet.
     if (!hasItem(this.#store.catalog, takedown)) await this.refresh()
     itemOf(this.#store.catalog, takedown)
-    // The takedown alone stops the ads from being served, so the reply need not wait for their removal from the index.
+    // Do not wait for the ads' removal from the index, because the pending takedown already stops them from being
+    // served.
     const confirmed = this.#node.takedowns.add(takedown)
     this.#node.removeFromIndex()
     await confirmed
@@ -130,7 +131,9 @@ export class CatalogSync {
       await this.#write(timeoutMs, () => undefined)
   }
 
-  /** Applies the pending takedowns and then `edit` in one write, so that a resume is never ordered before its pause. */
+  /**
+   * Applies the pending takedowns and then `edit` in one write, so that a pending pause cannot override a later resume.
+   */
   #write(timeoutMs: number, edit: Editor): Promise<void> {
     return this.#store.write(timeoutMs, async ({ head, catalog: stored }, readImport) => {
       const takedowns = [...this.#node.takedowns.pending.keys()]

@@ -1,6 +1,6 @@
 /**
- * The worker that parses a large catalog file. Its last message holds the heap limit, and the catalog or an error
- * message. Before each step that may exhaust the heap, it sends the error to report if it crashes.
+ * The worker that parses a large catalog file. Each message holds the catalog or an error text, plus the heap limit.
+ * Only the last message counts, so the worker sends an out-of-memory error before parsing, in case it crashes.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { AdServerError } from '../errors.ts'
@@ -26,7 +26,7 @@ const { file, bytes, heldBytes } = workerData as {
 // Decode the text in the worker: Node.js keeps a large decoded string off the heap, but not a string sent from another
 // thread.
 const text = decodeText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
-// Use `JSON.parse` only for large files, because the YAML parser also rejects duplicate keys and ambiguous amounts.
+// Use `JSON.parse` only for large files, because unlike the YAML path it accepts duplicate keys and ambiguous amounts.
 const isLargeJson = text.length > 100_000 && /^\s*[{[]/.test(text)
 // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port has no origin
 const send = (outcome: CatalogData | string): void => parentPort?.postMessage([outcome, HEAP_BYTES])
@@ -46,7 +46,6 @@ function parse(): void {
   if (mayFitAsYaml(withoutFence(text))) send(parseCatalog(file, text, heldBytes))
 }
 
-/** Parses the text as strict JSON. Returns the catalog, its error messages, or 'TooLarge'. */
 function parseJson(): CatalogData | string[] | 'TooLarge' {
   try {
     const input: unknown = JSON.parse(text)

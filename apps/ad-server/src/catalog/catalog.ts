@@ -11,7 +11,10 @@ export interface CatalogCampaign {
   readonly hash: number
 }
 
-/** Hashes of a site's auction inputs: the site itself (undefined if not in the catalog) and all campaigns. */
+/**
+ * Hashes of a site's auction inputs: the site itself and all campaigns. `site` is undefined if the catalog lacks the
+ * site.
+ */
 export interface CatalogHashes {
   readonly site: number | undefined
   readonly campaigns: number
@@ -100,7 +103,6 @@ export class Catalog {
     for (const listener of this.#listeners) listener()
   }
 
-  /** Calls `listener` after each load, until the returned function is called. */
   onLoad(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => void this.#listeners.delete(listener)

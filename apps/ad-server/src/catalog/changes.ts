@@ -39,7 +39,10 @@ export function hasItem(catalog: CatalogData, target: Target): boolean {
   }
 }
 
-/** Applies `change` to `catalog` in place. Unless it is a pause or removal, check the result with `validated`. */
+/**
+ * Applies `change` to `catalog` in place. Unless the change is a pause or removal, the caller must check the result
+ * with `validated`.
+ */
 export function applyChange(catalog: CatalogData, change: Change): void {
   const { op, kind, parent = '', value = {} } = change
   const lists = listsOf(catalog, change)
@@ -59,8 +62,7 @@ export function applyChange(catalog: CatalogData, change: Change): void {
     for (const list of lists) if (list.includes(item)) list.splice(list.indexOf(item), 1)
     return
   }
-  // Drop the old hourly bids on a new bid, and the old MIME type on a new asset, since they would override or
-  // contradict it.
+  // Old hourly bids would override a new bid, and an old MIME type could contradict a new asset, so drop them.
   if ('maxCpmMicros' in value) delete item['cpmMicrosByHour']
   if ('assetUrl' in value) delete item['mime']
   for (const [field, each] of Object.entries(value)) {
@@ -69,7 +71,6 @@ export function applyChange(catalog: CatalogData, change: Change): void {
   }
 }
 
-/** Applies a pause or removal, unless its item is already gone. */
 export function applyTakedown(catalog: CatalogData, takedown: Change): void {
   try {
     applyChange(catalog, takedown)
@@ -78,7 +79,7 @@ export function applyTakedown(catalog: CatalogData, takedown: Change): void {
   }
 }
 
-/** Validates a whole catalog. Throws CONFLICT if its items contradict each other. */
+/** Validates a whole catalog. Throws CONFLICT if it is invalid, as with duplicate ids. */
 export function validated(catalog: unknown): CatalogData {
   const { data, error } = catalogSchema.safeParse(catalog)
   if (data !== undefined) return data

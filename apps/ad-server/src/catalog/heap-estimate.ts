@@ -34,8 +34,8 @@ export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): bool
       if (indicator === ',' && token === ',') bytes += FLOW_ITEM_BYTES
       indicator = token
     }
-    // The parser builds a double-quoted string by appending characters, and V8 allocates a rope node for each one from
-    // the 13th on.
+    // The parser builds a double-quoted string one character at a time, and V8 allocates a rope node for each character
+    // after the 12th.
     if (type === 'double-quoted-scalar' && token.length > 14)
       bytes += PIECE_BYTES * (token.replaceAll(/\\[uUx]\w+|\\.|\s+/g, '.').length - 14)
     if (bytes > heapBytes) return false
@@ -71,8 +71,8 @@ export function importBytes(input: unknown, bytesMax: number = HEAP_BYTES): numb
 }
 
 /**
- * Returns whether a site's pages have slots. If so, the site's own `slots` list is taken to repeat them, as in `GET
- * /sites`.
+ * Returns whether a site's pages have slots. If so, the site's own `slots` list is assumed to duplicate those slots, as
+ * in `GET /sites`.
  */
 function hasSlotsOnPages({ pages }: Record<string, unknown>): boolean {
   return Array.isArray(pages) && pages.some((page) => page?.slots?.length > 0)
@@ -89,8 +89,8 @@ export function heapRefusal(problem: string, cure: string, heapBytes: number = H
 }
 
 /**
- * V8's old-generation limit, in bytes. `heap_size_limit` includes the young generation, whose size is known only in a
- * worker.
+ * V8's old-generation limit, in bytes. On the main thread, this value also includes the young generation, whose size
+ * only a worker can read.
  */
 export const HEAP_BYTES: number =
   getHeapStatistics().heap_size_limit - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * 2 ** 20
@@ -101,7 +101,8 @@ const NODE_BYTES = 27_000_000
 const OBJECT_BYTES = 400
 const LIST_BYTES = 32
 /**
- * Heap bytes per item. They are below what release 0.9.0 needs, so that no catalog that release can import is rejected.
+ * The estimated heap bytes per item. The figures are below what release 0.9.0 needs, so that catalogs that it could
+ * import are still accepted.
  */
 const ITEM_BYTES = new Map(Object.entries({ creatives: 985, sites: 1_280, pages: 865, slots: 545 }))
 const CHARACTER_BYTES = 4.5

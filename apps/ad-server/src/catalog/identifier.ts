@@ -1,4 +1,4 @@
-/** Longest id of a site, slot, campaign or creative. */
+/** The maximum length of any id. */
 export const ID_LENGTH_MAX = 128
 /** The maximum length of a page, asset or landing page URL. */
 export const URL_LENGTH_MAX = 1_024
@@ -28,7 +28,6 @@ export function urlFault(text: string): string | undefined {
   return textFault(text)
 }
 
-/** Returns why `text` is unsafe in an id, URL or log line, or undefined. */
 function textFault(text: string): string | undefined {
   // oxlint-disable-next-line no-control-regex -- the regex is meant to find control characters
   if (/[\u0000-\u001f\u007f-\u009f\u2028\u2029]/.test(text)) return 'contains control characters'

@@ -18,7 +18,7 @@ import { KINDS } from './schema.ts'
 export interface Import {
   readonly file: CatalogData
   readonly node: string
-  /** Whether the node is starting, in which case its file may be outdated. */
+  /** Whether this is a production node's startup import, whose file may be outdated. */
   readonly isRestart: boolean
 }
 
@@ -49,8 +49,8 @@ export function importEdit(
   const hasReloaded = [...fileTakedowns.values()].includes(node)
   const isLatest = id === files.at(-1)
   if (isRestart && isLatest && !hasReloaded) return 'Unchanged'
-  // A previously imported file is outdated, except on the node that made the last import, where it means that the user
-  // reverted an edit.
+  // At startup, a file from before the latest import is outdated. The exception is the node that made the latest
+  // import: there, the user must have reverted the file.
   if (isRestart && !isLatest && files.includes(id) && head.imported?.node !== node)
     return 'Outdated'
   const paused = new Set(pausedIn(catalog))
@@ -73,15 +73,17 @@ export function importEdit(
   }
 }
 
-/** Returns the pauses and removals made by a catalog file, except those that a `pending` API takedown repeats. */
+/**
+ * Returns the pauses and removals made by a catalog file, except for items that a `pending` API takedown also targets.
+ */
 export function fileTakedownsOf(
   head: Head,
   stored: CatalogData,
   pending: Iterable<Target>,
 ): FileTakedown[] {
   const byApi = new Set(Array.from(pending, (target) => digest(nameOf(target))))
-  // Earlier releases did not record the origin of pauses and removals. Attribute them to a file only if the API has
-  // made none.
+  // Earlier releases did not record the origin of pauses and removals. Attribute them to a catalog file only if the API
+  // has never paused or removed an item.
   const inferred = head.takedowns.length > 0 ? [] : [...pausedIn(stored), ...(head.removed ?? [])]
   const all = head.fileTakedowns ?? inferred.map((item): FileTakedown => [item, null])
   return all.filter(([item]) => !byApi.has(item))
@@ -94,8 +96,8 @@ function pausedIn({ campaigns }: CatalogData): string[] {
 }
 
 /**
- * Returns `file` with the pauses and removals that must survive a restart applied to it. Reloading the unmodified file
- * still undoes them.
+ * Returns `file`, edited to keep the pauses and removals that a restart must not undo. An explicit reload can still
+ * undo them.
  */
 function keepingTakedowns(
   file: CatalogData,
@@ -107,8 +109,8 @@ function keepingTakedowns(
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
-  // `merged` treats a slot that the file moved to another page as new, which could restore a removed slot. So do not
-  // count it as known.
+  // If the file moves a removed slot to another page, `merged` would restore it as a new slot. Delete the slot from
+  // `known`, so that the next loop keeps it removed.
   const existing = targetsOf(catalog)
   for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as CatalogData))
     if (kind === 'slot' && !existing.has(name)) known.delete(name)
@@ -142,8 +144,8 @@ function merged(previous: unknown, next: unknown, current: unknown, field = ''):
         : ((value ?? []) as Item[]).map((item) => [item[key] as string, item]),
     )
   const [before, after, now] = [byName(previous), byName(next), byName(current)]
-  // Assume a previous status of `Active` (the default), so that a file that first lists an existing, paused campaign
-  // does not resume it.
+  // Assume a previous status of `Active` (the default), so that adding an existing, paused campaign to the file does
+  // not resume it.
   if (key === undefined && !before.has('status') && after.has('status'))
     before.set('status', 'Active')
   const entries = [...new Set([...now.keys(), ...after.keys()])]

@@ -14,7 +14,7 @@ interface Store {
   read(timeoutMs: number): Promise<unknown>
 }
 
-/** Returns whether the catalog entity runs on release 0.2, which has only `update` and `import`. */
+/** Returns whether `error` indicates a catalog entity on release 0.2, which has only `update` and `import`. */
 export function isOldOwner(error: unknown): boolean {
   return error instanceof TroupeError && error.code === 'UNKNOWN_METHOD'
 }
@@ -38,8 +38,8 @@ export function followOldOwner(system: ActorSystem, copies: NodeCopies, store: S
 }
 
 /**
- * Imports the file now if possible. Otherwise retries in the background until all nodes are upgraded, so that the node
- * can start.
+ * Imports the file now if possible. If the import must wait for the upgrade, retries it in the background, so that this
+ * node can start.
  */
 export async function importAfterUpgrade(
   system: ActorSystem,

@@ -9,7 +9,10 @@ import { fnv1a32 } from '../fnv-1a.ts'
 
 export type Item = Record<string, unknown>
 
-/** Consecutive catalog items. Each item's list of children is emptied, and the children follow as separate entries. */
+/**
+ * A run of consecutive catalog items. A campaign's creatives and a site's pages are not nested, but follow their parent
+ * as separate entries.
+ */
 export type Part = readonly Entry[]
 
 type Entry = readonly [list: 'catalog' | 'campaigns' | 'creatives' | 'sites' | 'pages', item: Item]
@@ -39,7 +42,7 @@ export function toParts(catalog: CatalogData): [key: string, part: PackedPart][]
     const text = JSON.stringify(entry)
     const size = Buffer.byteLength(text)
     if (size > ITEM_BYTES_MAX) throw tooLarge(`"${id.slice(0, 100)}" would exceed 900 kB`)
-    // Choose part boundaries by id hash, so that inserting an item does not change the later parts.
+    // Choose part boundaries by id hash, so that inserting an item rarely changes the later parts.
     if (fnv1a32(id) % ITEMS_MEAN === 0 || bytes + size > PART_BYTES) close()
     texts.push(text)
     bytes += size
@@ -97,6 +100,9 @@ const ITEMS_MEAN = 64
 const PART_BYTES = 200_000
 /** An item's size limit, since the part that holds it must fit in one entity call. */
 const ITEM_BYTES_MAX = 900_000
-/** The most parts per catalog. One transaction may have to delete all parts of both a catalog and an imported file. */
+/**
+ * The most parts per catalog. The limit exists because one transaction may have to delete all parts of both a catalog
+ * and an imported file.
+ */
 const PARTS_MAX = 4_000
 const BYTES_MAX = 64_000_000

@@ -6,10 +6,6 @@ import type { CatalogData } from './catalog-data.ts'
 /** The entity id of a campaign that was removed or changed advertiser, and the scenario time when that happened. */
 export type Retired = readonly [entityId: string, atMs: number]
 
-/**
- * Updates the list of retired campaigns: adds those in `before` but not `after`, and drops those that are back in the
- * catalog or have expired.
- */
 export function retiredAfter(
   known: readonly Retired[] = [],
   before: CatalogData,
@@ -27,10 +23,13 @@ export function retiredAfter(
     .reverse()
 }
 
-/** Retired campaigns are kept for two days, because a lease open at midnight is charged to the next day. */
+/**
+ * How long a retired campaign is kept. One day is too short, because a lease open at midnight is charged to the next
+ * day.
+ */
 const KEPT_MS = 2 * DAY_MS
 /**
- * The size limit of the retired list, since it is sent with the catalog's `Head` in one call. The oldest entries are
- * dropped first.
+ * The size limit of the retired list, which must fit in one entity call with the catalog's `Head`. The oldest entries
+ * are dropped first.
  */
 const BYTES_MAX = 250_000

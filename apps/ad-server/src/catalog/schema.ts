@@ -212,7 +212,6 @@ const importSchema = catalogSchema.transform((catalog, context) => {
   return catalog
 })
 
-/** Validates a parsed file, and returns the catalog or its first issues. */
 export function checkImport(input: unknown): { data?: CatalogData; issues: z.core.$ZodIssue[] } {
   // Check items one at a time first and stop early, because Zod collects every issue, and an issue in every item could
   // fill the heap.

@@ -30,7 +30,10 @@ export class Takedowns {
     this.#read()
   }
 
-  /** Applies a pause or removal on this node at once. Rejects with UNCONFIRMED unless a majority has stored it. */
+  /**
+   * Applies a pause or removal on this node at once. Rejects with UNCONFIRMED unless a majority of the nodes stores the
+   * change.
+   */
   add(takedown: Change): Promise<void> {
     if (this.pending.size >= PENDING_MAX)
       throw new UserError('BUSY', `${PENDING_MAX} takedowns are waiting for the store; retry later`)
@@ -40,7 +43,8 @@ export class Takedowns {
     const put = async (consistency: typeof writeLocal): Promise<boolean> =>
       (await this.#data.update(KEY, (map) => map.put(id, takedown), { consistency })).type ===
       'UpdateSuccess'
-    // A local write needs only the store, so its outcome distinguishes a store outage from a missing majority.
+    // Also try a local write, which needs only the store. Its outcome distinguishes a store outage from a missing
+    // majority.
     let isStored = false
     return withMajority(this.#system, async (majority) => {
       if (!isStored) void put(writeLocal).then((isDone) => (isStored ||= isDone))

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { AdServerError } from '../errors.ts'
 
 /**
- * Renames release 0.1.0's store file, `campaigns.mdb`, to `state.mdb`. Throws DATA_FOLDER_UNUSABLE if another launcher
- * is using the folder.
+ * Renames release 0.1.0's store file, `campaigns.mdb`, to `state.mdb`. Throws DATA_FOLDER_UNUSABLE if both files exist,
+ * or if another launcher is using the folder.
  */
 export function migrateFolder(folder: string): void {
   const [from, to, lock] = [

@@ -3,10 +3,13 @@ import { parseArgs } from 'node:util'
 /** The parsed options of `npm start`. */
 export interface Config {
   readonly nodes: number
-  /** The first of `2 * nodes` consecutive ports: HTTP, then cluster, for each node. Default: free ports. */
+  /**
+   * The first of `2 * nodes` consecutive ports. Each node takes an HTTP port and then a cluster port. Default: any free
+   * ports.
+   */
   readonly basePort: number | undefined
   readonly pagePort: number
-  /** Whether `--page-port` was given. If not, the next free port replaces a busy default. */
+  /** Whether `--page-port` was given. Without that flag, the next free port is used if the default port is busy. */
   readonly isPagePortAsked: boolean
   /** The nodes' data folder. Default: a temporary folder, removed at exit. */
   readonly dataFolder: string | undefined
@@ -15,7 +18,7 @@ export interface Config {
   /** A JSON or YAML catalog, instead of the built-in scenario. */
   readonly catalogFile: string | undefined
   readonly adminToken: string | undefined
-  /** Page views per second, averaged over a scenario day. Each requests up to three slots. */
+  /** Page views per second, averaged over a scenario day. */
   readonly rate: number
   /** The ratio of scenario time to real time. */
   readonly speed: number

@@ -25,22 +25,23 @@ export type AuctionStep<Bids> =
  * The state machine for one site's auctions. It writes results one page at a time, so that ad requests are served in
  * between.
  *
- * The hourly price change affects every index entry, and writing them all at full speed would delay heartbeats and
- * lease requests. So the first pass skips a page's price changes if there are many. A second pass writes them, pausing
- * after each page.
+ * Hourly bid changes can reprice every index entry, and writing them all at full speed would delay heartbeats and lease
+ * requests. So if a page has many price changes, the first pass usually skips them. A second pass writes them, pausing
+ * after each such page.
  */
 export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
   /**
-   * Set while another auction is due; further triggers merge into it. At the next turn it replaces any unfinished pass.
+   * The next auction, if one is due. Further triggers merge into it. At the site's next turn, this auction replaces any
+   * unfinished pass.
    */
   #due: { readonly isUrgent: boolean } | undefined
   /** The next page to write, round-robin, so that frequent auctions cannot starve the last pages. */
   #nextPage = 0
   #deferredPages = 0
   /**
-   * Campaigns whose price change waits for the auction, which writes it page by page. Undefined until the first change,
-   * which is written at once.
+   * The campaigns whose new price is left for the auction to write. While this is undefined, a price change is written
+   * at once.
    */
   #waitingPrices: Set<string> | undefined
 
@@ -49,8 +50,9 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns whether to postpone a page's price changes to the second pass; `repriced` is their number. Frequent edits
-   * can keep that pass from running, so at most `PAUSE_FACTOR` pages are postponed in a row.
+   * Returns whether to postpone a page's price changes to the second pass. `repriced` is the number of changes.
+   * Frequent catalog edits can keep the second pass from running, so at most `PAUSE_FACTOR` pages are postponed in a
+   * row.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'
@@ -58,8 +60,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns the steps to run for an event. The event may be stale, sent before a shard handoff. `pages` is the site's
-   * page count, if the site is known.
+   * Returns the steps to run for an event. Tolerates stale events that were sent before a shard handoff. `pages` is the
+   * site's page count, if the site is known.
    */
   handle(event: AuctionEvent<Bids>, pages: number | undefined, now: number): AuctionStep<Bids>[] {
     const state = this.#state
@@ -97,7 +99,7 @@ export class AuctionMachine<Bids> {
         return isLast ? this.#endTurn(pass, pages) : [{ type: 'Wait', delayMs: PAGE_GAP_MS }]
       }
       case 'WaitEnded':
-        // End the turn after a pause, so that other sites wait through at most one pause.
+        // End this site's turn after one pause, so that waiting sites can run.
         if (state.type === 'Pausing') return this.#endTurn(state.pass, pages)
         if (state.type !== 'Writing') return []
         if (state.repricedAt === undefined) return this.#write(state.pass, pages)
@@ -132,5 +134,5 @@ const PAGE_GAP_MS = 10
 const TURN_PAGES = 50
 const VIEWS_MIN = 20
 const PAUSE_FACTOR = 10
-/** Returns a pause proportional to the last page's write time, so that a busy node pauses longer. */
+/** Returns a pause that grows with the last page's write time, so that a busy node pauses longer. */
 const pauseMs = (tookMs: number): number => Math.min(PAUSE_FACTOR * tookMs, 2_000)

@@ -26,7 +26,6 @@ export class AuctionQueue {
     this.#startNext()
   }
 
-  /** Removes an auctioneer, whether active or waiting. */
   leave(auctioneer: Auctioneer): void {
     for (const set of [this.#running, this.#urgent, this.#waiting]) set.delete(auctioneer)
     this.#startNext()

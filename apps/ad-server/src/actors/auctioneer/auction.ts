@@ -17,8 +17,8 @@ export function termsOf(site: SiteData): Pick<BidRequest, 'categories' | 'floorM
 }
 
 /**
- * Chooses a slot's candidate creatives, from which each ad request samples one. Low bids are kept, because they fill
- * the slot while higher bidders are throttled by pacing or out of budget.
+ * Chooses a slot's candidate creatives, from which each ad request samples one. Lower bids are included, to fill the
+ * slot while higher bidders are throttled by pacing or out of budget.
  */
 export function runAuction(
   site: SiteData,
@@ -32,7 +32,7 @@ export function runAuction(
   const floorMicros = slot.floorCpmMicros ?? site.floorCpmMicros
   const categories = topCategories(page)
   const offers: Offer[] = []
-  // The top `candidatesMax` campaign bids so far, highest first. A lower bid cannot win.
+  // The top `candidatesMax` campaign bids so far, highest first. Used to skip lower bids early.
   const highest: number[] = []
   for (const response of responses) {
     const best = bestBid(response, categories)
@@ -95,8 +95,8 @@ export function turnAt(scenarioMs: number): number {
 }
 
 /**
- * Returns a sort key that breaks ties between equal bids. It is stable within a `turn`, which avoids needless index
- * writes.
+ * Returns a sort key that breaks ties between equal bids. The key changes only with `turn`, so that repeated auctions
+ * cause no needless index writes.
  */
 export function tieBreak(name: string, turn: number): number {
   // Keep only 30 bits of the mixed hash, so that V8 stores it as a small integer.

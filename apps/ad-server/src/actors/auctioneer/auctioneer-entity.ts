@@ -28,7 +28,7 @@ type Message =
   | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
   // Messages that advance a running auction.
   | { readonly type: 'TurnStarted' }
-  // `BidsReused` means that no bid request was sent, so the dashboard's timeline can skip the message.
+  // `BidsReused` means that no bid request was sent. Its separate name lets the dashboard's timeline filter it out.
   | { readonly type: 'BidsCollected' | 'BidsReused'; readonly bids: Bids }
   | { readonly type: 'SettleNext' }
 
@@ -45,7 +45,7 @@ export interface AuctioneerParts {
 
 /**
  * One site's auctioneer, keyed by site id. It stores nothing, and auctions the site's slots at startup, when the
- * catalog or a campaign changes, and every five minutes.
+ * catalog or a campaign changes, and every `REAUCTION_MS`.
  */
 export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer', (entity) =>
   Behaviors.setup<Message>((context) => {
@@ -54,8 +54,8 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
     const open = (): (() => void)[] => [
       parts.directory.onChange((change) => self.tell({ type: 'CampaignChanged', change })),
       parts.catalog.onLoad(() => self.tell({ type: 'CatalogChanged' })),
-      // After a brief campaign pause, this node may see another node remove the ads, yet see no catalog change. Rerun
-      // the auction to restore them.
+      // If a campaign was paused only briefly, another node may remove its ads although this node saw no catalog
+      // change. Rerun the auction to restore those ads.
       parts.replica.onRemoteRemoval(entity.id, (slot, view) => {
         if (parts.catalog.allows(entity.id, slot, view)) self.tell({ type: 'Reauction' })
       }),
@@ -127,7 +127,8 @@ function auctioneer(
   function collectBids(): void {
     if (catalog.data !== undefined) run({ type: 'RemoveDisallowed' })
     const site = catalog.site(entity.id)
-    // The site may be missing only because this node's catalog is stale, so callers keep waiting for a later auction.
+    // The site may be missing only because this node's catalog is stale, so `RunAuction` callers keep waiting for a
+    // later auction.
     if (site === undefined) return drive({ type: 'SiteMissing' })
     const callers = waitingCallers.splice(0)
     const { hasAsked, bids: collected } = offers.collect(site, callers.length > 0)
@@ -153,11 +154,11 @@ function auctioneer(
   }
 
   function put(slots: readonly Ranked[], { silent }: Bids): void {
-    /** Candidates whose index entry differs only in price, and so can still be served. */
+    /** The candidates that differ from their index entries only in price. Those entries can still be served. */
     const repriced = new Set<Candidate>()
     const puts = slots.map(({ slot, candidates }) => {
       const held = replica.flat.read(entity.id, slot)
-      // The slot's current index entries. New creatives are sent with `Append`, so that `Put` writes only the remaining
+      // If the slot already has entries, add new creatives with `Append`, so that `Put` writes only the remaining
       // changes.
       const views = new Map(held.map((view) => [view.creativeId, view]))
       for (const candidate of held.length > 0 ? candidates : []) {
@@ -229,7 +230,7 @@ function auctioneer(
 
 type Ranked = { readonly slot: string; readonly candidates: Candidate[] }
 
-/** The delay that batches changes into one auction. It and the retry delays below are in real time. */
+/** The delay that batches changes into one auction. This delay and those below are in real time, not scenario time. */
 const DEBOUNCE_MS = 200
 const RETRY_MS = 2_000
 const RETRY_MAX_MS = 32_000

@@ -10,7 +10,10 @@ import type { BidCreative, CampaignBidResponse } from '../campaign/campaign-prot
 import { REAUCTION_MS, termsOf } from './auction.ts'
 
 export interface Bids {
-  /** The campaigns' replies, highest bid first, so that an auction can skip the low ones early. */
+  /**
+   * The replies that bid at least the site's lowest floor price, highest first, so that an auction can skip low bids
+   * early.
+   */
   readonly responses: readonly CampaignBidResponse[]
   /** Campaigns that did not reply in time. Their existing index entries are kept. */
   readonly silent: ReadonlySet<string>
@@ -41,9 +44,9 @@ interface Offer {
 /**
  * Caches each campaign's bid for all of a node's auctions.
  *
- * Invariant: a bid is reused only while the campaign's directory record and catalog entry on this node are unchanged.
- * The campaign entity may run on a node with a newer or older catalog, so a reply that contradicts either one is cached
- * only briefly. So is a timeout.
+ * A bid is not reused after the campaign's catalog entry changes, or after the directory reports a `CampaignChange`.
+ * The campaign entity may run on a node with another catalog version, so a reply that contradicts this node's data is
+ * cached only briefly. Timeouts are also cached briefly.
  */
 export class CampaignOffers {
   readonly #parts: OfferParts
@@ -104,8 +107,8 @@ export class CampaignOffers {
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    // Request a category from both the directory and the catalog, because after an edit the campaign entity may follow
-    // either.
+    // Include one targeted category from the directory record and one from the catalog, because after an edit the
+    // campaign entity may be using either version.
     const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {
@@ -173,5 +176,8 @@ const IN_FLIGHT_MAX = 64
 /** The bid timeout, in real time. */
 const BID_MS = 550
 const WAIT_MS = 1_000
-/** The pause between requests to an unresponsive campaign. It is shorter than the auction's retry delay. */
+/**
+ * How long a timeout or an outdated reply is cached. It is shorter than the auction's retry delay, so that a retry
+ * sends a new request.
+ */
 const PAUSE_MS = 1_500

@@ -109,8 +109,8 @@ export class Budget {
   }
 
   /**
-   * Grants a lease of up to the node's share of the budget, or refuses if that is below `leastMicros`. For an ordinary
-   * (non-reserve) lease, the share is first raised to `leastMicros`. A retried request gets the same lease.
+   * Grants a lease of up to the node's share of the budget, or refuses if it cannot grant `leastMicros`. Retrying a
+   * request returns the same lease, if that is still open.
    */
   grantLease(request: LeaseRequest, now: number): BudgetOutcome<LeaseReply> {
     assertAmount(request.leastMicros)
@@ -160,8 +160,8 @@ export class Budget {
   }
 
   /**
-   * Charges the spend that `spendOf` finds in the spend journal to the open leases. Returns whether the spend
-   * increased. `isReported` is true if the lease's node has reported since the previous call.
+   * Charges each open lease with the spend that `spendOf` finds in the spend journal. Returns whether the spend
+   * increased. The argument `isReported` tells `spendOf` whether the lease was reported since the previous call.
    */
   chargeLeases(
     spendOf: (
@@ -180,7 +180,7 @@ export class Budget {
     return this.#spentMicros > before
   }
 
-  /** Reclaims the unspent money in departed nodes' expired leases. Call it every few seconds. */
+  /** Reclaims the unspent money in departed nodes' leases, `recoveryDelayMs` after they expire. Call it regularly. */
   recoverLeases(now: number, isLive: (nodeId: string) => boolean): BudgetOutcome<LeasesRecovered> {
     let recoveredMicros = 0
     let leases = 0
@@ -206,22 +206,25 @@ export class Budget {
       this.#day = day
       this.#spentMicros = 0
     } else if (day < this.#day - 1) {
-      // Go back to the earlier day: the clock had jumped ahead and was corrected. Otherwise daily resets would stop
-      // until it caught up.
+      // The clock had jumped ahead and was corrected. Return to the earlier day, or daily resets would stop until the
+      // clock caught up.
       this.#day = day
     }
     return this.#day !== before
   }
 
-  /** Sets the budget, but not below spent plus leased money. To lower it further, call again as leases are returned. */
+  /**
+   * Sets the budget, but not below the money already spent or leased. To lower the budget further, call this again as
+   * leases are returned.
+   */
   setBudget(budgetMicros: number): void {
     this.#budgetMicros = Math.max(budgetMicros, this.#spentMicros + this.#outstandingMicros)
   }
 
   /**
-   * Sizes a node's reserve lease, so that all nodes' reserves total about half of the remaining budget. A crashed
-   * node's reserve stays locked for minutes, so other nodes' reserves shrink the share; repeated crashes then cannot
-   * lock the whole budget.
+   * Returns the size limit of a node's reserve lease, so that all reserves total about half of the remaining budget. A
+   * crashed node's reserve stays locked for minutes. So the limit shrinks as other nodes' reserves grow, which keeps
+   * repeated crashes from locking the whole budget.
    */
   #reserveShare(nodeId: string, nodes: number): number {
     const leftMicros = this.#budgetMicros - this.#spentMicros
@@ -250,10 +253,6 @@ export class Budget {
     return lease
   }
 
-  /**
-   * Moves a lease's new spend from outstanding to spent, capped at the grant, and reports that amount through
-   * `onCharge`.
-   */
   #book(lease: Lease, { spentMicros: totalMicros, lines = [] }: Spend): void {
     let more = Math.min(lease.grantedMicros, totalMicros) - lease.reportedMicros
     if (more <= 0) return
@@ -330,8 +329,8 @@ export function freshBudget(
 }
 
 /**
- * Returns a spend line's index in `booked`, or the next free index. `guess` is usually right, because successive
- * reports list their lines in the same order.
+ * Returns the index in `booked` of the line for the same creative and site, or the next free index. The index `guess`
+ * is usually right, because successive reports list their lines in the same order.
  */
 function positionOf({ booked, positions }: Lease, line: Line, guess: number): number {
   const known = booked[guess]
@@ -359,7 +358,7 @@ interface Lease extends LeaseState {
   readonly booked: Line[]
   /** Each spend line's index in `booked`, by creative and site. */
   readonly positions: Map<string, number>
-  /** When the node must stop spending from this lease. */
+  /** The time by which the node must have stopped spending from this lease. */
   readonly expiresAt: number
 }
 

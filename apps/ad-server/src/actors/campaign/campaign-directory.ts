@@ -19,7 +19,6 @@ export class CampaignDirectory {
     return this.#entries.values()
   }
 
-  /** Stores a newer record, and notifies listeners of its changes. Ignores older records. */
   observe(record: CampaignRecord): void {
     const before = this.#entries.get(record.campaignId)
     if (!isNewer(record, before)) return

@@ -77,7 +77,7 @@ export interface CampaignEntityParts {
   readonly directory: CampaignDirectory
   readonly clock: ScenarioClock
   readonly journal: Pick<SpendJournal, 'spendOf'>
-  /** Sends a batch of charges to the campaign's report entity. Resolves when it is stored. */
+  /** Sends a batch of charges to the campaign's report entity. Resolves when the batch is stored. */
   report(campaignId: string, source: Source, batch: Batch): Promise<unknown>
   spendInfo(entityId: string): Promise<SpendInfo>
   /** Replicates the campaign's record to all nodes. */
@@ -94,8 +94,8 @@ type Next = Effect<Stored, Stored>
 /**
  * Owns one campaign's status and money. Its id is `advertiser|campaign`.
  *
- * A change is stored before the reply that confirms it, so it survives the loss of all nodes. If two nodes briefly own
- * the campaign, the store refuses the older owner's write, and its reply is never sent.
+ * A change is stored before it is confirmed, so it survives the loss of all nodes. If two nodes briefly own the
+ * campaign, the store refuses the older owner's write, so that owner sends no confirmation.
  */
 export const CampaignEntity = EntityType.create<CampaignCommand>('campaign', (entity) =>
   Behaviors.setup(({ system }) =>
@@ -154,7 +154,7 @@ class CampaignOwner {
   handle(stored: Stored, message: Message): Next {
     const entry = this.#parts.catalog.campaign(this.#id)
     if (message.type === 'Tick') this.#passivateIfUnlisted(entry !== undefined)
-    // Drop the message while this node's catalog lacks the campaign; senders retry.
+    // Drop messages until the campaign can be restored or created; senders retry.
     const campaign = (this.#campaign ??= this.#begin(stored))
     if (campaign === undefined) return 'replyTo' in message ? Effect.unhandled : Effect.none
     campaign.former.follow(entry ? this.#parts.catalog.retired(entry.campaign.campaignId) : [])
@@ -168,7 +168,8 @@ class CampaignOwner {
       case 'ReportLease': {
         const { report, replyTo } = message
         if (!isMoney(report.spentMicros)) return Effect.unhandled
-        // Reply only to a final report, because a late reply to an interim one could be mistaken for that reply.
+        // Reply only to final reports. The node could mistake a late reply to an interim report for confirmation that
+        // the lease is closed.
         return this.#reply(
           campaign,
           campaign.budget.settleLease(report),
@@ -205,8 +206,8 @@ class CampaignOwner {
   }
 
   /**
-   * Restores or creates the campaign. Returns undefined until the catalog is loaded, and for a new campaign, until it
-   * is listed there.
+   * Restores or creates the campaign. Returns undefined if the catalog is not loaded yet, or if neither the store nor
+   * the catalog knows the campaign.
    */
   #begin(stored: Stored): Campaign | undefined {
     const { catalog, clock } = this.#parts
@@ -244,7 +245,6 @@ class CampaignOwner {
     )
   }
 
-  /** Charges spend from the journal, rolls over the day if due, reclaims lost nodes' leases, and publishes changes. */
   #tick(campaign: Campaign): Next {
     const { budget } = campaign
     const scenarioNow = this.#scenarioNow()
@@ -270,8 +270,8 @@ class CampaignOwner {
     const { maxCpmMicros } = this.#published ?? {}
     const isRepriced = (maxCpmMicros ?? 0) !== campaign.cpmMicrosAt(scenarioNow)
     if (this.#writes.isDue(this.#now()) || isStale || isRepriced) return this.#store(campaign)
-    // Republish this campaign's record if it is missing: the cleanup after a deleted campaign can remove the record of
-    // a new one with the same id.
+    // Republish this campaign's record if it is missing. Cleaning up a deleted campaign can remove the record of a new
+    // campaign with the same id.
     const isMissing =
       this.#published?.status !== 'Ended' && this.#parts.directory.recordOf(this.#id) === undefined
     const { spentMicros, formerMicros = 0 } = this.#published ?? {}
@@ -308,7 +308,6 @@ class CampaignOwner {
     })
   }
 
-  /** Sends the persisted batch of charges to the report entity, unless a send is pending. */
   #report(campaign: Campaign): void {
     const { batch } = campaign.ledger
     if (batch === undefined || batch !== this.#storedBatch || this.#isReporting) return
@@ -354,11 +353,11 @@ function isAmount(amountMicros: number): boolean {
 }
 
 const TICK_MS = 500
-/** How long a removed campaign's entity keeps running, to settle its leases. */
+/** How long a removed campaign's entity waits before it passivates, so that its leases can be settled. */
 const LINGER_MS = 900_000
 /**
- * Caps a non-reserve lease at this fraction of the budget, or at 20 impressions if that is more. It is small because a
- * crashed node's lease stays locked until recovery.
+ * Caps a non-reserve lease at this fraction of the budget, or at 20 impressions if that is more. The cap is low because
+ * a crashed node's lease stays locked for minutes.
  */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }

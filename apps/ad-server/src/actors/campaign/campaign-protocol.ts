@@ -4,7 +4,10 @@ import type { CampaignRecord } from '../../shared/campaign-record.ts'
 export interface BidRequest {
   readonly site: string
   readonly categories: readonly string[]
-  /** The lowest floor price that applies. The auction checks each slot's own floor later. */
+  /**
+   * The lowest price per 1,000 impressions that the campaign may bid. The auction checks each slot's own floor price
+   * later.
+   */
   readonly floorMicros: number
   /** Slot sizes, such as `300x250`. Only matching creatives are returned. */
   readonly sizes: readonly string[]

@@ -4,7 +4,7 @@ import type { CampaignDirectory } from './campaign-directory.ts'
 import type { CampaignRecord } from '../../shared/campaign-record.ts'
 
 /**
- * Replicates all campaigns' records, a few hundred bytes each, to every node.
+ * Replicates all campaigns' records to every node.
  *
  * When a campaign's entity moves, the new owner writes its own map entry. With one shared entry, clock skew could let
  * the previous owner's last write override a pause or removal written by the new owner.

@@ -15,11 +15,11 @@ export interface CampaignState {
   readonly status: CampaignRecord['status']
   readonly epoch: number
   readonly budget: BudgetState
-  /** The last published record's revision. */
+  /** The revision of the `CampaignRecord` that is published once this state is stored. */
   readonly revision: number
   /** The request ids of recently clicked impressions. Absent in state from release 0.1.0. */
   readonly clicked?: readonly string[]
-  /** The charges not yet sent to the report entity. Absent in state from releases 0.1.0 and 0.2.0. */
+  /** The charges that the report entity has not yet confirmed. Absent in state from releases 0.1.0 and 0.2.0. */
   readonly ledger?: LedgerState
 }
 
@@ -32,7 +32,7 @@ export class Campaign {
   readonly budget: Budget
   readonly ledger: Ledger
   readonly former: FormerSpend = new FormerSpend()
-  /** The request ids of recent clicks, for deduplication. They are kept for longer than a click token is valid. */
+  /** The request ids of recent clicks, for deduplication. The time window is longer than a click token's lifetime. */
   readonly clicked = new RecentIds(360_000, 10_000)
   readonly #id: string
   readonly #incarnation: string
@@ -92,7 +92,10 @@ export class Campaign {
     return true
   }
 
-  /** Applies the catalog entry; without one, the campaign has ended. Returns whether anything changed. */
+  /**
+   * Applies the campaign's catalog entry. Without an entry, the campaign ends. Returns whether the entry or the budget
+   * changed.
+   */
   configure(entry: CatalogCampaign | undefined): boolean {
     const { budget } = this
     const { campaign: config, hash = 0 } = entry ?? {}
@@ -114,7 +117,6 @@ export class Campaign {
     return this.#config?.cpmMicrosByHour?.[hour] ?? this.#config?.maxCpmMicros ?? 0
   }
 
-  /** Bids the campaign's maximum price for each requested category that it targets. */
   bid(
     { site, categories, sizes, floorMicros }: BidRequest,
     scenarioMs: number,

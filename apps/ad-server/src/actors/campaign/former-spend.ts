@@ -2,9 +2,9 @@ import type { Retired } from '../../catalog/retired.ts'
 import type { SpendInfo } from './campaign-protocol.ts'
 
 /**
- * Tracks a campaign's spend under its former advertisers, each of which has its own entity.
+ * Tracks a campaign's spend under its former advertisers, each of which has its own campaign entity.
  *
- * Only replies with status `Ended` count: such an entity grants no more leases, so its budget use cannot grow.
+ * An entity's reply counts only if its status is `Ended`, because the entity then grants no more leases.
  */
 export class FormerSpend {
   #formers: Former[] = []
@@ -25,14 +25,13 @@ export class FormerSpend {
   }
 
   /**
-   * Sets the former advertisers' entities. One that was reactivated and retired again is queried again, since it may
+   * Sets the entities to track. An entity that was reactivated and then retired again is queried again, since it may
    * have spent more.
    */
   follow(retired: readonly Retired[]): void {
     this.#formers = retired.map((each) => this.#find(each) ?? { retired: each })
   }
 
-  /** Lists the former advertisers' entities that have not replied or still have open leases. */
   unsettled(): Retired[] {
     return this.#formers
       .filter(({ info }) => info?.outstandingMicros !== 0)

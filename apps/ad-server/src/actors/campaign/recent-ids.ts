@@ -3,7 +3,10 @@ export class RecentIds {
   readonly #windowMs: number
   readonly #idsMax: number
   readonly #addedAt = new Map<string, number>()
-  /** The ids, oldest first from `#head`. Finding the oldest in `#addedAt` would be slow after many deletions. */
+  /**
+   * The ids in insertion order, starting at index `#head`. Finding the oldest id in `#addedAt` would be slow after many
+   * deletions.
+   */
   #queue: string[] = []
   #head = 0
 

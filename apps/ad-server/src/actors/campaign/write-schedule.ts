@@ -1,7 +1,9 @@
 /** Decides when a campaign stores its state, and holds callbacks waiting for that write. */
 export class WriteSchedule {
   readonly #phaseMs: number
-  /** When the next write is due. The first is due at once, so that the state restored from the store gets published. */
+  /**
+   * When the next write is due. The first write is due at once, because a write also publishes the campaign's record.
+   */
   #dueAt = -Infinity
   #startedAt = 0
   readonly #waiting: (() => void)[] = []
@@ -18,8 +20,8 @@ export class WriteSchedule {
   }
 
   /**
-   * Schedules a write within five seconds of the previous one. Spend can wait that long, because the spend journal also
-   * records it.
+   * Makes a write due at most five seconds after the previous one. Spend can wait that long, because the spend journal
+   * also records it.
    */
   later(): void {
     const waitMs = LATER_MS - ((this.#startedAt + this.#phaseMs) % LATER_MS)
@@ -30,7 +32,10 @@ export class WriteSchedule {
     return now >= this.#dueAt
   }
 
-  /** Returns whether a new ten-second period has begun since the last write. Charges are reported once per period. */
+  /**
+   * Returns whether a new ten-second period has begun since the last write. Charges are usually reported once per
+   * period.
+   */
   isReportDue(now: number): boolean {
     const periodOf = (at: number): number => Math.floor((at + this.#phaseMs) / REPORT_MS)
     return periodOf(now) !== periodOf(this.#startedAt)
@@ -46,7 +51,7 @@ export class WriteSchedule {
 
 const LATER_MS = 5_000
 /**
- * The interval between batches of charges sent to the report entity. A batch updates each row once, so larger batches
- * cost the store less.
+ * The usual interval between batches of charges sent to the report entity. A batch updates each report row once, so
+ * fewer batches mean fewer writes.
  */
 const REPORT_MS = 2 * LATER_MS

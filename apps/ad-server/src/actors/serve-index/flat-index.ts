@@ -2,8 +2,8 @@ import { namespaceOf, placeOf } from './serve-index.ts'
 import type { ServeView } from '../../shared/serve-view.ts'
 
 /**
- * Holds each slot's ads (`ServeView`s) in one array, for fast serving. The replica splits a slot into up to 32 maps,
- * which are too slow to read per request. The views are the replica's own objects, including expired ones.
+ * Holds each slot's ads in one array, because the replica splits a slot into up to 32 maps, which are slow to read. The
+ * arrays hold the replica's own `ServeView` objects, including expired ones.
  *
  * A change replaces the slot's array, so readers can cache by array identity.
  */

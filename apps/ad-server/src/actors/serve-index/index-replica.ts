@@ -90,12 +90,12 @@ export class IndexReplica {
 
   /**
    * Prunes the tombstones of removed index entries. Call it every second on every node. Early pruning is safe: the
-   * index is not stored, so only a running member can resurrect an entry, and the catalog check would block that entry
-   * until the next auction removes it.
+   * index is not persisted, so only a running node can resurrect an entry. Even then, an ad that the catalog disallows
+   * is not served, and the next auction removes it.
    */
   forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // Postpone pruning while a node runs an older release (it would resend tombstones) or is unreachable (it may lack
-    // them). A membership change restarts the wait too, so that it ends on all nodes together.
+    // Postpone pruning while a node runs an older release, which would resend tombstones, or is unreachable and may
+    // lack them. Also postpone it after a membership change, so that all nodes resume pruning together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
     if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)
@@ -117,8 +117,8 @@ export class IndexReplica {
     if (key === undefined) return
     for (const creativeId of changed) {
       const view = bucket.get(creativeId)
-      // This node's own removals are not reported: `write` has already removed them from `flat`, and `#reportRemoval`
-      // skips entries missing there.
+      // Listeners are not called for this node's own removals: `write` has already removed those entries from `flat`,
+      // so `#reportRemoval` skips them.
       if (isNotified && view === undefined) {
         this.#reportRemoval(key.namespace, creativeId)
         this.#tombstones.add(name)

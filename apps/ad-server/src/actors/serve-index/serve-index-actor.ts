@@ -212,8 +212,8 @@ class IndexWriter {
   #putOptions(): PutOptions {
     const { clock, replica } = this.#parts
     const now = this.#now()
-    // Scale the TTL with the scenario clock. When it runs fast, entries must still outlive the real time between
-    // auctions; when slow, they must expire before their replicated keys do.
+    // The TTL is in scenario (simulated) time. With a fast scenario clock, entries must still last a real minute, to
+    // outlive the gap between auctions. With a slow clock, entries must expire before their replicated keys do.
     const ttlMs = Math.max(CANDIDATE_TTL_MS * Math.min(1, clock.speed), 60_000 * clock.speed)
     return { now, ttlMs, version: replica.versions.next(now) }
   }
@@ -224,7 +224,7 @@ class IndexWriter {
 }
 
 const SWEEP_MS = 120_000
-/** The number of index entries that triggers a warning: about 400 MB of heap. */
+/** The number of index entries that triggers a warning about garbage collection pauses. */
 const LARGE_ENTRIES = 300_000
 /** The most slots in one sweep, or in one step of a removal. */
 const BATCH_SLOTS = 200

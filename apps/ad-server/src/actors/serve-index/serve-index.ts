@@ -7,15 +7,15 @@ import { type Candidate, type ServeView, serveView } from '../../shared/serve-vi
  * A namespace is one slot of one site, split into 32 buckets by a hash of the creative id. Each bucket is a separate
  * replicated map, so changing ten creatives sends at most ten small maps instead of the whole slot.
  *
- * Every operation is a plan: a function from the buckets' contents to their edits. It runs inside the replica's update
- * function, because entries may have been rewritten since any earlier read.
+ * Every operation is a plan: a function from the buckets' contents to their edits. A plan runs inside the replica's
+ * update function, because entries may have been rewritten since any earlier read.
  */
 export const BUCKETS = 32
 
 /** The lifetime of candidates that are not refreshed. `IndexWriter` adjusts it to the scenario clock's speed. */
 export const CANDIDATE_TTL_MS = 7_200_000
 
-/** The most entries swept from one bucket, so that sweeping never stalls serving. */
+/** The most entries that one sweep removes from a bucket, to keep sweeps short. */
 export const SWEEP_MAX = 500
 
 /** One bucket's entries by creative id: a replicated map or a plain `Map`. */
@@ -80,9 +80,9 @@ export function bucketOf(creativeId: string): number {
  * Plans the replacement of a slot's entries with `candidates`. `current` holds all the slot's buckets, or just
  * `options.bucket`.
  *
- * Empty `candidates` change nothing. A candidate with an older campaign epoch than its entry predates a pause or
- * removal, and is skipped. An unchanged entry with over half its lifetime left is not rewritten, or every periodic
- * auction would replicate it again.
+ * Empty `candidates` change nothing. A candidate is skipped if its campaign epoch is older than its entry's, because it
+ * then predates a pause or removal. To reduce replication, an unchanged entry is rewritten only after half its
+ * lifetime.
  */
 export function planPut(
   current: Buckets,
@@ -124,7 +124,6 @@ export function planAppend(
   return plan.edits()
 }
 
-/** Plans price updates for the given campaigns' entries, skipping unchanged ones. */
 export function planUpdateCpm(
   current: Buckets,
   cpmMicrosByCampaign: ReadonlyMap<string, number>,
@@ -142,8 +141,8 @@ export function planUpdateCpm(
 }
 
 /**
- * Plans the removal of each entry whose version is at most its version in `versionsSeen`. A retry therefore keeps
- * entries that were rewritten since, even under clock skew.
+ * Plans the removal of the entries in `versionsSeen`, unless their version has risen. So a retried removal keeps
+ * entries that an auction has rewritten meanwhile, even under clock skew.
  */
 export function planRemove(
   current: Buckets,
@@ -218,15 +217,14 @@ function viewOf(candidate: Candidate, options: PutOptions): ServeView {
   return serveView(candidate, options.now + options.ttlMs, options.version)
 }
 
-/** Whether the entry matches the candidate and has over half its lifetime left. */
 function isConfirmed(
   entry: ServeView | undefined,
   candidate: Candidate,
   options: PutOptions,
 ): boolean {
   if (entry === undefined || entry.expiresAtMs - options.now <= options.ttlMs / 2) return false
-  // Rewrite the entry when the creative gets its first impressions. Later count changes wait until the entry is
-  // renewed.
+  // Rewrite the entry when the creative gets its first impressions. Later changes to its counts do not justify a
+  // rewrite.
   if (entry.ctrStats.impressions === 0 && candidate.ctrStats.impressions > 0) return false
   return entry.cpmMicros === candidate.cpmMicros && isSameButForPrice(entry, candidate)
 }

@@ -4,8 +4,8 @@ import { fnv1a32 } from '../../fnv-1a.ts'
  * Schedules the pruning of each bucket's tombstones after two to three minutes, instead of the replicator's default of
  * one day.
  *
- * A bucket is pruned once a minute, at a second derived from its name. This spreads the work, and the bucket's digest
- * changes on all nodes at the same time.
+ * A bucket's pruning cutoff advances once a minute, at a second derived from the bucket's name. This spreads the work,
+ * and makes the bucket's digest change on all nodes together.
  */
 export class TombstoneSchedule {
   /** The buckets with tombstones, grouped by the second of the minute at which they are pruned. */

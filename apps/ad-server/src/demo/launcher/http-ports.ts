@@ -38,8 +38,8 @@ export async function freePorts(
 }
 
 /**
- * Listens on a free port, preferably below the ephemeral range (from 32768 on Linux, 49152 on macOS and Windows), where
- * another socket could take it while the node restarts.
+ * Listens on a free port. Tries to avoid the ephemeral range (from 32768 on Linux, 49152 on macOS and Windows), because
+ * another socket could take such a port while a node restarts.
  */
 async function listeningOnAny(host: string): Promise<Server> {
   for (let attempt = 0; attempt < 20; attempt++) {

@@ -1,8 +1,8 @@
 import type { Random } from '../../serving/sampling/random.ts'
 
 /**
- * Schedules the kill of a random node every few seconds. It waits until all nodes have been up for a while, which
- * preserves the majority and makes the recovery visible.
+ * Schedules the kill of a random node every few seconds. Each kill waits until all nodes have been up for a while, so
+ * that outages do not overlap and the recovery is visible.
  */
 export class KillPlan {
   readonly #random: Random

@@ -80,7 +80,7 @@ export class LocalNodes {
           AD_ADMIN_TOKEN: adminToken,
           AD_CATALOG: this.#write(scenario),
           AD_CLOCK: JSON.stringify(origin),
-          // Use any free port, since those after the `--port` range may be taken.
+          // Let the serving thread use any free port, since `--port` covers only two ports per node.
           AD_SERVE_PORT: '0',
           TROUPE_HOST: '127.0.0.1',
         },
@@ -124,7 +124,8 @@ export class LocalNodes {
       }
       if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
     })
-    // Read the status on every poll while a node is fenced or has no store, since no event reports the recovery.
+    // Read the status on every poll while a node is fenced or cannot reach the store, since no event reports the
+    // recovery.
     const hasFault = this.observed.some(({ phase }) => phase === 'fenced' || phase === 'no store')
     if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)

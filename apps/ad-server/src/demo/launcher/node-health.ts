@@ -23,7 +23,8 @@ type LogLine = { level: number; msg?: string; err?: Error; reason?: string }
 export function errorIn(line: string): string | undefined {
   try {
     const { level, msg, err, reason } = JSON.parse(line) as LogLine
-    // Keep only the innermost cause. It comes last in the message, so a narrow terminal would otherwise cut it off.
+    // Keep only the innermost cause, which comes last in the message. A narrow terminal would cut it off in the full
+    // text.
     const cause = String(err?.message ?? reason ?? '')
       .split(': Error: ')
       .at(-1)

@@ -26,8 +26,8 @@ import { ScenarioTime } from './scenario-time-file.ts'
 
 export interface Display {
   /**
-   * Called before the nodes start. `access` explains how to reach the admin API; `links` is a shorter form for an
-   * 80-column terminal.
+   * Called before the nodes start. `access` explains how to reach the admin API. `links` is a short form of `access`
+   * for an 80-column terminal.
    */
   prepared(drive: Drive, pageUrl: string, access: string, links: readonly string[]): void
   /** Shows the current figures, about twice a second. */
@@ -72,7 +72,7 @@ async function driveOf({
     const { readCatalog } = await import('../../catalog/catalog-file.ts')
     return catalogDrive({ ...(await readCatalog(catalogFile)), name: 'catalog' })
   }
-  // The built-in scenario must not replace a catalog that an earlier run has loaded.
+  // The built-in scenario must not replace a user's catalog from an earlier run.
   const file = dataFolder && join(dataFolder, IMPORTED_FILE)
   const last =
     file && existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as CatalogData) : undefined
@@ -201,7 +201,6 @@ class Run {
         )
       // Ignore a failed kill or restart, which is expected when the run ends meanwhile.
       if (victim) this.#nodes.killAndRestart(victim).catch(() => {})
-      // Load the next recorded day's bids when the scenario day changes.
       if (config.replayFolder !== undefined && Math.floor(scenarioNowMs / DAY_MS) !== day) {
         day = Math.floor(scenarioNowMs / DAY_MS)
         this.#nodes
@@ -216,7 +215,7 @@ class Run {
     return plan.kills
   }
 
-  /** Ramps up the load, because requests would queue at a high rate until the code is JIT-compiled. */
+  /** Ramps up the load, because the nodes cannot keep up with a high request rate until their code is JIT-compiled. */
   async #warmUp(): Promise<void> {
     const { config, drive } = this.#settings
     const startedAt = performance.now()

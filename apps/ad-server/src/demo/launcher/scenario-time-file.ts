@@ -29,7 +29,7 @@ export class ScenarioTime {
       writeFileSync(`${this.#file}.new`, text)
       renameSync(`${this.#file}.new`, this.#file)
     } catch {
-      // Ignore write errors, such as a full disk. The next run just resumes slightly earlier.
+      // Ignore write errors, such as a full disk. The next run resumes from the last saved time.
     }
   }
 

@@ -95,7 +95,10 @@ export class HttpLoad {
     return this.#paths[site]?.[page] ?? '/v1/serve'
   }
 
-  /** Sends a request to `preferred`, then to the nodes in turn. Returns undefined if none replies. */
+  /**
+   * Sends a request, first to `preferred` if given. Retries on other nodes after connection errors, and returns
+   * undefined if no attempt succeeds.
+   */
   async ask(path: string, preferred?: string): Promise<Answer | undefined> {
     const tried: string[] = []
     let target = preferred ?? this.#pick(tried)

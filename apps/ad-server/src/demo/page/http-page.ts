@@ -49,7 +49,7 @@ export class HttpPage {
       .get('/landing/:campaignId', (c) =>
         c.html(landingPage(c.req.param('campaignId')), 200, PAGE_HEADERS),
       )
-      // `/ad` and `/beacon` are kept for compatibility with release 0.1.0.
+      // The page calls `/ad` and `/beacon` to show sample ads. Release 0.1.0 had the same routes.
       .get('/ad', async (c) => {
         const [path, startedAt] = [load.nextPath(), performance.now()]
         const query = new URLSearchParams(path)
