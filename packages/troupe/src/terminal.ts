@@ -24,7 +24,6 @@ export function shortened(text: string, lengthMax: number = 200): string {
   return text.length > lengthMax ? `${text.slice(0, lengthMax)}… (truncated)` : text
 }
 
-/** Lists the valid names, for an unknown-name error. */
 export function choices(names: readonly string[]): string {
   return shortened([...new Set(names)].sort().join(', '), 1_000) || 'none'
 }
@@ -33,7 +32,7 @@ export function counted(count: number, one: string, many: string = `${one}s`): s
   return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`
 }
 
-/** Aligns columns. `widths` carries column widths over from earlier rows, and is updated. */
+/** Aligns `rows` in columns. To align several calls, pass the same `widths` array, which each call updates. */
 export function tableLines(rows: readonly (readonly string[])[], widths: number[] = []): string[] {
   for (const row of rows)
     for (const [i, cell] of row.entries()) widths[i] = Math.max(widths[i] ?? 0, cell.length)

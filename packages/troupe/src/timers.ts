@@ -25,7 +25,6 @@ export class Timers {
     return this.#isStopped
   }
 
-  /** Returns the wall time in whole milliseconds. */
   now(): number {
     return Math.floor(this.#platform.clock.wallMs())
   }
@@ -65,8 +64,8 @@ export class Timers {
   }
 
   /**
-   * Ends the time slice. If it was used up, first gives I/O extra event loop turns, because Node.js accepts one
-   * connection per turn.
+   * Ends the time slice. If the slice was used up, first waits extra event loop turns for I/O, because Node.js accepts
+   * only one connection per turn.
    */
   async #endSlice(startedAt: number): Promise<void> {
     await this.sleep(0)

@@ -15,7 +15,8 @@ export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 export const NOT_DATA: unique symbol = Symbol.for('troupe.notData')
 
 /**
- * Encodes `value` as JSON. Throws INVALID_VALUE with a path starting at `name`, or VALUE_TOO_LARGE above `bytesMax`.
+ * Encodes `value` as JSON. Throws VALUE_TOO_LARGE above `bytesMax`, or INVALID_VALUE for an unsupported value. Error
+ * messages refer to `value` as `name`.
  */
 export function encode(
   value: unknown,
@@ -43,12 +44,12 @@ export function decode(text: string): unknown {
   return text === '[]' ? [] : revived(JSON.parse(text), text)
 }
 
-/** Decodes the tagged values in `json`, in place. `text` is its source. */
+/** Decodes the tagged values in `json`, in place. `json` was parsed from `text`. */
 export function revived(json: unknown, text: string): unknown {
   return text.includes('$type') ? fromJson(json, 0) : json
 }
 
-/** Decodes a client's arguments, and rejects deep nesting before they reach another process. */
+/** Decodes a client's arguments. Throws if they nest too deeply, so that they do not reach another process. */
 export function decodeArguments(text: string): unknown {
   const args = decode(text)
   // Shorter text cannot nest too deeply, since each level takes two brackets.
@@ -247,7 +248,6 @@ function fromBase64(text: string): Uint8Array {
   return bytes
 }
 
-/** Wraps `value`, whose size is already counted, in a `$type` tag. */
 function tagged(walk: Walk, $type: string, value: unknown): unknown {
   return counted(walk, { $type, value }, TAG_BYTES + $type.length)
 }

@@ -3,13 +3,11 @@ import type { ClientSocket, Frame, SocketPlatform } from './platform.ts'
 /** Why a connection has ended: the step that failed, or a close code. */
 export type Problem = 'Dial' | 'Token' | 'Frame' | 'Silence' | number
 
-/** The protocol that a connection carries. */
 export interface Dialect<Failure> {
   readonly ping: Frame
   readonly backoffMsMax: number
-  /** Builds the first frame, which holds the token. */
+  /** Builds the hello frame, which holds the token. */
   hello(): Promise<Frame>
-  /** Handles a frame. Throws if it is invalid. */
   receive(frame: Frame): void
   failure(problem: Problem, cause: unknown, url: string): Failure
   /** Reports a lost connection. `failure` is undefined after `stop` or a change of the device's network. */
@@ -61,7 +59,7 @@ export class Connection<Failure> {
     this.#socket?.send(frame)
   }
 
-  /** Sends the token, after connecting and whenever the node requests it again. */
+  /** Sends the token. Called after connecting, and whenever the node requests a new token. */
   greet(): void {
     const [socket, url] = [this.#socket, this.#url]
     this.#dialect.hello().then(
@@ -72,8 +70,8 @@ export class Connection<Failure> {
   }
 
   /**
-   * Resets the reconnect delay. Do not call it after just a handshake: a node may accept connections yet fail every
-   * request.
+   * Resets the reconnect delay. A handshake alone does not justify a reset, because a node may accept connections yet
+   * fail every request.
    */
   resetBackoff(): void {
     this.#failures = 0

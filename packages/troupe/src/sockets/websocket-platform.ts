@@ -30,7 +30,6 @@ export function hostPlatform(hint: string, isWeak: boolean): SocketPlatform {
   }
 }
 
-/** Returns 128 random bits in hexadecimal. */
 export function secret(): string {
   return Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
     n.toString(16).padStart(8, '0'),
@@ -44,7 +43,10 @@ export async function loadSocket(isWeak: boolean): Promise<void> {
   if (needsWs(isWeak)) WsSocket ??= (await import('ws')).default
 }
 
-/** Checks whether to use `ws`, because the built-in WebSocket is missing or lacks `unref`. */
+/**
+ * Checks whether `ws` is needed: the built-in WebSocket may be missing, and it lacks the `unref` that `isWeak`
+ * requires.
+ */
 function needsWs(isWeak: boolean): boolean {
   return host.WebSocket === undefined || (isWeak && host.process?.versions?.node !== undefined)
 }
@@ -52,7 +54,7 @@ function needsWs(isWeak: boolean): boolean {
 function connect(url: string, events: SocketEvents, hint: string, isWeak: boolean): ClientSocket {
   const usesWs = needsWs(isWeak)
   const fail = ({ message }: { readonly message?: string }): void => {
-    // Only `ws` reports a refused upgrade's HTTP status, so otherwise assume that it may be 404.
+    // Only `ws` reports the HTTP status of a refused upgrade. Without `ws`, any failure may be a 404.
     const mayBeNotFound = !usesWs || message?.endsWith('response: 404') === true
     events.close(
       1006,

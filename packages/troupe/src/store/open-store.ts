@@ -30,7 +30,7 @@ export async function openStore(
     throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
-  // Make a store wrapper's `peek` read whole states, because it may be unable to decode partial ones.
+  // Drop the `headBytes` argument of `peek`, because a store wrapper may be unable to decode a truncated state.
   const mayDecode = !!store.peek && store.peek !== Reflect.get(store, 'unwrappedPeek')
   return withMethods(store, {
     ...(mayDecode && { peek: (id) => (store as Required<PersistenceStore>).peek(id) }),
@@ -40,7 +40,7 @@ export async function openStore(
   })
 }
 
-/** Opens an app's stores, running every check before the first change. */
+/** Opens an app's stores. Checks the schema version and the owning app before changing any data. */
 export async function openAppStore(
   setting: string | PersistenceStore,
   app: string,
@@ -63,7 +63,6 @@ export async function openAppStore(
   }
 }
 
-/** Opens only the coordination records, for a program without an app. */
 export async function openRecords(store: string): Promise<Records> {
   const records = await recordsOf(store, false)
   await records.open().catch(async (cause: unknown) => {
@@ -92,7 +91,6 @@ export function notOpened(place: string, cause: unknown): TroupeError {
   )
 }
 
-/** Creates the store for one node's durable keys. */
 export async function keyStoreOf(
   setting: string | PersistenceStore,
   node: string,
@@ -109,7 +107,6 @@ export async function keyStoreOf(
   return (await import('@troupe/replicator/lmdb')).lmdbStore({ path })
 }
 
-/** Returns a view of `store` with some methods replaced. */
 export function withMethods(
   store: PersistenceStore,
   methods: Partial<PersistenceStore>,

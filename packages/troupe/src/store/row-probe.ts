@@ -1,6 +1,6 @@
 /**
- * Checks that a custom store's `rows` and `write` address the same records, since a wrapper may rewrite ids in only
- * one.
+ * Checks that a custom store's `rows` and `write` address the same records, since a wrapper may rewrite ids in only one
+ * of them.
  */
 import { nodePlatform, type Platform, type Random, reasonOf } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
@@ -62,7 +62,10 @@ async function probe(
   }
 }
 
-/** Wraps `rows` to add the same id prefix and suffix as the custom store's `write`, inferred from the expiry index. */
+/**
+ * Wraps `rows` to add the id prefix and suffix that the custom store's `write` adds. Infers both from the probe's id in
+ * `rows.expiring`.
+ */
 async function existingRows(rows: RowStore, probeId: string): Promise<RowStore> {
   const listed = await rows.expiring({ until: 1, limit: 1_000 })
   const [prefix = '', suffix = ''] =

@@ -5,7 +5,10 @@ import { resolve } from 'node:path'
 import { isPostgres } from './store-setting.ts'
 import type { Records } from './coordination/records.ts'
 
-/** Logs the store's type and location, and warns about risky settings. Returns its connection limit. */
+/**
+ * Logs the store's type and location, and warns about risky settings. Returns the database's connection limit, or
+ * Infinity.
+ */
 export async function reportStore(
   log: Logger,
   setting: string | PersistenceStore,
@@ -88,5 +91,5 @@ const SERVER = `
       nullif(rolconnlimit, -1), nullif(datconnlimit, -1)) end as connection_limit
   from pg_roles, pg_database where rolname = session_user and datname = current_database()`
 
-/** The default connections: 10 for entities, 2 for coordination, and 1 for durable keys. */
+/** A node's default database connections: 10 for entities, 2 for coordination, and 1 for durable keys. */
 const CONNECTIONS_PER_NODE = 13

@@ -4,7 +4,7 @@ import { TroupeError } from '../errors.ts'
 
 export function isPostgres(setting: string): boolean {
   if (/^postgres(ql)?:\/\//i.test(setting)) return true
-  // Reject a mistyped URL rather than use it as a folder. The error omits it, since it may hold a password.
+  // Reject a mistyped URL rather than use it as a folder. The error omits the URL, which may hold a password.
   const mistyped = /^\s*$|:\/\/|^postgres(ql)?:|\b(host|dbname|password)=|^[^/\\:]{2,}:.*@/i
   if (typeof setting === 'string' && !mistyped.test(setting)) return false
   throw new TroupeError(

@@ -18,8 +18,8 @@ interface Options {
 /**
  * Stops the cluster if its store is restored to an earlier state.
  *
- * It watches one record whose version keeps rising, so a lower version proves a restore. Because a restore interrupts
- * store calls, loads and writes wait for a fresh read of that record after any failure or long pause.
+ * It watches one record whose version keeps rising, so a lower version proves a restore. A restore interrupts store
+ * calls. So after a failure or a long pause, loads and writes wait until that record has been read again.
  */
 export class StoreWatch {
   readonly #records: Records
@@ -49,8 +49,8 @@ export class StoreWatch {
   }
 
   /**
-   * Starts watching; call before the node joins. Joining nodes with the same `identity` must prove that they use this
-   * store.
+   * Starts watching; call before the node joins. Unless the store is the arbiter, joining nodes with the same store
+   * `identity` must prove that they use this store.
    */
   async start(identity = ''): Promise<void> {
     const { isArbiter, isFolder } = this.#options
@@ -62,11 +62,11 @@ export class StoreWatch {
         uidsOf(await this.read()).includes(uid)
       this.#shared.proof = { identity, hasSeen }
     }
-    // A database arbiter needs no polling, because its lease renewals raise the record's version.
+    // A PostgreSQL arbiter needs no polling, because node lease renewals raise the roster's version.
     if (!isArbiter || isFolder) this.#pollLater()
   }
 
-  /** Stops watching, so the node's last writes go unchecked. Call before closing the records. */
+  /** Stops watching for a restore. Call before closing the records. */
   stop(): void {
     this.#isStopped = true
   }
@@ -115,7 +115,7 @@ export class StoreWatch {
 
   #whenTrusted<T>(call: () => Promise<T>): Promise<T> {
     const isTrusted = this.#isStopped || this.#timers.elapsed() < this.#trustedUntil
-    // Wait behind a pending restore check even if trusted, to keep calls in order.
+    // To keep calls in order, wait for a pending restore check even while `isTrusted`.
     if (isTrusted && this.#checking === undefined && this.#shared.stopReason === undefined)
       return call()
     return (this.#checking ?? this.#hold(this.#check())).then(call)
@@ -145,8 +145,8 @@ export class StoreWatch {
     if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
     this.#distrust()
     const { id, after, fence } = write
-    // A lower revision suggests a restore only for fenced writes, which build on confirmed revisions. Revision 0 may
-    // just mean that the entity was removed.
+    // A lower stored revision suggests a restore only if the write has a fence, because such writes build on confirmed
+    // revisions. Revision 0 may just mean that the entity was removed.
     if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
     const examined = store.peek(id).then(({ revision, generation }) => {
       // A later generation means that the entity was recreated, not restored.
@@ -172,7 +172,9 @@ export class StoreWatch {
     if (this.#shared.stopReason !== undefined) throw new Error(this.#shared.stopReason)
   }
 
-  /** Adds this node's uid to the watched record, where members look to confirm that it uses their store. */
+  /**
+   * Adds this node's uid to the watched record. Members read that record to confirm that this node uses their store.
+   */
   async #announce(): Promise<void> {
     for (let attempt = 0; attempt < ANNOUNCED_MAX; attempt++) {
       const record = await this.read()
@@ -201,7 +203,7 @@ export class StoreWatch {
     if (record === undefined || !advances) return
     this.#hasWritten = false
     this.#advancedAt = now
-    // Losing the swap is fine: another node raised the version.
+    // A lost swap is harmless, because another node has then raised the version.
     await this.swap(record.version, record.value).catch(() => (this.#hasWritten = true))
   }
 }
@@ -213,7 +215,6 @@ function uidsOf(record: StoredRecord | undefined): readonly string[] {
 const POLL_MS = 500
 const TRUST_MS = 2 * POLL_MS
 const ADVANCE_MS = 1_000
-/** How often a folder store's version is raised. Exceeds `ADVANCE_MS`, because each write costs two flushes. */
+/** Replaces `ADVANCE_MS` for a folder store. It is longer, because each write there costs two disk flushes. */
 const ADVANCE_FOLDER_MS = 5_000
-/** The maximum number of node uids in the record. */
 const ANNOUNCED_MAX = 500

@@ -30,7 +30,10 @@ export interface Backend {
   sleep(ms: number): Promise<void>
   /** Like `sleep`, but fast for long durations. */
   skip(ms: number): Promise<void>
-  /** Advances time by up to `ms`, possibly stopping early once `isDone`. No work is due in the first `idleMs`. */
+  /**
+   * Advances time by about `ms` or less. May stop once `isDone` returns true, and may skip the first `idleMs`, in which
+   * no work is due.
+   */
   wait(ms: number, idleMs: number, isDone: () => boolean): Promise<void>
   /** How long `settled` waits for work that makes no progress. */
   readonly stallMsMax: number
@@ -48,8 +51,8 @@ export interface Backend {
 export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
   readonly app: App
   /**
-   * Whether this or an earlier release's settings assigned roles. If so, a node gets no roles by default, rather than
-   * all.
+   * Whether the settings of this or an earlier release assign roles. If so, a node without configured roles gets no
+   * roles, instead of all the app's roles.
    */
   readonly followsRoles?: boolean
 }
@@ -126,7 +129,6 @@ export function nodeStopped({ name }: Machine): TroupeError {
   return new TroupeError('NODE_STOPPED', `node ${name} is down; restart it, or use another node`)
 }
 
-/** Suggests a fix for nodes that do not become ready. */
 export function adviceFor(late: readonly Machine[]): string {
   const [awaited] = late.flatMap(({ node }) => (node && awaitedTypesProblem(node)) ?? [])
   if (awaited !== undefined) return `${awaited}. The option nodes of t.deploy sets the order`

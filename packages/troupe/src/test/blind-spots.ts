@@ -11,12 +11,12 @@ export class BlindSpots {
   /** The methods whose delay stalled a database, and which are therefore not delayed again. */
   readonly blocking: Set<string> = new Set()
   /**
-   * Whether `delaySockets` has seen non-HTTP requests. If so, database calls count as covered, and no warning is
-   * emitted.
+   * Whether the `delaySockets` option has intercepted a non-HTTP request. If so, database calls are assumed to be
+   * delayed at the socket, and `warn` does nothing.
    */
   hasDriverSockets = false
 
-  /** Whether the app has made a call that may hide a transaction. */
+  /** Whether any dependency call so far may have begun a database transaction. */
   get mayLock(): boolean {
     return [...this.#calls.values()].some((calls) => calls.size > (calls.has('Chance') ? 1 : 0))
   }
@@ -30,7 +30,6 @@ export class BlindSpots {
     this.#delayed.add(depOf(path))
   }
 
-  /** Emits a warning for each dependency with undelayed calls. */
   warn(app: string): void {
     if (this.hasDriverSockets) return
     for (const [dep, calls] of this.#calls) {

@@ -3,7 +3,10 @@ import { inPlaceCheckOf } from '@troupe/replicator/spi'
 import type { RunningNode } from '../node/running-node.ts'
 import { type Backend, type Machine, waitFor } from './backend.ts'
 
-/** Reports replicated values mutated in place. Skips nodes with running app code, which may still undo the mutation. */
+/**
+ * Reports replicated values mutated in place. Skips nodes where app code is running, because that code may still undo
+ * the mutation.
+ */
 export function checkReplicas({ machines, record }: Backend): void {
   for (const { name, node } of machines)
     if (node !== undefined && !record.timeline.isRunningOn(name) && !hasBusyActor(node))
@@ -11,8 +14,8 @@ export function checkReplicas({ machines, record }: Backend): void {
 }
 
 /**
- * Like `checkReplicas`, but includes busy nodes, and waits up to a virtual minute for mutations to be undone. Runs only
- * under `strict: 'warnings'`. Returns undefined if there is nothing to await.
+ * Like `checkReplicas`, but includes busy nodes, and waits up to a minute for mutations to be undone. Runs only on
+ * virtual time under `strict: 'warnings'`. Returns undefined if there is nothing to await.
  */
 export function awaitReplicas(
   backend: Backend,

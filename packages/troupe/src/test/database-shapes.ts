@@ -1,5 +1,5 @@
 /**
- * Recognizes database libraries' objects by duck typing, avoiding shapes that loggers, configurations and caches share.
+ * Recognizes database libraries' objects by duck typing. The checks try not to match loggers, configurations or caches.
  */
 import { types } from 'node:util'
 
@@ -16,7 +16,7 @@ export function isBuilder(value: unknown): boolean {
   return /(Query|Select|Insert|Update)Builder/.test(String(name))
 }
 
-/** Detects a database client, excluding loggers: Winston's has `query` too. */
+/** Detects a database client or query. Excludes loggers, because a Winston logger also has a `query` method. */
 export function isDatabase(value: unknown): boolean {
   if (hasMethod(value, 'warn') || types.isPromise(value)) return false
   return isQuery(value) || hasMethod(value, 'query') || hasMethod(value, 'unsafe')
@@ -36,7 +36,6 @@ export function isDriver(value: unknown): boolean {
   return methods.length > 0 && methods.every(([, member]) => types.isAsyncFunction(member.value))
 }
 
-/** Detects an open transaction or a checked-out pool connection. */
 export function isTransaction(value: unknown): boolean {
   return hasMethod(value, 'rollback') || (hasMethod(value, 'query') && hasMethod(value, 'release'))
 }
@@ -48,15 +47,15 @@ export function runsTransaction(path: string, args: readonly unknown[]): boolean
 }
 
 /**
- * Detects helpers like `withTenant(id, (tx) => ...)` by name, because wrapping the callback to inspect `tx` would
- * change its identity.
+ * Detects helpers like `withTenant(id, (tx) => ...)` by name. Inspecting `tx` instead would require wrapping the
+ * callback, which changes the callback's identity.
  */
 export function lendsObject(path: string, args: readonly unknown[]): boolean {
   const isNamed = /\b(with|in|as|run)[A-Z]\w*$/.test(path)
   return isNamed && args.some((each) => typeof each === 'function' && each.length > 0)
 }
 
-/** Checks with `in` first, because a validated configuration may throw on missing properties. */
+/** Checks with `in` first, because a configuration object may throw when a missing property is read. */
 export function hasMethod(value: unknown, name: string): boolean {
   const object = Object(value) as Record<string, unknown>
   return name in object && typeof object[name] === 'function'

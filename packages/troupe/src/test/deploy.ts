@@ -6,7 +6,6 @@ import { awaitReplicas } from './check-replicas.ts'
 import type { DeployOptions } from './types.ts'
 
 export class Deploys {
-  /** Every app that the test has run, the latest last. */
   readonly apps: App[]
   readonly #backend: Backend
   #deps: object
@@ -22,14 +21,12 @@ export class Deploys {
     return this.apps.at(-1) as App
   }
 
-  /** The entity types of all releases, by key. */
   get entities(): App['entities'] {
     return Object.fromEntries(
       this.apps.flatMap((app) => listingsOf(app)).map(({ key, entry }) => [key, entry]),
     )
   }
 
-  /** Rolls out a release, waiting for any earlier deploy to end first. */
   async deploy(app: unknown, options: DeployOptions): Promise<void> {
     checkApp(app)
     checkNames(options, { nodes: true, deps: true }, TroupeError)
@@ -69,14 +66,14 @@ export class Deploys {
       await machine.replace({ app, deps, followsRoles, mismatchLog: { warn } })
       await this.#whenReady(machine)
     }
-    // After a partial deploy, wait for a rebalance, or existing entities would all stay on the old release.
+    // After a partial deploy, wait for a rebalance, which moves some existing entities to the new release.
     if (machines.some(({ release }) => release.app !== app))
       await waitFor(backend, () => isBalanced(machines), BALANCE_MS)
   }
 
   /**
-   * Returns whether some release's initial state lacks `field`. A field that all releases have may be absent by design,
-   * as in a union.
+   * Returns whether some release's initial state lacks `field`. If all releases have the field, stored data may lack it
+   * by design, as with a union type.
    */
   #isNewField({
     entity = '',
@@ -107,7 +104,6 @@ export class Deploys {
   }
 }
 
-/** Returns whether each entity type's shards are spread evenly over its hosts. */
 function isBalanced(machines: readonly Machine[]): boolean {
   const counts = new Map<string, number[]>()
   for (const { node } of machines)

@@ -7,7 +7,7 @@ import type { TestAppOptions } from './types.ts'
 /** A fault that `exploreApp` injects into one message. */
 export type ExploredFault = 'lose' | 'delay' | 'crash' | 'duplicate'
 
-/** The base of `ExploreOptions`. Its `faults` type is narrower, for backward compatibility. */
+/** Like `ExploreOptions`, but with fewer options and a narrower `faults` type, for backward compatibility. */
 export interface ExploreAppOptions<Deps = unknown> extends Omit<
   TestAppOptions<Deps>,
   'real' | 'store'
@@ -15,9 +15,9 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
   /** The faults to try. Default `['lose', 'delay', 'crash']`. */
   readonly faults?: readonly ExploredFault[]
   /**
-   * Selects the messages that get faults, as for `intercept`. By default, `crash` applies to every message, and `lose`,
-   * `delay` and `duplicate` to messages between actors that could cross the network. A predicate can require
-   * `isDefault` to narrow this default.
+   * Selects the messages that get faults, as for `intercept`. By default, `crash` applies to every message. `lose`,
+   * `delay` and `duplicate` apply to messages between actors that could cross the network. To narrow this default, pass
+   * a predicate that checks `isDefault`.
    */
   readonly messages?:
     | MessageFilter
@@ -27,7 +27,10 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
   readonly delayMs?: number
   /** Repeats only the run with this id, such as `lose-3`, which a failure prints. */
   readonly only?: string | undefined
-  /** The maximum number of runs. A scenario whose single faults need more is rejected. Default 500. */
+  /**
+   * The maximum number of runs, excluding random runs. `exploreApp` rejects if trying each single fault needs more
+   * runs. Default 500.
+   */
   readonly runsMax?: number
 }
 
@@ -50,8 +53,8 @@ export interface ExploreOptions<Deps = unknown> extends Omit<ExploreAppOptions<D
   /** With 2, a seeded sample of fault pairs is also tried, up to `runsMax` runs in all. Default 1. */
   readonly depth?: 1 | 2
   /**
-   * The number of extra runs, beyond `runsMax`, that delay random messages and `deps` promises by up to 50 ms. Each has
-   * its own seed. Default 0.
+   * The number of extra runs that delay random messages and `deps` promises by up to 50 ms. Each run has its own seed,
+   * and does not count toward `runsMax`. Default 0.
    */
   readonly randomRuns?: number
   /**
@@ -66,7 +69,6 @@ export interface ExploreOptions<Deps = unknown> extends Omit<ExploreAppOptions<D
   readonly delaySockets?: boolean
 }
 
-/** Validates the options and returns the faults to try. Throws INVALID_SETTING. */
 export function checkedFaults(options: ExploreOptions): readonly AnyExploredFault[] {
   const {
     faults = ['lose', 'delay', 'crash'],

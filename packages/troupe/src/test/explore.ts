@@ -32,9 +32,12 @@ type Run = readonly PlannedFault[]
 
 interface Outcome {
   readonly error: Error | undefined
-  /** Whether the last fault was an `overtake` that timed out before enough messages passed the held one. */
+  /** Whether the last fault was an `overtake` that timed out before enough messages overtook the held message. */
   readonly isLate: boolean
-  /** The other faults that could be injected before and after the run's last fault. Empty without `findsFaults`. */
+  /**
+   * The faults that were possible before the run's last fault; `later` lists those after it. Both are empty unless
+   * `#run` got `findsFaults`.
+   */
   readonly earlier: readonly PlannedFault[]
   readonly later: readonly PlannedFault[]
 }
@@ -94,7 +97,9 @@ class Search {
     return later.toSorted((a, b) => rank(a) - rank(b))
   }
 
-  /** Repeats the run `id`. For a pair, the first fault runs alone to discover the second. */
+  /**
+   * Repeats the run `id`. For a pair of faults, the first fault is run alone beforehand, to locate the second fault.
+   */
   async repeat(id: string, singles: readonly PlannedFault[]): Promise<0> {
     const [, number] = RANDOM_ID.exec(id) ?? []
     const { randomRuns = Number.MAX_SAFE_INTEGER } = this.#options
@@ -167,12 +172,15 @@ class Search {
     throw failed(`${head}. Repeat it with { only: '${id}' }. ${found.advice}`, found.failure, id)
   }
 
-  /** Executes `runs`, plus each `overtake`'s follow-up runs. Returns how many runs `runsMax` prevented. */
+  /**
+   * Executes `runs`, repeating each `overtake` with more overtaking messages. Returns the number of runs left over at
+   * `runsMax`.
+   */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()
     /** The ids of `delay` runs to skip, because an `overtake` run was equivalent. */
     const covered = new Set<string>()
-    // Defer the error of a timed-out `overtake`: its cause is often a race that a later `overtake` run can identify.
+    // Defer the error of a timed-out `overtake` run, because a later run can often report the same failure as a race.
     let lateError: Error | undefined
     while (stack.length > 0 && this.runs + 1 <= this.#runsMax) {
       const run = stack.pop() as Run
@@ -305,7 +313,8 @@ function failed(head: string, failure: RunResult['failure'], id?: string): Error
 }
 
 /**
- * The order in which fault kinds are tried (default 0). Reordering comes first, so that a race is reported as a race.
+ * The order in which fault kinds are tried (default 0). Faults that reorder messages come first, so that a race is not
+ * reported as a delay.
  */
 const PHASES: Partial<Record<AnyExploredFault, number>> = {
   overtake: -2,

@@ -34,7 +34,6 @@ export interface RunPlan {
   readonly delayMs: number
   /** The virtual time after which the scenario fails as stuck. */
   readonly limitMs: number
-  /** Whether to spread the entity types' first actors over different nodes. */
   readonly isSpread: boolean
   choose(point: FaultPoint): Injection | undefined
   /** Intercepts each promise that a dependency returns to a node, and returns its replacement. */
@@ -53,7 +52,7 @@ export interface DepCall {
   readonly path: string
   readonly args: readonly unknown[]
   readonly result: Promise<unknown>
-  /** Calls `listener` once, the next time a database request blocks virtual time. */
+  /** Calls `listener` once, the next time a slow database request stalls virtual time. */
   readonly stalled: (listener: () => void) => void
   readonly note: (text: string, isFault: boolean) => void
 }
@@ -66,7 +65,6 @@ export interface RunResult {
   readonly failure?: { readonly cause: unknown; readonly text: string }
 }
 
-/** Runs a scenario of `exploreApp` once, on a new cluster and store. */
 export async function runScenario(
   app: App,
   options: TestAppOptions,
@@ -102,11 +100,12 @@ export async function runScenario(
       sockets.delay = (request) => (isAppCalling() ? onRequest({ ...request, note }) : 0)
       sockets.blockedMs = BLOCKED_MS
     }
-    // A failed restart or the time limit aborts the scenario from outside, because it might catch a thrown error.
+    // Abort the scenario from outside after a failed restart or at the time limit, because the scenario might catch a
+    // thrown error.
     let abort!: (error: unknown) => void
     const aborted = new Promise<never>((_, reject) => (abort = reject))
     let restart: Promise<void> | undefined
-    // Resume the scenario only after an injected crash's restart, so that it never finds a node down.
+    // After an injected crash, resume the scenario only once the crashed node has restarted.
     const afterRestart = async <T>(wait: Promise<T>): Promise<T> => {
       try {
         return await wait
@@ -189,8 +188,8 @@ export async function runScenario(
 }
 
 /**
- * Allocates shards like `leastShards`, but each new entity type prefers the next node, starting after the one that
- * hosts singletons.
+ * Allocates shards like `leastShards`, but prefers a different node for each entity type. The rotation starts at the
+ * second node, because the first hosts singletons.
  */
 function spreadTypes(): AllocationStrategy {
   const types: string[] = []
@@ -209,7 +208,7 @@ function spreadTypes(): AllocationStrategy {
 
 /**
  * Crashes and restarts a node, letting its in-flight messages arrive. With `hasReplied`, only messages to actor refs
- * arrive; its replicated writes and entity calls are lost.
+ * arrive, and the node's replicated writes and entity calls are lost.
  */
 async function crashAndRestart(
   backend: Backend,
@@ -239,7 +238,10 @@ async function crashAndRestart(
 
 /** The longest random delay. Longer delays add up along a chain of actors and fail correct apps. */
 export const HOLD_MS_MAX = 50
-/** How long a blocked database request stalls virtual time. Short, because random delays cause many lock waits. */
+/**
+ * How long virtual time waits for a database request before assuming that a lock blocks it. Short, because random
+ * delays cause many lock waits.
+ */
 const BLOCKED_MS = 50
 const SKIPPED_MS_MIN = 1_000
 const IN_FLIGHT_MS = 20

@@ -1,4 +1,3 @@
-/** Measures the resource use of a test's nodes and store. */
 import {
   type ActorCell,
   actorName,
@@ -23,7 +22,7 @@ type Add = (name: string, amount?: number) => void
 export class Footprint {
   /** The ids of all loaded or written records, tracked because the store cannot list stateless records. */
   readonly #ids = new Set<string>()
-  /** The ids of records that a load has claimed, which stores a fence even without data. */
+  /** The ids of records that a load has claimed. A claimed record is stored even if it has no data. */
   readonly #claimed = new Set<string>()
   #store: PersistenceStore | undefined
 
@@ -119,7 +118,7 @@ function groupOf(cell: ActorCell): string | undefined {
   return name.includes('/') ? `${familyOf(name)}/*` : patternOf(name)
 }
 
-/** Generalizes a name: `rate:ann` to `rate:*`, `v12` to `v*`, a random id to `*`. */
+/** Generalizes a name: `rate:ann` to `rate:*`, `v12` to `v*`, and `3f9a` to `*`. */
 function patternOf(name: string): string {
   const [, prefix] =
     /^([^|]+\||[^-:/_.\d]+[-:/_.])./s.exec(name) ?? /^(\D+)\d+(?:\W|$)/.exec(name) ?? []

@@ -205,7 +205,6 @@ async function startAll(backend: Backend): Promise<void> {
   await whenAllReady(backend)
 }
 
-/** Starts all nodes for the first time, and stops them all on failure. */
 export async function startOrStop(backend: Backend, prepare: () => unknown): Promise<void> {
   let starts: Promise<void>[] = []
   try {
@@ -236,7 +235,6 @@ export async function whenAllReady(backend: Backend): Promise<void> {
   )
 }
 
-/** Routes a test's calls to one of the given nodes. */
 class Router implements Transport {
   readonly #backend: Backend
   readonly #subscriptions: TestSubscriptions
@@ -258,12 +256,13 @@ class Router implements Transport {
     this.#preferred = preferred
   }
 
-  /** The node that reaches the most members, as a load balancer would choose. */
+  /** The node that a load balancer would choose: usually the one that can reach the most members. */
   get machine(): Machine {
     const { store, hasArbiter } = this.#backend
     const reach = ({ name, node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
-      // An evicted node still sees all members, so override its score: low if fenced, lower if cut off from the store.
+      // An evicted node still sees all members, so rank fenced nodes below healthy ones, and nodes cut off from the
+      // store lower still.
       if (store.isCutOff(name)) return 0.25
       if (hasArbiter && node.cluster.isFenced) return 0.5
       const { members, unreachable } = node.cluster.state
@@ -390,8 +389,7 @@ function testDirectory(router: Router): Directory {
       const { node } = router.machine
       return node === undefined ? ref : (ref = refOn(node))
     }
-    // A test may send this ref in a message, so the proxy must act like a real ref. The runtime unwraps it through
-    // `guardianRef`.
+    // A test may send this proxy in a message, so the runtime unwraps it to the real ref through `guardianRef`.
     const proxy =
       known.get(ref) ??
       new Proxy(ref, {

@@ -6,13 +6,12 @@ import { HeapSnapshot } from './heap-snapshot.ts'
 
 export const HEAP_FIGURE = 'heap bytes'
 
-/** A variable's or field's label, and the heap node of its value. */
 type Holder = readonly [label: string, node: number]
 
 /**
- * Measures the heap bytes reachable from each app variable or field. Skips paths through the runtime or library scopes,
- * to exclude runtime caches and recorded mock calls. A shared object is charged to the variable or field nearest the
- * root.
+ * Measures the heap bytes reachable from each app variable or field. References through the runtime or library closures
+ * are not followed, to exclude runtime caches and recorded mock calls. A shared object counts toward the variable or
+ * field nearest the heap's root.
  */
 export async function heapFigures(): Promise<Figures> {
   const heap = await HeapSnapshot.take()
@@ -36,8 +35,8 @@ export async function heapFigures(): Promise<Figures> {
     return fieldsOf(heap, node, 'property', (each) => `${name}.${each} (${basename(script)})`)
   }
   /**
-   * Adds the bytes reachable from a variable or field to its total. App objects and scopes get their own totals, unless
-   * they are inside a collection.
+   * Adds the bytes reachable from a variable or field to its total. Nested objects of the app's classes, and closure
+   * scopes, are totaled separately unless they are inside a collection.
    */
   const charge = ([label, start]: Holder): void => {
     let bytes = 0
@@ -124,8 +123,8 @@ function fieldsOf(
 }
 
 /**
- * Returns a block scope's variables (Vitest runs each module in a block). V8 lists their values without names and omits
- * small integers, so a value's label lists every possible name.
+ * Returns a block scope's variables (Vitest runs each module in a block). V8 lists the values without names and omits
+ * small integers, so each value is labeled with all the names that it could have.
  */
 function blockVariablesOf(heap: HeapSnapshot, scope: number): readonly Holder[] {
   const values: (readonly [index: number, node: number])[] = []

@@ -80,7 +80,6 @@ export class HeapSnapshot {
     }
   }
 
-  /** Returns the target of the V8-internal edge `name`. */
   child(node: number, name: string): number | undefined {
     let found: number | undefined
     this.forEachEdge(node, (to, type, each) => {

@@ -60,8 +60,8 @@ export type {
 } from './types.ts'
 
 /**
- * Like `WithWarnings`, but infers `'warnings'` per call, so that `Parameters<typeof testApp>[1]` stays a
- * `TestAppOptions`.
+ * Like `WithWarnings`, but allows `'warnings'` only through the type parameter `Strict`, so that
+ * `Parameters<typeof testApp>[1]` stays a `TestAppOptions`.
  *
  * @inline
  */
@@ -120,8 +120,8 @@ async function start(
 }
 
 /**
- * Creates the cluster. If an earlier cluster used `store`, continues its clock and derives a new seed, so call ids
- * differ.
+ * Creates the cluster. If an earlier cluster used `store`, the new cluster continues from that cluster's time. It also
+ * gets a different seed, so that call ids do not repeat.
  */
 async function clusterOn(
   app: App,
@@ -208,7 +208,7 @@ export async function simulateApp<E, Deps, const Strict = never>(
           },
         }),
       )
-      // An error was blamed on a fault, so allow time for retries to reveal whether it persists.
+      // If an error was attributed to a fault, let retries run to show whether the error persists.
       if (record.hasExcused) await backend.skip(RETRIES_MS)
       const replicas = awaitReplicas(backend)
       if (replicas !== undefined) await replicas
@@ -284,7 +284,8 @@ export async function exploreApp<E, Deps, const Strict = never>(
 
 /**
  * Repeats `round` over simulated days, and rejects if the resource use of the nodes or the store keeps growing. A round
- * must not add live data overall. `arbiter` defaults to true. Resolves with the last day's measurements.
+ * must not add live data overall. `arbiter` defaults to true. Resolves with the measurements of a day after the
+ * warm-up.
  *
  * @example
  * ```ts

@@ -64,7 +64,10 @@ interface StoreCut {
   readonly nodes: readonly string[]
 }
 
-/** Picks nodes to cut off from the store: one random node, plus one side of about half the partitions. */
+/**
+ * Plans when nodes are cut off from the store. One random node is cut off. Each network partition also has a 50% chance
+ * that one of its sides is cut off.
+ */
 function drawStoreCuts(simulation: Simulation, plan: FaultPlan, round: number): StoreCut[] {
   const random = simulation.random(`store cuts ${round}`)
   const pick = <T>(items: readonly T[]): T => items[random.below(items.length)] as T

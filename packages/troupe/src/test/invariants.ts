@@ -14,7 +14,6 @@ interface Check {
   readonly test: () => unknown
 }
 
-/** Evaluates the `t.always` and `t.sometimes` checks of one run. */
 export class Invariants {
   /** The first failed check's error. No check runs after it. */
   violation: Error | undefined
@@ -51,7 +50,9 @@ export class Invariants {
     this.#checks.clear()
   }
 
-  /** Runs `scenario`. A failed check is thrown in preference to other errors, even if the scenario caught it. */
+  /**
+   * Runs `scenario`. If a check fails, throws that check's error instead of any other, even if the scenario caught it.
+   */
   async during(scenario: () => unknown): Promise<void> {
     try {
       await scenario()
@@ -63,14 +64,16 @@ export class Invariants {
     if (this.violation !== undefined) throw this.violation
   }
 
-  /** Throws the recorded violation, at most once. */
   check(): void {
     if (this.violation === undefined || this.#hasThrown) return
     this.#hasThrown = true
     throw this.violation
   }
 
-  /** Throws any violation when the test stops. In a single run, a `t.sometimes` that never held is a violation too. */
+  /**
+   * Throws any violation when the test stops. Outside `exploreApp` and `simulateApp`, a `t.sometimes` condition that
+   * was never true is a violation too.
+   */
   checkAtStop(): void {
     if (!this.#isSearch) this.violation ??= neverHeld(this.#coverage, 'this test')
     this.check()
@@ -119,7 +122,6 @@ export class Invariants {
   }
 }
 
-/** Returns an error listing the `t.sometimes` conditions that were never true, if any. */
 export function neverHeld(coverage: Coverage, where: string): Error | undefined {
   const names = [...coverage].filter(([, held]) => !held).map(([name]) => `t.sometimes('${name}')`)
   if (names.length === 0) return undefined

@@ -24,7 +24,10 @@ export type OnCall = (
 /** Reports a dependency call that cannot be delayed. */
 export type OnMissed = (path: string, kind: BlindSpot) => void
 
-/** Tracks whether the running code is inside a transaction or statement, whose inner calls must not be delayed. */
+/**
+ * With `deepDeps`, tracks whether the running code is inside a transaction or statement, where calls must not be
+ * delayed.
+ */
 const enclosing = new AsyncLocalStorage<{ isOpen: boolean }>()
 
 /**
@@ -36,9 +39,11 @@ export class LateDeps {
   readonly #originals = new WeakMap<object, object>()
   readonly #onMissed: OnMissed
   readonly #isDeep: boolean
-  /** Pairs of dependency names: one whose factory used an unproxied database driver, and that driver. */
+  /** Pairs of dependency names: the factory of `user` accessed the database client `driver` without a proxy. */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
-  /** Dependencies with an async factory, which may have used a driver only to load data. */
+  /**
+   * The dependencies that have an async factory. Such a factory may use a database client only to load initial data.
+   */
   readonly #loaded = new Set<string>()
   /** The query builders and clients that are inside a transaction. */
   readonly #transacting = new Set<unknown>()
@@ -49,7 +54,7 @@ export class LateDeps {
     this.#isDeep = isDeep
   }
 
-  /** Runs `factory` to create the dependency named `user`. It sees proxied `deps` only with `isDeep`. */
+  /** Runs `factory` to create the dependency named `user`. The factory gets proxies of `deps` only with `isDeep`. */
   async create(user: string, deps: object, factory: () => unknown): Promise<unknown> {
     const before = Object.getOwnPropertyDescriptors(deps)
     for (const [name, own] of Object.entries(before)) {
@@ -120,7 +125,8 @@ export class LateDeps {
 
   #call(path: string, method: Callable, self: unknown, args: readonly unknown[]): unknown {
     const run = (): unknown => Reflect.apply(method, self, args)
-    // Never delay inside a transaction: statements blocked by its row locks would stop virtual time.
+    // With `deepDeps`, do not delay calls inside a transaction: statements waiting for its row locks would stop virtual
+    // time.
     if (this.#isDeep && (enclosing.getStore()?.isOpen || this.#isTransacting(path, self, args)))
       return run()
     const isOuter = runsTransaction(path, args)
@@ -196,7 +202,7 @@ function isBuiltIn(value: object): boolean {
   )
 }
 
-/** Returns whether `value` is a plain promise, not a query builder that extends one and starts when awaited. */
+/** Returns whether `value` is a plain promise, rather than a query builder that extends `Promise`. */
 function isNativePromise(value: unknown): value is Promise<unknown> {
   return (
     types.isPromise(value) &&

@@ -26,7 +26,8 @@ export class OwnedDeps {
 
   /** Disposes the remaining dependencies on real time, after the nodes have stopped. Failures only warn. */
   async disposeAll(): Promise<void> {
-    // Dispose each queue in reverse order of creation, and all queues concurrently.
+    // With `disposesInReverse`, dispose each node's dependencies in reverse order of creation. Without it, dispose all
+    // concurrently.
     const queues = new Map<object, CreatedDep[]>()
     for (const created of this.#open.values()) {
       const key = (created.node.system as SystemCore).switches.disposesInReverse
@@ -82,11 +83,14 @@ async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
   return second === dep
 }
 
-/** Returns whether `work` finishes in time. A factory that hung before gets a short timeout, to keep searches fast. */
+/**
+ * Returns whether `work` finishes in time. If earlier work for `factory` hung, the timeout is short, to keep repeated
+ * runs fast.
+ */
 async function finishes(factory: object, work: Promise<unknown>): Promise<boolean> {
   const isDone = await isDoneWithin(work, slowFactories.has(factory) ? BRIEF_WAIT_MS : WAIT_MS)
   if (!isDone) slowFactories.add(factory)
-  // A disposer that finishes late did not hang, so restore its full timeout.
+  // Work that finishes late did not hang, so restore the factory's full timeout.
   void Promise.allSettled([work]).then(() => slowFactories.delete(factory))
   return isDone
 }
@@ -101,9 +105,9 @@ function warn(problem: string, advice: string): void {
 const printed = new Set<string>()
 /** The first factory that has returned each object, in any test of this process. */
 const factoryOf = new WeakMap<object, object>()
-/** The factories that have returned different objects within one test. */
+/** The factories assumed to create a new object on each call. */
 const freshFactories = new WeakSet<object>()
-/** The factories whose disposer timed out and has not finished since. */
+/** The factories for which a call or a disposal timed out, and has not finished since. */
 const slowFactories = new WeakSet<object>()
 const WAIT_MS = 1_000
 const BRIEF_WAIT_MS = 10

@@ -37,7 +37,6 @@ export class PairSample {
     if (this.#pairs.length > 2 * this.#size) this.#trim()
   }
 
-  /** Returns the sampled pairs, in the order to try them. */
   take(): (readonly PlannedFault[])[] {
     this.#trim()
     return this.#pairs.map(({ pair }) => pair)

@@ -1,4 +1,3 @@
-/** Plans the faults of `exploreApp`, and describes them for reports. */
 import { type FaultPoint, type Injection, nameOf } from '@troupe/testkit/spi'
 import type { AnyExploredFault } from './explore-options.ts'
 
@@ -24,7 +23,6 @@ export const STAGES: Readonly<Record<AnyExploredFault, readonly FaultPoint['stag
   'late-crash': ['Storing'],
 }
 
-/** Returns the ways to inject `fault` at `point`. */
 export function faultsAt(
   point: FaultPoint,
   fault: AnyExploredFault,
@@ -46,7 +44,7 @@ export function faultsAt(
     }
   }
   if (fault !== 'lag-one') return [planned()]
-  // The lagging node is the writer of a local write, otherwise any other node. The remaining nodes must form a
+  // For a `WriteLocal`, the writing node lags. For other writes, any other node lags. The remaining nodes must form a
   // majority.
   const isLocal = traced.type === 'WriteLocal'
   return nodes
@@ -54,7 +52,7 @@ export function faultsAt(
     .map((node) => planned(node))
 }
 
-/** Returns the same `overtake` fault with one more message passing, up to `PASSES_MAX`. */
+/** Returns an `overtake` fault that lets one more message pass, or undefined for other faults and at `PASSES_MAX`. */
 export function further(planned: PlannedFault): PlannedFault | undefined {
   const { fault, number, passes = 1 } = planned
   if (fault !== 'overtake' || passes === PASSES_MAX) return undefined
@@ -90,7 +88,6 @@ export function sentenceOf(
   return `${fault === 'lose' ? 'lost' : fault === 'duplicate' ? 'duplicated' : 'delayed'} ${message} to ${to}`
 }
 
-/** Describes an injected fault for a report, with advice. */
 export function reportOf(
   planned: PlannedFault,
   point: FaultPoint,

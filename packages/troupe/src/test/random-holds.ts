@@ -32,11 +32,10 @@ export class RandomHolds {
   constructor(seed: number, kept?: ReadonlySet<string>) {
     this.#seed = seed
     this.#kept = kept
-    // Vary the delay probability by run: some races need one late message, and others many.
+    // Vary the delay probability by run: some races need one late message, and others need many.
     this.#chance = CHANCES[new KeyedRandom(seed).below(CHANCES.length)] as number
   }
 
-  /** Decides whether to delay an arriving message. */
   message(point: FaultPoint): ReturnType<RunPlan['choose']> {
     const { traced, overtakers } = point
     const holdMs = this.#hold(`${nameOf(traced)} to ${traced.to}`, (ms) =>
@@ -66,7 +65,7 @@ export class RandomHolds {
     else spots.missed(path, 'Chance')
     note(`${caller} calls ${text}`, holdMs > 0)
     const settle = async (outcome: string): Promise<void> => {
-      // End the delay early if the database stalls: it may be waiting for the caller's lock.
+      // End the delay early if the database stalls, because it may be waiting for a lock that the delayed caller holds.
       if (holdMs > 0 && (await sleepOn(node, holdMs, spots.mayLock ? stalled : undefined))) {
         spots.blocking.add(path)
         spots.missed(path, 'Lock')
@@ -87,7 +86,6 @@ export class RandomHolds {
     return late
   }
 
-  /** Returns how many milliseconds to delay a socket request. */
   request({ socket, statement, isHttp, note }: SocketRequest, spots: BlindSpots): number {
     if (!isHttp) spots.hasDriverSockets = true
     if (!this.#sockets.has(socket)) this.#sockets.set(socket, this.#sockets.size + 1)

@@ -1,4 +1,3 @@
-/** Executes and shrinks the random runs of `exploreApp`. */
 import { type FaultPoint, KeyedRandom, kindOfFailure, shrink } from '@troupe/testkit/spi'
 import type { BlindSpots } from './blind-spots.ts'
 import type { RunPlan, RunResult } from './explored-run.ts'

@@ -37,8 +37,8 @@ export class RealBackend implements Backend {
   readonly roster: MemoryRoster = new MemoryRoster()
   readonly slots: SlotKeys = new SlotKeys()
   /**
-   * Keeps shared dependencies from being disposed. On real time, nodes dispose their other dependencies themselves,
-   * even after `crash`.
+   * Tracks dependencies, so that those shared between tests are not disposed. On real time, each node disposes its
+   * unshared dependencies itself, even after `crash`.
    */
   readonly owned: OwnedDeps | undefined
   #delays: ReadonlyMap<string, number> = new Map()
@@ -63,8 +63,8 @@ export class RealBackend implements Backend {
   }
 
   /**
-   * Returns the wall time plus skipped time. Uses the platform's clock, which stays usable once a simulation has run in
-   * this process.
+   * Returns the wall time plus skipped time. Uses the platform's clock, because calling `Date.now` directly can throw
+   * while a simulation runs in this process.
    */
   now(): number {
     return this.#platform.clock.wallMs() + this.#offsetMs

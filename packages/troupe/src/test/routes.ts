@@ -1,4 +1,6 @@
-/** `fetch` for the app's own routes. A request passes through Node's HTTP client and server, but no network. */
+/**
+ * Implements `t.fetch` for the app's routes. A request passes through Node's HTTP client and server, but no network.
+ */
 import { ROUTES } from '@troupe/testkit/spi'
 import { type IncomingMessage, request as httpRequest, type Server } from 'node:http'
 import { pipeline, type Readable } from 'node:stream'

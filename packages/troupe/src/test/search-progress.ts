@@ -1,7 +1,7 @@
 /** Returns a function that prints its line at most every ten seconds of real time, and only in a terminal. */
 export function searchProgress(): (line: string) => void {
   const { env, stderr } = process
-  // Workers of Vitest and `node --test` write to a pipe. These variables indicate a terminal behind it.
+  // Workers of Vitest and `node --test` write to a pipe. These variables indicate that the test runner has a terminal.
   const isTerminal =
     stderr.isTTY || env['FORCE_TTY'] || (env['NODE_TEST_CONTEXT'] && env['FORCE_COLOR'])
   let shownAt = process.uptime()

@@ -36,7 +36,7 @@ export class Settler {
       await (this.#reading = this.#reading.then(() => this.#readChanges()))
       const left = this.#left(startedAt)
       if (left.length === 0 && this.#storeError === undefined) {
-        // Give the last write's confirmation time to reach its entity.
+        // Wait briefly, so that the entity receives the confirmation of its last write.
         await backend.sleep(1)
         if (store.changed.size === 0) return undefined
         await (this.#reading = this.#reading.then(() => this.#readChanges()))
@@ -83,8 +83,8 @@ export class Settler {
   }
 
   /**
-   * Returns the outstanding work. A reminder counts only if it is failing or due; a repeating one is due only if it was
-   * due at `startedAt`.
+   * Returns the outstanding work. A reminder counts only if it is failing or due. A repeating reminder counts as due
+   * only if it was already due at `startedAt`.
    */
   #left(startedAt: number): WorkItem[] {
     const now = this.#backend.now()

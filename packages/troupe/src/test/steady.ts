@@ -1,4 +1,3 @@
-/** Runs traffic over simulated days, and compares the app's resource use each day. */
 import { inspect } from 'node:util'
 import { TestKitError } from '@troupe/testkit'
 import type { App } from '../api/app.ts'
@@ -61,8 +60,8 @@ export class SteadyCheck {
   }
 
   /**
-   * Runs the simulated days, and rejects if resource use keeps growing. Resolves with the last measurements of the
-   * first comparison.
+   * Runs the simulated days, and rejects if resource use keeps growing. Resolves with the last measurements taken
+   * before the heap comparison.
    */
   async run(
     t: ClusterHarness,
@@ -82,7 +81,8 @@ export class SteadyCheck {
         timerDays = Math.max(timerDays, longestTimerDays(nodes()))
       }
     }
-    // Drop suspected leaks that long timers eventually clean up. Idle days reveal this faster than more rounds.
+    // Filters out suspected leaks that a long timer eventually cleans up. Waits without running rounds, which is
+    // faster.
     const withoutExpiring = async (suspects: readonly Growth[]): Promise<readonly Growth[]> => {
       for (
         let i = 0;
@@ -99,7 +99,8 @@ export class SteadyCheck {
     }
     const compare = async (daysMax: number, deployed?: App): Promise<void> => {
       const growing = (): readonly Growth[] => this.#reported(readings).filter(risesEachDay)
-      // Give growing measurements more days to level off: noise, or data kept for a week, also grows for a while.
+      // Give growing measurements more days to level off, because noise or week-long data retention can look like a
+      // leak.
       while (readings.length < (growing().length > 0 ? daysMax : DAYS_MIN)) await count(1, deployed)
       const days = [this.#day - 2, this.#day - 1, this.#day]
       const leaks = this.#deploys && !deployed ? await withoutExpiring(growing()) : growing()
@@ -122,7 +123,8 @@ export class SteadyCheck {
   }
 
   /**
-   * Finds heap growth from at most three snapshots, because they are slow. Long intervals smooth out array resizing.
+   * Finds heap growth. Takes at most three snapshots, because they are slow. The snapshots are days apart, so that
+   * array resizing does not look like a leak.
    */
   async #compareHeap(
     live: (days: number) => Promise<void>,
@@ -207,7 +209,10 @@ function risesEachDay({ name, values }: Growth): boolean {
   return values.slice(1).every((value, i) => value - (values[i] as number) >= least)
 }
 
-/** Returns whether heap growth continues in the second, twice as long interval, unlike a cache that fills up. */
+/**
+ * Returns whether heap growth keeps most of its rate in the second interval, which is twice as long as the first. A
+ * cache that fills up slows down instead.
+ */
 function keepsItsPace({ values: [a = 0, b = 0, c = Infinity] }: Growth): boolean {
   return b - a >= HEAP_BYTES_MIN && c - b >= 1.4 * (b - a)
 }
@@ -218,9 +223,12 @@ function check(isValid: boolean, name: string, expected: string, got: unknown): 
 }
 
 const DAY_MS = 86_400_000
-/** The minimum number of days compared, and the maximum for the first comparison. */
+/**
+ * The minimum and maximum number of daily measurements to compare. After deploys stop, `UNDEPLOYED_DAYS_MAX` replaces
+ * the maximum.
+ */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
-/** The maximum days compared after deploys stop. Long enough for data kept for a month to level off. */
+/** The maximum days compared after deploys stop, plus `warmUpDays`. Lets data that is kept for a month level off. */
 const UNDEPLOYED_DAYS_MAX = 33
 /**
  * The range of timer durations, in days, worth waiting for. Shorter timers fire during the comparison; longer ones
@@ -228,8 +236,8 @@ const UNDEPLOYED_DAYS_MAX = 33
  */
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
 /**
- * How many timer periods to wait for cleanup. Idle passivation takes up to five, and the measured period may be a day
- * short.
+ * How many periods of the longest timer to wait for cleanup. Idle passivation takes up to five periods, and a period
+ * may be underestimated by a day.
  */
 const TIMER_PERIODS = 6
 /** The smallest daily byte growth that counts. Less may just be numbers gaining digits. */

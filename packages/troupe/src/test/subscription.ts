@@ -50,7 +50,6 @@ export class TestSubscriptions {
     return this.#isStopped
   }
 
-  /** Cancels all pending reads, and waits until they stop advancing virtual time. */
   async stop(): Promise<void> {
     this.#isStopped = true
     for (const waiting of this.#waits.keys()) waiting.abort()

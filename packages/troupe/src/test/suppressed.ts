@@ -2,10 +2,11 @@ import { reasonOf } from '@troupe/actor'
 import { setImmediate } from 'node:timers'
 
 /**
- * Throws a disposal error so that its message stays visible. If the `await using` block also threw, transpiled code
- * wraps both errors in one without a message. A temporary setter for `suppressed`, which that code assigns last, gives
- * the wrapper both messages. A native SuppressedError (Node.js 24) calls no setter, so there the error is printed
- * instead.
+ * Throws a disposal error so that its message stays visible.
+ *
+ * If the `await using` block also threw, transpiled code wraps both errors in an error without a message, and then
+ * assigns its `suppressed` property. A temporary setter for that property adds both messages. A native SuppressedError
+ * (Node.js 24) calls no setter, so there the disposal error is printed instead.
  */
 export function throwDescribed(error: unknown): never {
   function set(this: Error & { error?: unknown }, value: unknown): void {

@@ -26,7 +26,6 @@ export class TestRecord implements TimelineSink {
   readonly errors: Error[] = []
   /** Whether an error of a reminder, send or task was ignored because a fault explains it. */
   hasExcused = false
-  /** The number of running `faults()` calls. */
   faultRounds = 0
   /** Runs once at the end of the test, while its nodes still run. */
   lastCheck: (() => void) | undefined
@@ -64,7 +63,10 @@ export class TestRecord implements TimelineSink {
     if (!this.#isClosed) this.timeline.add(event)
   }
 
-  /** Records an injected fault. With `name`, it stays active until healed, or until a call with `hasEffect` false. */
+  /**
+   * Records an injected fault. A fault with a `name` stays active until it is healed, or recorded again with
+   * `hasEffect` false.
+   */
   fault(name?: `${Part}.${string}`, hasEffect = true): void {
     this.#hasFaults = true
     if (name !== undefined) this.#lasting[hasEffect ? 'add' : 'delete'](name)
@@ -80,8 +82,8 @@ export class TestRecord implements TimelineSink {
   }
 
   /**
-   * Returns whether a current or recent fault explains `error` as a lost request. An actor that never replies is still
-   * reported, because retries after the recovery time fail too.
+   * Returns whether `error` is a lost request that a current or recent fault explains. An actor that never replies is
+   * still reported, because retries keep failing after `RECOVERY_MS`.
    */
   #followsFault(error: Error, beganAt: number): boolean {
     if (!this.#expectsFaultErrors || ![error, error.cause].some(isLostRequest)) return false
@@ -106,7 +108,9 @@ export class TestRecord implements TimelineSink {
     this.#print([type, name, ...stack.split('\n', 2)].join('\0'), report)
   }
 
-  /** Prints the errors of actors. Under `strict: 'all'` or `'warnings'`, also adds each distinct one to `errors`. */
+  /**
+   * Prints actors' errors and warnings. Under `strict: 'all'` or `'warnings'`, also adds distinct errors to `errors`.
+   */
   watch(messages: MessageLog, app: App): void {
     const { expectsFaultErrors, failsEmptyChecks } = switchesOf(app.defaults)
     this.#expectsFaultErrors = expectsFaultErrors
@@ -206,7 +210,6 @@ export class TestRecord implements TimelineSink {
     globalThis.console.error(`${kind} in the test app: ${report}`)
   }
 
-  /** Records a node's restarts and stops in the timeline. */
   follow(machine: Followed, system: ActorSystem, now: () => number): void {
     const { name } = machine
     if (this.#started.has(name)) this.timeline.note(now(), name, 'started')
@@ -248,7 +251,7 @@ export class TestRecord implements TimelineSink {
     this.lastCheck = undefined
   }
 
-  /** Under `strict`, throws once if `errors` is not empty. */
+  /** Under `strict`, throws if `errors` is not empty. Throws at most once. */
   check(): void {
     this.#runLastCheck()
     const { errors } = this
@@ -280,7 +283,6 @@ function isStoreOutage({ name, cause }: Error): boolean {
   return name === 'PersistenceError' && (cause instanceof StoreFault || isCircuit)
 }
 
-/** Converts any value to text, even where `String` throws. */
 function textOf(thrown: unknown): string {
   return typeof thrown === 'string' ? thrown : inspect(thrown)
 }

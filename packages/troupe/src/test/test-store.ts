@@ -13,7 +13,6 @@ import { withMethods } from '../store/open-store.ts'
 
 interface Cut {
   readonly nodes: readonly string[]
-  /** Callbacks that wake the requests blocked by this outage. */
   readonly waiting: Set<() => void>
 }
 
@@ -33,14 +32,15 @@ export class TestStore {
   delayMs = 0
   writes = 0
   failingShare = 0
-  /** If set, half of the failing store calls first await this function, which must survive the calling node's crash. */
+  /**
+   * If set, half of the failing store calls await this function before they fail. Its promise must settle even if the
+   * calling node crashes.
+   */
   stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined
-  /** Called when a node begins a write, before any latency. */
   onWrite: ((node: string, id: string) => void) | undefined
   /** Starts a timer that survives node crashes. Set by the backend. */
   after: (ms: number, happen: () => void) => void = () => {}
-  /** Called when `fail`, `delay` or `cutOff` begins a fault. */
   onFault: (() => void) | undefined
 
   /** `store` must be open. Injected faults also apply to `roster`. */
@@ -58,7 +58,8 @@ export class TestStore {
   }
 
   /**
-   * Blocks these nodes' store requests until they time out, or the outage is ended by `heal` or the returned function.
+   * Blocks the store requests of `nodes` until they time out or the outage ends. `heal` or the returned function ends
+   * the outage.
    */
   cutOff(nodes: readonly string[]): () => void {
     const cut: Cut = { nodes, waiting: new Set() }
@@ -87,7 +88,6 @@ export class TestStore {
     for (const wake of cut.waiting) wake()
   }
 
-  /** Loads the due times of work that was stored before the test. */
   async readDueTimes(): Promise<void> {
     const due = await this.#store.due?.({ until: Number.MAX_SAFE_INTEGER, limit: 1_000_000 })
     for (const { id, dueAt } of due ?? []) {
@@ -167,7 +167,6 @@ export class TestStore {
     }
   }
 
-  /** Resolves when the currently stalled calls have ended. */
   async drained(): Promise<void> {
     await Promise.allSettled(this.#stalled)
   }
@@ -176,7 +175,7 @@ export class TestStore {
     return this.#store.close()
   }
 
-  /** Runs `act` after the injected delay, or fails at the timeout if the delay is longer. */
+  /** Runs `act` after the injected delay. If the delay exceeds `TIMEOUT_MS`, rejects at that timeout instead. */
   #reach<T>(node: string, travel: () => Promise<void>, act: () => Promise<T>): Promise<T> {
     const { delayMs } = this
     if (delayMs === 0) return this.#pastCuts(node, travel, act)
@@ -245,7 +244,8 @@ export class TestStore {
   }
 
   /**
-   * If `stall` is set, half of the time awaits it and runs `act`. Otherwise returns undefined without running `act`.
+   * If `stall` is set, there is a 50% chance that this awaits `stall` and then runs `act`. In all other cases, it
+   * returns undefined without running `act`.
    */
   #stalling(act: () => Promise<unknown>): Promise<unknown> | undefined {
     if (this.stall === undefined || this.#random.below(2) === 0) return undefined

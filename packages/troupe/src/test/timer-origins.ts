@@ -29,6 +29,6 @@ export async function timerOrigins(
   return [...counts].sort(([, a], [, b]) => b - a)
 }
 
-/** Matches the simulator's stack frames and those of the awaiting test below them. */
+/** Matches a stack trace from the simulator's first frame onward, which includes the test's own frames. */
 const FROM_KIT = /testkit[/\\]\w+[/\\]cluster[/\\](world|fast-forward)\..*/s
 const FRAME = /^ +at (?!async )(?:.*? \()?(.+:\d+):\d+\)?$/gm

@@ -63,7 +63,10 @@ export type TestDeps<E, Deps> = {
 
 /** Options of `deploy`. */
 export interface DeployOptions<Deps = unknown> {
-  /** The nodes or node names to replace, in order. Default: those that run another release, or all if none does. */
+  /**
+   * The nodes or node names to replace, in order. Default: the nodes that run another release, or all nodes if there
+   * are no such nodes.
+   */
   readonly nodes?: readonly (string | TestNode)[]
   /** Dependencies to use in place of the release's factories. Earlier overrides still apply. */
   readonly deps?: Partial<Deps>
@@ -81,7 +84,10 @@ export interface DeployOptions<Deps = unknown> {
 export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
   /** Whether the node is running: false after `crash` and `leave`. A downed node restarts automatically. */
   readonly isRunning: boolean
-  /** A client that uses only this node. Calls fail with NODE_STOPPED when it goes down. */
+  /**
+   * A client that uses only this node. Calls fail with NODE_STOPPED while the node is down, except that `exploreApp`
+   * retries them.
+   */
   readonly client: Client<E>
   /** This node's dependencies. */
   readonly deps: Deps
@@ -160,8 +166,8 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   /** Store faults. */
   readonly store: {
     /**
-     * Fails this fraction of store calls (default 1), including those for durable keys. Half of the failing writes are
-     * still stored.
+     * Makes the fraction `share` (default 1) of store calls fail, including calls for durable keys. Half of the failing
+     * writes are still stored.
      */
     fail(share?: number): void
     /** Ends all faults of the store. */
@@ -172,8 +178,8 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
     /** Returns the milliseconds since 1970. */
     now(): number
     /**
-     * Advances virtual time, and runs the timers, messages and reminders that fall due. With `real`, it waits up to a
-     * second, and skips the remaining time for `self.now()` and reminders only.
+     * Advances virtual time, and runs the timers, messages and reminders that fall due. With `real: true`, it sleeps
+     * for at most one second. The rest of `duration` advances only the clock of `self.now()` and reminders.
      *
      * @example
      * ```ts
@@ -208,8 +214,9 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
     id: string,
   ): Promise<Inspection & TypedState<StateOf<WithoutRole<E[Type]>>>>
   /**
-   * Advances time until no send, task or due reminder is left, including retries. Rejects with a list of the stuck work
-   * if a task runs out of attempts, after an hour, or, with `real`, after a minute without progress.
+   * Advances time until no send, task or due reminder is left, including retries. Rejects, listing the stuck work, if
+   * only permanently failed tasks remain or an hour passes. With `real: true`, also rejects after a minute without
+   * progress.
    */
   settled(): Promise<void>
   /**
@@ -228,8 +235,8 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   /** Returns the recent calls, sends, reminders and tasks, oldest first, optionally for one type or entity. */
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
   /**
-   * The errors thrown by reminders, sends and tasks, except `UserError`s. `strict` can add others. Remove those that
-   * the test expects.
+   * The errors thrown by reminders, sends and tasks, except `UserError`s and some errors that injected faults explain.
+   * `strict` can add other errors. Remove the errors that the test expects.
    */
   readonly errors: Error[]
 }
@@ -259,8 +266,8 @@ export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, 
   /** The time that actors and entities see. */
   readonly clock: TestApp['clock'] & {
     /**
-     * Advances time until `condition` is true. Rejects after `timeout` (default 60 s), reporting `what` and the last
-     * messages.
+     * Advances time until `condition` is true. Rejects after `timeout` (default 60 s), reporting the description `what`
+     * and the last messages.
      */
     until(
       condition: () => boolean | Promise<boolean>,
@@ -325,8 +332,8 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
    */
   always(name: string, check: () => unknown): void
   /**
-   * Evaluates `condition` at the same moments as `always`. `exploreApp`, `simulateApp` or `stop` rejects if it was
-   * never true.
+   * Evaluates `condition` at the same moments as `always`. If the condition is never true, `stop` rejects, or
+   * `exploreApp` or `simulateApp` rejects after its last run.
    */
   sometimes(name: string, condition: () => unknown): void
 }
@@ -336,8 +343,9 @@ export interface Harness<E = unknown, Deps = unknown> extends ClusterHarness<E, 
   /** Store faults. */
   readonly store: ClusterHarness['store'] & {
     /**
-     * Delays each request to the store, until `heal`, which also releases those that wait. A request times out after
-     * 10 s. With `arbiter: true`, node leases are delayed too, so a delay of seconds makes sharded actors wait.
+     * Delays each store request until `heal` is called, which also releases waiting requests. A request times out after
+     * 10 s. With `arbiter: true`, node lease renewals are delayed too, so a delay of several seconds pauses sharded
+     * actors.
      *
      * @example
      * ```ts
@@ -362,7 +370,10 @@ export interface SimulatedApp<E = unknown, Deps = unknown> extends TestApp<E, De
 
 /** Which faults `SimulatedApp.faults` injects. */
 export interface AppFaultOptions extends Omit<FaultOptions, 'nodes' | 'healsCoreOnly'> {
-  /** Whether the store fails too: calls are refused or hang, failed writes may land late, and with `arbiter: true` nodes are cut off from it. Default true. */
+  /**
+   * Whether to inject store faults too: calls fail or hang, and failed writes may be stored late. With `arbiter: true`,
+   * nodes are also cut off from the store. Default true.
+   */
   readonly store?: boolean
 }
 

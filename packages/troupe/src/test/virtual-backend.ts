@@ -63,7 +63,7 @@ export async function virtualBackend(
   const store = new TestStore(opened, random, roster)
   store.after = (ms, happen) => world.after(ms, happen)
   const slots = roster && new SlotKeys()
-  // Fast-forwarded time does not expire node leases, so forbid fast-forwarding until a store fault has taken effect.
+  // Node leases do not expire in skipped time, so forbid skipping until a store fault has taken effect.
   if (roster !== undefined)
     store.onFault = () => {
       for (const node of cluster.nodes.filter(({ isStarted }) => isStarted))
@@ -76,8 +76,8 @@ export async function virtualBackend(
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
   record?.watch(world.messages, app)
-  // No-op timers keep `fastForward` from skipping past due work. While all nodes are down they are parked in `resting`,
-  // so long outages simulate quickly.
+  // No-op timers keep `fastForward` from skipping past due work. While all nodes are down, the due times wait in
+  // `resting` without timers, so that long outages simulate quickly.
   const resting = new Map<string, number>()
   const hold = (id: string, dueAt: number): void =>
     world.after(dueAt > now() ? dueAt - now() + 1 : POLL_MS, () => {
@@ -177,7 +177,9 @@ export async function virtualBackend(
   }
 }
 
-/** Rethrows `error` unless it means that the node crashed, since an injected crash also restarts the node. */
+/**
+ * Rethrows `error` unless it reports a node crash. A crash is harmless, because the fault injector restarts the node.
+ */
 export function unlessCrashed(error: unknown): void {
   if (!(error instanceof TestKitError && error.code === 'NODE_IS_DOWN')) throw error
 }

@@ -16,11 +16,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Records, StoredRecord } from './records.ts'
 
 /**
- * Stores coordination records in a local folder. No lock is held beyond a rename, so a paused or killed process cannot
- * block others.
+ * Stores coordination records in a local folder. It takes no locks, except briefly on Windows, so that a paused or
+ * killed process does not block others.
  *
- * A record is a directory with one empty file `VERSION.ID.head`, which names the value file `VERSION.ID`. A swap writes
- * a new value file and renames the head. Only one of two racing renames succeeds.
+ * A record is a directory with one empty head file, `VERSION.ID.head`, which names the value file `VERSION.ID`. A swap
+ * writes a new value file and renames the head file. Only one of two racing renames succeeds.
  */
 export class FolderRecords implements Records {
   readonly place: string
@@ -53,7 +53,7 @@ export class FolderRecords implements Records {
     for (let attempt = 0; attempt < READS_MAX; attempt++) {
       const files = await readdir(folder).catch(ignoring('ENOENT'))
       if (files === undefined) return undefined
-      // Retry if a concurrent swap hides the head from the listing, or removes its value.
+      // Retry if a concurrent swap hides the head file from the listing, or removes the value file.
       const head = files.find((each) => each.endsWith(HEAD))
       if (head === undefined) continue
       const file = join(folder, head.slice(0, -HEAD.length))
@@ -88,7 +88,7 @@ export class FolderRecords implements Records {
 
   async close(): Promise<void> {}
 
-  /** Creates a record by renaming a draft directory, which fails if the record exists. */
+  /** Creates a record by renaming a draft directory. Returns false if the record exists. */
   async #create(folder: string, id: string, value: string): Promise<boolean> {
     const draft = `${folder}.${id}`
     await mkdir(draft)
@@ -112,8 +112,8 @@ export class FolderRecords implements Records {
 }
 
 /**
- * Renames a record's head file. On Windows two racing renames can both succeed, so this holds a lock file for the
- * synchronous rename. The OS releases it if the process dies.
+ * Renames a record's head file. On Windows two racing renames can both succeed, so a lock file guards the rename there.
+ * The OS releases the lock if the process dies.
  */
 async function renameHead(from: string, to: string): Promise<void> {
   if (process.platform !== 'win32') return rename(from, to)

@@ -13,7 +13,7 @@ import { TroupeError } from '../../errors.ts'
 /** The kind of lock holder: one launcher, or a group of nodes that share the folder. */
 type User = 'launcher' | 'nodes'
 
-/** Locks the folder, and returns the unlock function. Rejects with START_FAILED. */
+/** Locks the folder, and returns the unlock function. Rejects with START_FAILED if the folder is unusable or in use. */
 export async function lockFolder(folder: string, user: User): Promise<() => void> {
   const flag = user === 'launcher' ? '--data' : '--store'
   try {

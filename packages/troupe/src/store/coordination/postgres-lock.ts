@@ -1,6 +1,6 @@
 /**
- * Gives a launcher's cluster exclusive use of its database. Its nodes join through the launcher, so they would not
- * merge with other nodes that use this database.
+ * Gives a launcher's cluster exclusive use of its database. That cluster's nodes join through the launcher, so other
+ * nodes using the database would form a second cluster.
  */
 import { postgresClientClass, PostgresDatabase } from '@troupe/actor/spi'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -8,7 +8,9 @@ import pg from 'pg'
 import { TroupeError } from '../../errors.ts'
 import { notOpened } from '../open-store.ts'
 
-/** Holds the lock until the returned function is called or the process ends. Rejects with START_FAILED. */
+/**
+ * Locks the database, and returns the unlock function. Rejects with START_FAILED if the database is unusable or in use.
+ */
 export async function lockDatabase(url: string): Promise<() => void> {
   const database = new PostgresDatabase(
     { url, connectionsMax: 1 },
@@ -34,7 +36,7 @@ export async function lockDatabase(url: string): Promise<() => void> {
   return () => released.abort()
 }
 
-/** Rejects with START_FAILED while a local cluster uses the database. */
+/** Rejects with START_FAILED if a launcher, such as `troupe dev`, has locked the database. */
 export async function refuseLockedDatabase(database: PostgresDatabase): Promise<void> {
   const [row] = await database
     .query<{ is_free: boolean }>(`select pg_try_advisory_xact_lock_shared(${KEY}) as is_free`)
@@ -44,8 +46,8 @@ export async function refuseLockedDatabase(database: PostgresDatabase): Promise<
 }
 
 /**
- * Tries to take the lock. It is tied to an open transaction, so disconnecting releases it even behind a connection
- * pooler.
+ * Tries to take the lock. The lock belongs to an open transaction, so disconnecting releases it even behind a
+ * connection pooler.
  */
 async function acquire(url: string, condition: string): Promise<pg.Client | undefined> {
   const Client = postgresClientClass(pg.Client, url)
@@ -90,8 +92,8 @@ function inUse(place: string, user: string): TroupeError {
 const KEY = 0x74_72_6f_75_70_65
 const TRY_LOCK = `pg_try_advisory_xact_lock(${KEY})`
 /**
- * Finds other nodes' connections, except idle ones, which a pooler may keep open. Other roles' connections always
- * count, because their idle time is hidden.
+ * Selects other nodes' connections that were active in the last 5 s, since a pooler may keep idle connections open.
+ * Connections of other database roles always match, because PostgreSQL hides their idle time.
  */
 const OTHER_NODES = `select from pg_stat_activity where datname = current_database()
   and application_name = 'troupe-coordination' and pid <> pg_backend_pid()

@@ -67,7 +67,6 @@ export class PostgresRecords implements Records {
   }
 }
 
-/** Returns the migration script for all of an app's tables. */
 export function appMigrationSql(role: string | undefined): string {
   const options = role === undefined ? {} : { role }
   return APP_LAYOUTS.map((layout) => postgresMigrationSql(layout, options, TroupeError)).join('\n')

@@ -11,7 +11,7 @@ export class RecordLease implements Lease {
   readonly #host: LeaseHost
   #validUntil = -Infinity
   #releases = 0
-  /** The latest store call, chained to keep calls in order. */
+  /** The latest store call. The next call waits for it. */
   #last: Promise<unknown> = Promise.resolve()
 
   constructor(name: string, owner: string, host: LeaseHost) {
@@ -69,5 +69,8 @@ interface LeaseHost {
 
 export const RENEW_MS = 3_000
 const VALID_MS = 10_000
-/** The age at which another owner may take a lease. Exceeds `VALID_MS`, so the holder stops first. */
+/**
+ * The age at which another owner may take a lease. Exceeds `VALID_MS`, so that the holder stops trusting the lease
+ * first.
+ */
 const EXPIRED_MS = 15_000

@@ -6,7 +6,10 @@ export interface Records {
   /** The store's location, without credentials, for use in messages. */
   readonly place: string
   readonly database?: PostgresDatabase
-  /** Rejects if the store is unusable, without changing data. Resolves with false if `open` must precede `read`. */
+  /**
+   * Checks the store without changing data, and rejects if it is unusable. Resolves with false if `open` must precede
+   * `read`.
+   */
   check(): Promise<boolean>
   /** Creates or migrates the store. On PostgreSQL, grants `role` the privileges that a node needs. */
   open(role?: string): Promise<void>
@@ -25,7 +28,10 @@ export interface StoredRecord {
   readonly ageMs: number
 }
 
-/** Checks whether the store belongs to `app`: false if unclaimed. Rejects if another app owns it. */
+/**
+ * Resolves with true if `app` owns the store, or false if the store is unclaimed. Rejects if another app or an
+ * unfinished import owns it.
+ */
 export async function checkOwner(records: Records, app: string): Promise<boolean> {
   const owner = (await records.read(APP))?.value
   if (owner === undefined || owner === app) return owner === app
@@ -57,10 +63,10 @@ function refuseUnfinishedImport({ place }: Records, owner: string | undefined): 
 }
 
 export const APP = 'app'
-/** The placeholder app name during an import. Release 0.2.0 prints it verbatim, so it reads as advice. */
+/** The placeholder app name during an import. It is worded as advice, because release 0.2.0 prints it verbatim. */
 export const UNFINISHED_IMPORT =
   '(none: an import has not finished; wait for it or run troupe import again, and do not rename the app)'
 
 export const ROSTER = 'roster'
-/** The record whose version is watched to detect a database restore, when there is no roster. */
+/** The record whose version is watched to detect a database restore, if the store is not the cluster's arbiter. */
 export const TIMELINE = 'timeline'

@@ -10,9 +10,9 @@ export interface StoreArbiter extends Arbiter {
 }
 
 /**
- * The arbiter that apps use, for the `arbiter` setting of `Cluster.start`. Nodes find each other through a PostgreSQL
- * database or a local folder, and remove a crashed node after about 6 s. Give each cluster its own database or folder.
- * Rejects with START_FAILED if the store cannot be used.
+ * Creates a store-backed arbiter, like that of apps, for the `arbiter` setting of `Cluster.start`. Nodes find each
+ * other through a PostgreSQL database or a local folder, and remove a crashed node after about 6 s. Give each cluster
+ * its own database or folder. Rejects with START_FAILED if the store cannot be used.
  *
  * @example
  * ```ts

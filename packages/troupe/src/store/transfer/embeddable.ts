@@ -85,5 +85,5 @@ const QUOTE = 0x22
 const SHORT_ESCAPES = [...Buffer.from('"\\/bfnrt')]
 const UNICODE_ESCAPE =
   /^u(?:[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|(?![dD][89a-fA-F])[\da-fA-F]{4})/
-/** Keeps exports readable by jq 1.6, which allows 256 levels and counts objects twice. */
+/** The nesting limit. Keeps exports readable by jq 1.6, which allows 256 levels and counts an object as two. */
 const DEPTH_MAX = 100

@@ -33,7 +33,6 @@ export class DraftFile {
     syncFolder(dirname(this.#path))
   }
 
-  /** Removes the draft; no effect after `publish`. */
   discard(): void {
     this.#close()
     fs.rmSync(this.#draft, { force: true })
@@ -85,7 +84,6 @@ export function isStoreFile(folder: string, path: string): boolean {
   )
 }
 
-/** Syncs a directory's entries to disk. */
 export function syncFolder(folder: string): void {
   // Windows cannot sync a directory.
   if (process.platform !== 'win32') withFile(folder, fs.fsyncSync)

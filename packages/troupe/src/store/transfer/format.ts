@@ -1,11 +1,11 @@
 /**
- * Export format 1: JSON Lines. A header line, a line per item, and an `end` line.
+ * Export format 1 is JSON Lines: a header line, a line per item, and an `end` line.
  *
- * An item's value is its second-to-last field: `json` for embeddable bytes, otherwise `base64`. A large value has only
- * its `size` there, and follows in `part` lines.
+ * An item's value is its second-to-last field: `json` if the bytes are embeddable JSON, otherwise `base64`. For a large
+ * value that field is `size`, and the bytes follow in `part` lines.
  *
- * The last field, `crc`, is the CRC-32 of the bytes before `,"crc"` in this and all earlier lines. It locates any
- * changed, missing, repeated or moved line. Line ends and blank lines do not count.
+ * The last field, `crc`, is the CRC-32 of the bytes before `,"crc"` in this and all earlier lines. It locates a
+ * changed, missing, repeated or moved line. It ignores line endings and blank lines.
  */
 import { indexRules } from '@troupe/persistence'
 import { crc32 } from 'node:zlib'
@@ -13,7 +13,6 @@ import { isEmbeddable } from './embeddable.ts'
 import { addTo, type Counts, describe, type Item, noCounts, quoted } from './items.ts'
 import { SETTINGS } from './settings.ts'
 
-/** The prefix of every export file. */
 export const MAGIC = '{"kind":"troupe-export","format":'
 
 export class Encoder {
@@ -23,7 +22,7 @@ export class Encoder {
   #end = 0
   #crc = 0
 
-  /** `output` must not retain the bytes, which are reused. */
+  /** `output` must not retain its argument, because the buffer is reused. */
   constructor(output: (bytes: Buffer) => void, createdAt: string) {
     this.#output = output
     this.#line(`${MAGIC}${FORMAT},"createdAt":${JSON.stringify(createdAt)}`)
@@ -81,7 +80,7 @@ export class LineError extends Error {
   }
 }
 
-/** Turns the bytes of a file, in chunks of any size, into items. Throws a LineError. */
+/** Decodes an export file, in chunks of any size, into items. Throws a LineError for invalid input. */
 export class Decoder {
   readonly counts: Counts = noCounts()
   readonly #emit: (item: Item, line: number) => void
@@ -96,7 +95,7 @@ export class Decoder {
     this.#emit = emit
   }
 
-  /** Decodes `chunk`. Do not reuse it: items refer to its bytes. */
+  /** Decodes `chunk`. The caller must not overwrite it later, because items refer to its bytes. */
   push(chunk: Buffer): void {
     let start = 0
     for (let end; (end = chunk.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
@@ -308,7 +307,6 @@ const COPY_AGAIN = 'copy the file again without editing it, or export the store 
 const NO_HEADER =
   'this is not the first line of a file from troupe export; use that file as it was written, without reformatting it'
 const UTF_16 = 'the file was converted to UTF-16; use the original, or convert it to UTF-8'
-/** Error messages for wrong files, by their first bytes. */
 const MISTAKES = [
   ['\x1F\x8B', 'the file is compressed; run gunzip on it first'],
   ['\xFF\xFE', UTF_16],

@@ -4,7 +4,7 @@ import type { IndexEntry } from '@troupe/persistence'
  * One exported item, independent of the store's layout. Values are opaque bytes.
  *
  * Fencing data (epochs, groups, generations), leases, the roster and the store's identity belong to the old cluster,
- * and are omitted. The store's own indexes are rebuilt from the entities.
+ * and are not exported. The store's own indexes are rebuilt from the entities.
  */
 export type Item = Entity | Event | Row | Index | Slot | Key | Setting
 
@@ -43,9 +43,7 @@ export interface Row {
   readonly bytes: Buffer
 }
 
-/**
- * Marks an index as completely built. Other indexes restart their backfill after the import, skipping indexed entities.
- */
+/** Marks an index as completely built. An index without this item restarts its backfill after the import. */
 export interface Index {
   readonly kind: 'index'
   readonly name: string
@@ -97,13 +95,13 @@ export interface Source {
 /** Fills an empty store. Nodes cannot start on it from `begin` until `finish` completes. */
 export interface Target {
   readonly place: string
-  /** Rejects if the store is in use or not empty. Changes nothing. */
+  /** Rejects if the store is in use or not empty, but accepts an unfinished import. Changes nothing. */
   check(): Promise<void>
   /** Returns why the store cannot hold `item`, or undefined. */
   refusalOf(item: Item): string | undefined
   begin(): Promise<void>
   write(items: readonly Exclude<Item, Slot | Setting>[]): Promise<void>
-  /** Stores the coordination records and clears the import mark, so that nodes can start. */
+  /** Stores the coordination records and clears `UNFINISHED_IMPORT`, so that nodes can start. */
   finish(records: ReadonlyMap<string, string>): Promise<void>
   close(): Promise<void>
 }
@@ -118,7 +116,6 @@ export function describe(item: Item): string {
   return `${item.kind === 'row' ? `the row ${quoted(item.key)}` : `event ${item.revision}`} of ${entity}`
 }
 
-/** Quotes a value, shortened and terminal-safe. */
 export function quoted(text: unknown): string {
   const json = JSON.stringify(text).replaceAll(
     /[\p{Cc}\p{Bidi_Control}]/gu,

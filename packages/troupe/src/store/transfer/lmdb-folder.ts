@@ -1,4 +1,3 @@
-/** Helpers for the LMDB files in a store folder. */
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { checkLmdbFile, type LmdbPages, type LmdbTree } from '@troupe/actor/spi'
@@ -25,7 +24,7 @@ export function openGate(folder: string): RootDatabase {
   return open({ path, ...lmdbLayout.MODE })
 }
 
-/** A state file's format record. A running import sets `version` to a string that every release rejects. */
+/** A state file's format record. A running import sets `version` to a string, so that nodes refuse the file. */
 export interface Mark {
   readonly version?: number | string
   readonly identity?: string

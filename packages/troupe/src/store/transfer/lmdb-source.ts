@@ -27,8 +27,8 @@ export class FolderSource implements Source {
   }
 
   /**
-   * Emits a consistent snapshot. Durable keys are in separate files, so their last changes are read under the gate
-   * lock, which blocks entity commits.
+   * Emits a consistent snapshot. Durable keys are in separate files, so their last changes are read while entity
+   * commits are blocked by the gate file's lock.
    */
   async read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void> {
     const path = join(this.place, STATE_FILE)
@@ -50,12 +50,12 @@ export class FolderSource implements Source {
       }
     }
     await emitAll(settings)
-    // A second pass over the durable keys leaves few changes to read under the gate lock.
+    // Read the durable keys twice, so that few changes remain to be read while commits are blocked.
     for (let round = 0; round < 2; round++) await emitAll(this.#newKeys())
     if (hasState) {
       const gate = (this.#gate = openGate(this.place))
-      // Fail now if a node in another container has this process id. Failing under the gate lock would stall its
-      // commits.
+      // Opening a reader fails if a node in another container has this process id. Check before taking the gate lock,
+      // which would stall that node's commits.
       firstLmdbRead(() => gate.useReadTransaction()).done()
       const last = gate.transactionSync(() => {
         this.#snapshot = this.#pin(path)
@@ -127,15 +127,14 @@ interface Snapshot {
   readonly pages: LmdbPages
   readonly tables: ReadonlyMap<string, LmdbTree>
   readonly commit: number
-  /** Decodes `lmdb`'s MessagePack. */
   readonly decode: (bytes: Buffer | undefined) => unknown
 }
 
 /**
  * Reads a running node's durable key file, which has no gate lock and so must not be opened with `lmdb`.
  *
- * A node numbers its records in ascending order, and deletes one only when a later one replaces it. So reading to the
- * end misses no data, and replaced records are harmless when merged.
+ * A node numbers its records in ascending order, and deletes a record only when a later record replaces it. So reading
+ * to the end misses no data. Exporting a replaced record is harmless, because records are merged on load.
  */
 class KeyReader {
   readonly pages: LmdbPages
@@ -151,7 +150,6 @@ class KeyReader {
     return this.#last !== undefined
   }
 
-  /** Yields the records added since the last call. */
   *news(): Generator<Key> {
     for (let isAtEnd = false; !isAtEnd;) {
       const step = this.pages.readLatest((main) => this.#step(main))
@@ -165,7 +163,7 @@ class KeyReader {
     }
   }
 
-  /** Reads a batch small enough to finish before the node's next commit. */
+  /** Reads a small batch, so that the read usually ends before the node's next commit. */
   #step(main: LmdbTree): { found: [key: Buffer, value: Buffer][]; isAtEnd: boolean } {
     const found: [Buffer, Buffer][] = []
     const cursor = this.pages.cursor(main, this.#last)
@@ -190,7 +188,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const indexed = pages.cursor(tables.get('indexed'))
   const rows = tables.get('rows')
   let rowsLeft = rows?.entries ?? 0
-  // Flags each row key prefix by its first 23 bits, so that most entities without rows skip the row lookup.
+  // Record the first 23 bits of each row key, so that most entities without rows can skip the row lookup.
   const prefixes = new Uint8Array(2 ** 23)
   for (const cursor = pages.cursor(rows); cursor.key; cursor.next())
     prefixes[cursor.key.readUInt32BE() >>> 9] = 1

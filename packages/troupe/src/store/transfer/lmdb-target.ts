@@ -223,7 +223,7 @@ export class FolderTarget implements Target {
   }
 }
 
-/** A commit's body. Files added to `opened` are closed afterward. */
+/** Makes one commit's changes. Files added to `opened` are closed afterward. */
 type Change<T> = (root: RootDatabase, meta: Database<Mark, string>, opened: RootDatabase[]) => T
 
 function putEntity(tables: Tables, entity: Entity): void {
@@ -256,7 +256,7 @@ function put<V>(table: Database<V, string>, id: string, value: V): void {
   if (isAppended !== true) table.putSync(id, value)
 }
 
-/** Estimates an item's memory in a commit. Each out-of-order key maps several pages. */
+/** Estimates the memory needed to commit an item. Each out-of-order key touches several pages. */
 function weightOf(item: Item, previous: Item | undefined): number {
   let places = 0
   if (item.kind === 'entity') {

@@ -49,7 +49,7 @@ export class PostgresSession {
       select set_config(name, '0', true) from pg_settings where name = 'transaction_timeout'`)
   }
 
-  /** Commits, and drops the connection, which might not survive a long pause. */
+  /** Commits, and closes the connection, because it might not survive a long idle period. */
   async commit(): Promise<void> {
     await this.query('commit')
     this.#client?.release(true)
@@ -110,7 +110,6 @@ export class PostgresSession {
     return (this.#client as unknown as pg.Client).connection.stream as Socket
   }
 
-  /** Runs COPY through the driver's custom query interface. */
   #copy(
     sql: string,
     handlers: { onData?(chunk: Buffer): void; onReady?(connection: CopyConnection): void },
@@ -161,7 +160,6 @@ export class Fields {
     return this.#row.toString('utf8', this.#next(), this.#at)
   }
 
-  /** Reads a boolean, `int` or `bigint`. */
   number(): number | undefined {
     const start = this.#next()
     if (start < 0) return undefined

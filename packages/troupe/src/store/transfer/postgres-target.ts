@@ -209,7 +209,7 @@ function isBigint(value: number): boolean {
 }
 
 const NOT_TEXT = /[\0\p{Cs}]/u
-/** The same limit as in `postgresStore`. */
+/** The maximum value size, as in `postgresStore`. */
 const VALUE_BYTES_MAX = 250 * 1_024 * 1_024
 const HASHES_MAX = 1_000
 const BATCH_BYTES = 512 * 1_024

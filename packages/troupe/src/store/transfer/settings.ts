@@ -16,8 +16,8 @@ export function settingItems(records: ReadonlyMap<string, string>): Item[] {
 }
 
 /**
- * Lists node slots, likeliest to have recent data first: the members' slots, other slots in the roster, then the rest
- * by name.
+ * Lists node slots, starting with those most likely to hold recent data: the members' slots, other slots in the roster,
+ * then the rest by name.
  */
 export function slotItems(slots: Iterable<string>, records: ReadonlyMap<string, string>): Item[] {
   const { nodes = [], vacant = [] } = JSON.parse(records.get(ROSTER) ?? '{}') as {
