@@ -1,4 +1,4 @@
-/** The ad server's error codes. An invalid HTTP request gets an error response instead. */
+/** The codes of `AdServerError`. */
 export type AdServerErrorCode =
   | 'DATA_FOLDER_UNUSABLE'
   | 'INVALID_SCENARIO'
@@ -6,7 +6,7 @@ export type AdServerErrorCode =
   | 'PORT_UNUSABLE'
   | 'REPLAY_UNREADABLE'
 
-/** An ad server failure, with a stable `code` and a message that explains the remedy. */
+/** An ad server failure, with a stable `code` and a message for the user. */
 export class AdServerError extends Error {
   override readonly name = 'AdServerError'
   readonly code: AdServerErrorCode

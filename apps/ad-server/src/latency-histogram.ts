@@ -20,7 +20,7 @@ export class LatencyHistogram {
     this.#add(bucketOf(durationMs), 1)
   }
 
-  /** Adds a snapshot's counts. Returns false, adding nothing, if it is invalid. */
+  /** Adds a snapshot's counts. Returns false, adding nothing, if the snapshot is invalid. */
   merge(snapshot: HistogramSnapshot): boolean {
     const isGood = snapshot.every(
       ([bucket, count]) =>
@@ -64,7 +64,7 @@ export class LatencyHistogram {
   }
 }
 
-/** Pairs of bucket and count, in bucket order. It can be sent to other processes. */
+/** A histogram as plain data for other processes: pairs of bucket and count, in bucket order. */
 export type HistogramSnapshot = readonly (readonly [bucket: number, count: number])[]
 
 function bucketOf(durationMs: number): number {

@@ -1,6 +1,6 @@
 import { AdServerError } from './errors.ts'
 
-// `troupe-ad-server node` runs the service. Anything else runs it on a local cluster with simulated traffic.
+// `troupe-ad-server node` runs one node of the service. Other arguments start a local cluster with simulated traffic.
 try {
   if (process.argv[2] === 'node')
     await (await import('./cli/run-node.ts')).runNode(process.argv.slice(3))

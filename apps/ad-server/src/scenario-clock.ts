@@ -1,11 +1,11 @@
 /**
  * Converts real time to scenario (simulated) time, which can run faster.
  *
- * Budget days, index entry lifetimes and periodic auctions use scenario time; timeouts, leases, tokens and rates use
- * real time. All nodes share one origin, so their scenario clocks differ only by wall clock skew, even after a restart.
+ * Budget days, index entry lifetimes and periodic auctions use scenario time. Timeouts, lease lifetimes, tokens and
+ * rates use real time. All nodes share one origin, so their scenario clocks differ only through wall clock skew, even
+ * after a restart.
  */
 export class ScenarioClock {
-  /** Scenario seconds per real second. */
   readonly speed: number
   readonly #realStartMs: number
   readonly #scenarioStartMs: number

@@ -9,11 +9,14 @@ export interface Settings {
   /** The admin API's bearer token. Default: generated, stored and logged by the cluster. */
   readonly adminToken?: string | undefined
   readonly catalog?: CatalogData | undefined
-  /** Throws if the heap has no room to import `catalog` beside the stored one. */
+  /** Throws if the heap has no room for both `catalog` and `stored`. */
   readonly checkRoom?: (catalog: CatalogData, stored: CatalogData) => Promise<void>
-  /** Whether the traffic simulator runs this node. If so, `catalog` replaces the stored catalog at each start. */
+  /**
+   * Whether the traffic simulator runs this node. If so, the import of `catalog` at startup counts as an explicit
+   * reload.
+   */
   readonly isSimulated?: boolean
-  /** The most candidate ads indexed per ad slot. Default 50. */
+  /** The most candidate ads indexed per ad slot. Default: 50. */
   readonly candidatesMax?: number
   readonly origin: ScenarioOrigin
   readonly pacing?: PacingSettings
@@ -33,7 +36,7 @@ export function readyWhenCutOff(): boolean {
   throw new AdServerError('NODE_FAILED', `AD_READY_WHEN_CUT_OFF must be true or false, got ${text}`)
 }
 
-/** Reads the settings from the `AD_*` environment variables. Only the traffic simulator sets `AD_CLOCK`. */
+/** Reads the settings from the environment variables. Only the traffic simulator sets `AD_CLOCK`. */
 export async function readSettings(): Promise<Settings> {
   const { AD_ADMIN_TOKEN: token, AD_CLOCK: clock } = process.env
   const candidates = process.env['AD_CANDIDATES_MAX'] || String(CANDIDATES_MAX)

@@ -30,7 +30,7 @@ export function useCallHistory(cluster: ClusterReport | undefined): readonly Int
     })
     if (before === undefined) return
     const methods = Array.from(counts, ([key, now]) => {
-      // A message type missing from a node's previous report had no calls yet.
+      // If the node's previous report lacks this message type, its counts were zero then.
       const old = before.counts.get(key) ?? (before.uids.has(key.split(' ')[0]) ? NONE : now)
       return {
         type: now.type,
@@ -175,7 +175,6 @@ export function countsOf({ nodes }: ClusterReport): Map<string, MessageReport> {
   return counts
 }
 
-/** Returns a table row's label: `type.name`, or `type (reply)` and the like for unnamed messages. */
 function labelOf({ type, name }: MessageReport): string {
   return `${type}${name.startsWith('(') ? ' ' : '.'}${name}`
 }

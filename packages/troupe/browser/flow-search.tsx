@@ -4,15 +4,16 @@ import type { TimelinePage } from '../src/entity/timeline/text.ts'
 import { api, type ApiError } from './api.ts'
 import { Problem } from './parts.tsx'
 
-/** The causes and effects of timeline entry `seq`, kept as a copy because a busy timeline may drop them. */
+/** The causes and effects of timeline entry `seq`. They are copied because a busy timeline may drop them. */
 export interface FoundFlow {
   readonly seq: number
   readonly page: TimelinePage
 }
 
 /**
- * Finds a recent timeline entry that matches `search` and caused replicated writes, and whose flow (causes and effects)
- * includes all `names`. Prefers flows with the names in order and only one entity of the entry's type.
+ * Finds a recent timeline entry that matches `search` and caused replicated writes. The entry's flow (its causes and
+ * effects) must include all `names`. Prefers a flow that has the names in order, and no other entity of the entry's
+ * type.
  */
 export function FlowSearch(props: {
   search: string

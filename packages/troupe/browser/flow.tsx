@@ -108,7 +108,10 @@ function arrowsOf(entries: readonly ShownEntry[]): Arrow[] {
   })
 }
 
-/** Shrinks an oversized diagram by merging similar arrows, and the columns of same-type entities on a node. */
+/**
+ * Shrinks an oversized diagram by merging similar arrows. With too many columns, also merges each node's entities of
+ * one type.
+ */
 function folded(arrows: readonly Arrow[]): readonly Arrow[] {
   const columns = new Map(
     arrows.flatMap(({ from, to }) => [from, to]).map((each) => [keyOf(each), each]),

@@ -75,7 +75,9 @@ export function StuckWork(): JSX.Element {
   )
 }
 
-/** Polls failing reminders, sends and tasks: less often if reading is slow, and immediately when `version` changes. */
+/**
+ * Polls for failing reminders, sends and tasks. Polls less often if reads are slow, and at once when `version` changes.
+ */
 function useStuck(version: unknown): Polled<Stuck> {
   const [state, setState] = useState<Polled<Stuck>>({})
   useEffect(() => {

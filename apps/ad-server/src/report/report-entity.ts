@@ -6,7 +6,7 @@ export interface StoredLine extends ReportLine {
   readonly advertiserId: string
 }
 
-/** Identifies the campaign entity that sends a batch of charges. A re-created campaign may have another advertiser. */
+/** Identifies the campaign entity that sends a batch of charges. */
 export interface Source {
   readonly advertiserId: string
   readonly incarnation: string
@@ -15,7 +15,7 @@ export interface Source {
 
 export type ReportClient = Client<{ report: typeof reportEntity }>['report']
 
-/** Stores one campaign's daily report, keyed by `campaignId`. It outlives the campaign, for billing. */
+/** Stores one campaign's daily report, keyed by `campaignId`. The report outlives the campaign, for billing. */
 export const reportEntity = entity('report', {
   state: { name: '', applied: new Map<string, number>() },
   collections: { lines: {} as StoredLine },
@@ -41,7 +41,9 @@ export const reportEntity = entity('report', {
       await Promise.all(batch.lines.map(add))
     },
 
-    /** Returns one page of lines for the days `from` to `to`. Pass `next` as `after` to continue. */
+    /**
+     * Returns one page of report lines for the days `from` to `to`. Pass the returned `next` as `after` to continue.
+     */
     async read(self, from: number, to: number, after: string = dayKey(from)) {
       const lines: StoredLine[] = []
       let next: string | undefined

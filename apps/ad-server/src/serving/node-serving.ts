@@ -47,8 +47,8 @@ export class NodeServing {
   readonly table: ServeTable = new ServeTable()
   readonly leases: Leases
   /**
-   * Called synchronously during a catalog load, so that a pause or removal reaches the serving thread before it is
-   * confirmed.
+   * Called synchronously during a catalog load, so that a campaign's pause or removal is sent to the serving thread
+   * before the change is confirmed.
    */
   onUpdate: ((update: CatalogUpdate) => void) | undefined
   readonly #writer: TableWriter

@@ -4,15 +4,15 @@ import { targets } from '../shared/campaign-record.ts'
 import { Row, type ServeTable, type TableCampaign } from './table/serve-table.ts'
 
 /**
- * Finds fallback campaigns that lost a slot's auction. The index holds only the highest bids, so when those are all
- * throttled or out of budget, a request searches this node's catalog. Even a slot with few entries can need this,
- * because removals and late bids leave gaps during a store outage.
+ * Finds fallback campaigns that lost an ad slot's auction. The ad index holds only the highest bids, so when those
+ * campaigns are all throttled or out of budget, a request searches this node's catalog. Even a slot with few index
+ * entries can need this search, because a store outage can leave gaps in the index.
  */
 export class OutbidCampaigns {
   readonly #table: ServeTable
   /**
-   * The fewest eligible campaigns for which to search. It is half of `candidatesMax`, since some auction winners may
-   * have been removed since.
+   * With fewer eligible campaigns than this, the search is skipped. The value is only half of `candidatesMax`, because
+   * some auction winners may have been removed.
    */
   readonly #crowd: number
   /** Active campaigns by creative size, highest bid first. */

@@ -10,9 +10,9 @@ export interface PacingSettings {
 export const defaultPacingSettings: PacingSettings = { lead: 0.02 }
 
 /**
- * Spreads each campaign's budget over its day. A campaign at or behind its planned spend bids on every request; the
- * probability falls linearly to 0 as it gets `lead` ahead. Only the cluster-wide spend is used, so a restarted node
- * needs no local history.
+ * Spreads each campaign's budget over its day. A campaign at or behind its planned spend bids on every request. Its
+ * probability of bidding falls linearly to 0 as it gets `lead` ahead of the plan. Pacing uses the cluster-wide spend,
+ * so a restarted node needs no local history.
  */
 export class Pacing {
   readonly #settings: PacingSettings
@@ -43,7 +43,7 @@ export class Pacing {
     return Math.min(byTraffic, 1 - this.#settings.lead - (1 - dayShare) / 3)
   }
 
-  /** Returns the probability that a campaign bids on a request, not clamped to 0 to 1. */
+  /** Returns the probability that a campaign bids on a request. The result may lie outside [0, 1]. */
   participation(plannedShare: number, spentShare: number): number {
     const { fixedThrottle, lead } = this.#settings
     return fixedThrottle === undefined ? 1 + (plannedShare - spentShare) / lead : 1 - fixedThrottle

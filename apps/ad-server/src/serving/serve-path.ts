@@ -100,8 +100,8 @@ export class ServePath {
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
-        // Trying a campaign that has no lease triggers a lease request. To limit those, later groups include only
-        // campaigns that already have money.
+        // Trying a campaign that has no lease triggers a lease request. To limit such requests, later groups skip
+        // campaigns without leased money, unless every campaign tried so far has refused a lease.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)
@@ -114,7 +114,7 @@ export class ServePath {
     return group.length > 0 ? fill() : undefined
   }
 
-  /** Returns whether a campaign's status and pacing let it bid, decided once per request. */
+  /** Returns whether a campaign's status and pacing let it bid. The result is cached for the current request. */
   #takesPart(campaign: number): boolean {
     const gates = this.#gates
     const request = this.#request
@@ -145,7 +145,7 @@ export class ServePath {
   #draw(rows: Float64Array, row: number, bidMicros: number): void {
     const { counts } = this.#parts.memory
     const at = 2 * ((rows[row + Row.creative] as number) & (CREATIVES_MAX - 1))
-    // Prefer this node's live impression and click counts to those recorded at auction time.
+    // Prefer the live impression and click counts to those recorded at auction time.
     const isCounted = (counts[at] as number) > 0
     const position = this.#sampling.draw(
       (isCounted ? counts[at] : rows[row + Row.impressions]) as number,
@@ -247,13 +247,12 @@ export type Decision =
   | { readonly type: 'Served'; readonly ads: readonly (ServedAd | undefined)[] }
   | { readonly type: 'NoContent'; readonly reason: NoContentReason }
 
-/** Why a request got no ad. When several apply, the latest in this list is reported. */
+/** The reasons why a request gets no ad. When several apply, the last in this list is reported. */
 export const REASONS = ['noCandidates', 'floor', 'budget', 'paced', 'warmup', 'stalled'] as const
 
 export type NoContentReason = (typeof REASONS)[number]
 
 export interface ServeSettings {
-  /** The id of this incarnation of the node. */
   readonly nodeId: string
   readonly candidatesMax: number
   readonly pacing?: PacingSettings | undefined

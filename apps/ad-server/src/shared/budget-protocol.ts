@@ -45,7 +45,10 @@ export interface LeaseRequest {
   readonly leastMicros: number
   /** The number of serving nodes, including the requester. */
   readonly servingNodes: number
-  /** Requests a reserve lease, which lasts longer to cover store outages. Granted only if ample budget remains. */
+  /**
+   * Requests a reserve lease, which lasts longer to cover store outages. Reserves get at most about half the remaining
+   * budget.
+   */
   readonly isReserve?: boolean
 }
 
@@ -108,8 +111,8 @@ export interface LeasesRecovered {
 }
 
 /**
- * A budget operation's reply, and when to store the state. `BeforeReply`: store first, and discard both if that fails.
- * `Later`: store with the next batch; a crash only delays the update.
+ * A budget operation's reply, and when to store the budget's state. `BeforeReply`: send the reply only after the state
+ * is stored. `Later`: reply at once, and store the state with a later write.
  */
 export interface BudgetOutcome<R> {
   readonly reply: R
@@ -118,8 +121,8 @@ export interface BudgetOutcome<R> {
 
 export interface BudgetSettings {
   /**
-   * How long a node may spend from a lease. A longer time needs fewer renewals, but recovers a crashed node's money
-   * later.
+   * How long a node may spend from an ordinary lease. A longer time needs fewer renewals, but locks a crashed node's
+   * money for longer.
    */
   readonly leaseTtlMs: number
   readonly reserveTtlMs: number

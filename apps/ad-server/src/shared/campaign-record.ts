@@ -4,7 +4,10 @@ export interface CampaignRecord {
   readonly campaignId: string
   readonly advertiserId: string
   readonly status: 'Active' | 'Paused' | 'Ended'
-  /** A counter raised whenever the campaign stops being active. Ads auctioned under a lower epoch are never served. */
+  /**
+   * A counter raised whenever the campaign stops being active. Nodes skip index entries that were auctioned under a
+   * lower epoch.
+   */
   readonly epoch: number
   readonly configHash: number
   readonly maxCpmMicros: number
@@ -12,16 +15,14 @@ export interface CampaignRecord {
   readonly siteAllowlist: readonly string[]
   readonly budgetMicros: number
   readonly spentMicros: number
-  /**
-   * Today's spend from when the campaign belonged to other advertisers. Excluded from `budgetMicros` and `spentMicros`.
-   */
+  /** Today's spend under the campaign's former advertisers. It is excluded from `budgetMicros` and `spentMicros`. */
   readonly formerMicros?: number
   /** Money leased to nodes and not yet reported as spent. */
   readonly outstandingMicros: number
   readonly isExhausted: boolean
   /** The day that the spend covers, in days since 1970. */
   readonly day: number
-  /** The ownership epoch of the campaign's entity, which rises each time a node takes it over. */
+  /** The ownership epoch of the campaign's entity. It rises each time a node takes over the entity. */
   readonly owner: number
   /** Orders records that have the same `owner`. */
   readonly revision: number

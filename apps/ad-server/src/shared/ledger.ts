@@ -24,8 +24,8 @@ export interface LedgerState {
 }
 
 /**
- * A campaign's charges and clicks that the report entity has not yet confirmed. Pure. It is stored in one write with
- * the budget, so reports show exactly what was charged.
+ * A campaign's charges and clicks that the report entity has not yet confirmed. The ledger is stored in the same write
+ * as the budget, so reports show exactly what was charged.
  */
 export class Ledger {
   /** The pending batch, resent until the report entity confirms it. */
@@ -47,8 +47,8 @@ export class Ledger {
   }
 
   /**
-   * Returns the state to store. If no batch is pending, starts one when `isDue` or when enough lines wait to fill it.
-   * `number` must increase between batches. Store a batch before sending it.
+   * Returns the state to store. If no batch is pending, moves the waiting lines into a new batch, provided that `isDue`
+   * is true or the lines fill a batch. `number` must increase between batches. Store a batch before sending it.
    */
   state(number: number, isDue: boolean = true): LedgerState {
     if (this.batch === undefined && this.#lines.size >= (isDue ? 1 : BATCH_LINES_MAX)) {
@@ -78,7 +78,7 @@ export function ledgerOf(days: readonly DaySpend[], number: number): Ledger {
 
 type Addend = Charge & { readonly clicks?: number }
 
-/** Adds two report lines. Avoids slow object spreads, because it runs for nearly every ad. */
+/** Adds two report lines. Avoids slow object spreads, because this is a hot path. */
 export function sumOf(line: Addend, other: ReportLine | undefined): ReportLine {
   return {
     day: line.day,

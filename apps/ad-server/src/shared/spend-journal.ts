@@ -2,17 +2,18 @@ import { type DistributedData, LWWMapKey } from 'troupe/replicator'
 import type { Line, Spend } from './budget-protocol.ts'
 
 /**
- * Replicates each open lease's spend to all nodes. Campaigns charge from it, so spend survives even if the serving node
- * and the campaign's node crash together.
+ * Replicates each open lease's spend to all nodes. Campaigns charge from this journal, so spend survives even if the
+ * serving node and the campaign's node crash together.
  *
- * The in-memory key gets totals every 50 ms. The durable key gets them once a second, to cover a crash of all nodes, or
- * a node downed during a partition. Lines (the spend per creative and site) normally travel in lease reports, so they
- * are journaled durably only if reports may not arrive. A total without lines is charged only when its node is lost.
+ * An in-memory map gets each lease's total every 50 ms. A durable map gets the totals once a second, to cover a crash
+ * of all nodes, or a node downed during a partition. Lines (the spend per creative and site) normally travel in lease
+ * reports, and are journaled mainly when reports may not arrive. A total without lines is charged only when the lease's
+ * node is lost.
  *
- * | Key | Value |
+ * | Map key | Value |
  * |---|---|
- * | `LEASE` | Its total. If it has lines, they add up to it |
- * | `LEASE|` | Its latest total, which may exceed its lines |
+ * | `LEASE` | The lease's total. Any lines add up to it |
+ * | `LEASE|` | The lease's latest total, which may exceed its lines |
  * | `LEASE|N` | `CREATIVE|SITE` of line N, written once |
  * | `LEASE|counts|N` | The impressions and micros of 32 lines from N on, grouped to keep writes small |
  * | `node|UID` | In memory: marks a node on release 0.7 or later |
@@ -24,11 +25,10 @@ export class SpendJournal {
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
   /**
-   * The seconds (counted in durable `write` calls) that a durable update has gone unconfirmed. Infinity after a
-   * failure.
+   * The number of durable `write` calls (one per second) since a durable update began awaiting confirmation. Infinity
+   * after a failed update.
    */
   #unconfirmedCalls: number | undefined
-  /** The start of the minute in which `forgetSettled` last dropped tombstones. */
   #forgotAt = 0
 
   constructor(data: DistributedData, members: JournalMembers) {
@@ -119,8 +119,8 @@ export class SpendJournal {
     // Keep tombstones while a node runs an older release, which would send them back.
     if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
-    // Forgetting scans all tombstones, so repeat it only in a minute's first seconds, when a slower node may resend
-    // tombstones or the replicator may overwrite the `compareRemovalsSince` cutoff.
+    // Dropping tombstones requires a full scan, so repeat it only in the first seconds of each minute. In those
+    // seconds, a slower node may resend tombstones, or the replicator may overwrite the `compareRemovalsSince` cutoff.
     if (minuteAt === this.#forgotAt && wallMs - minuteAt > REPEAT_MS) return
     this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
@@ -132,7 +132,7 @@ export class SpendJournal {
   }
 
   /**
-   * Removes lease entries that already existed at the previous sweep, because their nodes must have crashed. Call it
+   * Removes lease entries that already existed at the previous sweep, assuming that their nodes have crashed. Call it
    * hourly.
    */
   sweep(): void {
@@ -153,13 +153,14 @@ export class SpendJournal {
 
   #omitsLines(to: keyof typeof KEYS): boolean {
     const members = this.#members
-    // Nodes on release 0.3.0 ignore in-memory totals without lines, so omit lines only once they are upgraded.
+    // Nodes on release 0.3.0 ignore in-memory totals without spend lines, so omit the lines only once all nodes are
+    // upgraded.
     if (to === 'memory') return members.allReadClientSessions
-    // Include lines only after several seconds without a confirmed write: a brief delay is no outage, and lines add
-    // load.
+    // Include spend lines once a write has been unconfirmed for several seconds. A briefer delay is no outage, and
+    // lines add load.
     if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
-    // Omit lines only if all nodes run release 0.7 or later. Older ones charge a bare total at once, losing its
-    // creatives and sites.
+    // Omit spend lines only if all nodes are reachable and run release 0.7 or later. Older releases charge a total at
+    // once, without its breakdown by creative and site.
     return this.areAllMarked && members.state.unreachable.length === 0
   }
 }
@@ -180,7 +181,6 @@ function markOf({ uid }: JournalMembers['self']): string {
 
 type Entry = number | string
 
-/** The values last journaled for one lease, either in memory or durably. */
 interface Written {
   latestMicros?: number
   totalMicros?: number

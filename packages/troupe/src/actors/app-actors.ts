@@ -18,8 +18,8 @@ import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
 /**
- * The supervision strategy of app actors. With `isDefault`, tests report each failure, and a handled message resets the
- * backoff. Under `defaults: '0.10'`, `RestartPace` skips the backoff after a bad message.
+ * The supervision strategy of app actors. `isDefault` makes tests report each failure, and resets the backoff once the
+ * actor handles a message. Under `defaults: '0.10'`, `RestartPace` decides instead whether to back off.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
@@ -27,7 +27,7 @@ const RESTART = {
 }
 /** The total time for all of a stopping node's actors to finish their messages and pending promises. */
 const DRAIN_MS = 5_000
-/** The extra time each actor gets after `DRAIN_MS`, for messages from actors stopped earlier. */
+/** The extra time that each actor gets to empty its mailbox after the shared `DRAIN_MS` wait. */
 const MAILBOX_MS = 1_000
 /** The part of `MAILBOX_MS` that an actor may spend waiting for its descendants. */
 const CHILDREN_MS = 900
@@ -81,7 +81,7 @@ export function startActors(
   return refs
 }
 
-/** Stops the actors one by one, last first, so that each can still use those listed before it. */
+/** Stops the actors one by one in reverse order, so that each can still use the actors listed before it. */
 async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Promise<void> {
   const until = async (isDone: () => boolean, timeoutMs: number): Promise<void> => {
     const deadline = timers.elapsed() + timeoutMs
@@ -93,8 +93,8 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
-    // Only descendants are busy. Do not count this wait toward `drainedAt`, or a polling child could use up the actors'
-    // drain time.
+    // Only descendants are busy. Postpone the `drainedAt` deadline, or a polling child could use up the actors' drain
+    // time.
     drainedAt += POLL_MS
     return false
   }

@@ -101,15 +101,16 @@ interface Named {
   readonly name: string
 }
 
-/** Implements `refOf` for one node. */
 export type Directory = (definition: Named, id?: string, options?: CallOptions) => object
 
-/** Each node's `Directory`, reachable from its actor system, its `deps` object or its `testApp` node. */
+/**
+ * Each node's `Directory` (its implementation of `refOf`), keyed by its actor system, `deps` object or `testApp` node.
+ */
 export const directories: WeakMap<object, Directory> = new WeakMap()
 
 /**
- * Creates a node's `Directory`. It looks definitions up by name and kind, not identity, so that another app release's
- * definition also works.
+ * Creates a node's `Directory`, which implements `refOf`. It looks up definitions by name and kind instead of identity,
+ * so that a definition from another app release also works.
  */
 export function directoryOf(
   { name: node, client }: AppNode,

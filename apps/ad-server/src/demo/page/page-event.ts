@@ -1,6 +1,9 @@
 import type { Summary } from '../report/summary.ts'
 
-/** A run's phase. `ending` drains open requests. `over` marks the last event, which covers the whole run. */
+/**
+ * A run's phase. During `ending`, the run waits for the last charges and for replication. `over` marks the last event,
+ * whose summary covers the whole run.
+ */
 export type RunPhase = 'starting' | 'running' | 'ending' | 'over'
 
 /** An update sent to the dashboard about twice a second. */
@@ -8,7 +11,7 @@ export interface PageEvent {
   readonly title: string
   readonly source: string
   readonly summary: Summary
-  /** The time since the simulated traffic began; absent before then. */
+  /** The time since the measured traffic began; absent before then. */
   readonly elapsedMs?: number
   readonly speed: number
   readonly notices: readonly string[]

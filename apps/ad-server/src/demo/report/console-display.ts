@@ -10,7 +10,7 @@ export interface Output extends Screen {
   readonly hasColours: boolean
 }
 
-/** Creates a display that redraws in place on a terminal, and otherwise prints a line every few seconds. */
+/** Creates a display that redraws in place on a terminal. On other outputs, it prints a line every few seconds. */
 export function consoleDisplay(output: Output): Display {
   return output.isTerminal ? inPlaceDisplay(output) : plainDisplay(output)
 }

@@ -1,6 +1,5 @@
 import { MICROS_PER_DOLLAR } from '../../money.ts'
 
-/** Formats 1234567 as `1,234,567`. */
 export function countText(count: number): string {
   return Math.round(count)
     .toString()

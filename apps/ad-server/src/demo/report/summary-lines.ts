@@ -12,7 +12,7 @@ import { barText, type Cell, type Paint, tableLines, type Tone } from './text-ta
 
 export interface Frame {
   readonly title: string
-  /** The time since the simulated traffic began; undefined before then. */
+  /** The time since the measured traffic began; undefined before then. */
   readonly elapsedMs: number | undefined
   readonly speed: number
   /** Recent events, oldest first. */
@@ -21,7 +21,7 @@ export interface Frame {
   readonly timesOf: string
   readonly hint: string
   readonly links?: readonly string[]
-  /** The maximum number of non-empty lines. Campaigns are omitted first, then older notices. */
+  /** The number of non-empty lines to fit into. Campaigns are omitted first, then older notices. */
   readonly room?: number
 }
 
@@ -118,7 +118,7 @@ function replicaText(summary: Summary): string {
   return `${replicasText(summary)}   gossip ${bytesText(summary.gossipBytesPerSecond)}/s   ${dropped}`
 }
 
-/** Describes whether the replicas agree, or else their lag, since their digests rarely match during writes. */
+/** Returns "replicas agree", or else the replication lag. Replicas rarely agree exactly while writes continue. */
 function replicasText({ replicasAgree, replicationLagMs }: Summary): string {
   if (replicasAgree) return 'replicas agree'
   return `replicas ${replicationLagMs < 1 ? 'less than 1' : msText(replicationLagMs)} ms behind`

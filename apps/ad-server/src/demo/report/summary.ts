@@ -3,7 +3,7 @@ import { type HistogramSnapshot, LatencyHistogram } from '../../latency-histogra
 import type { NodeStats } from '../../admin/node-stats.ts'
 
 export interface Observation {
-  /** The snapshot's monotonic time. */
+  /** The observation's monotonic time. */
   readonly nowMs: number
   readonly scenarioNowMs: number
   readonly nodes: readonly ObservedNode[]
@@ -31,7 +31,6 @@ export interface NodeErrors {
   readonly atMs: number
 }
 
-/** The statistics that are summed across node restarts. */
 type Counted = Pick<NodeStats, 'decisionMs' | 'dropped' | 'gossipBytes'>
 
 /** The figures of a run, as plain data for the dashboard and reports. */
@@ -58,9 +57,9 @@ export interface Summary {
   readonly campaigns: readonly CampaignSummary[]
   readonly spendMicros: number
   readonly budgetMicros: number
-  /** All nodes are up, and each holds the same replicated data. */
+  /** Whether all nodes are up and hold the same replicated data. */
   readonly replicasAgree: boolean
-  /** The age of the oldest change that some replica still lacks. */
+  /** The age of the oldest replicated change that some node has not acknowledged. */
   readonly replicationLagMs: number
   readonly dropped: Counts
   readonly gossipBytes: number
@@ -193,7 +192,7 @@ function nodeSummaryOf(
   }
 }
 
-/** Returns the node's statistics at `then`, or undefined if it has restarted since. */
+/** Returns the node's statistics in the observation `then`, or undefined if the node has restarted since. */
 function sameProcess(
   { name, stats }: ObservedNode,
   then: Observation | undefined,
@@ -212,7 +211,6 @@ function countedBy({ nodes }: Observation): Counted[] {
 function campaignsOf({ nodes }: Observation): CampaignSummary[] {
   const newest = new Map<string, NodeStats['campaigns'][number]>()
   for (const campaign of nodes.flatMap(({ stats }) => stats?.campaigns ?? [])) {
-    // Normalize `campaignId`, which may be `advertiser|campaign` or just `campaign`.
     const key = `${campaign.advertiserId}|${campaign.campaignId.split('|').at(-1) ?? ''}`
     const known = newest.get(key)
     if (known === undefined || campaign.revision > known.revision) newest.set(key, campaign)
@@ -267,8 +265,7 @@ function sumOf<T>(items: readonly T[], figure: (item: T) => number): number {
 }
 
 /**
- * How long a node shows as failing after an error. It is long because a failing actor logs only once per restart
- * backoff.
+ * How long a node shows as failing after an error. The time is long because a failing actor logs only once per restart.
  */
 const FAILING_MS = 30_000
 const RATES_MS = 2_000

@@ -35,7 +35,6 @@ export function tableLines(
   })
 }
 
-/** Draws a bar of `width` characters, filled to `part / whole`. */
 export function barText(part: number, whole: number, width: number): string {
   const share = whole <= 0 ? 0 : Math.min(1, Math.max(0, part / whole))
   const full = Math.round(share * width)

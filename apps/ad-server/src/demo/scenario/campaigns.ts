@@ -21,8 +21,8 @@ export interface Demand {
 /**
  * Creates two campaigns per advertiser: one targets certain categories, the other any page.
  *
- * The budgets together pay for at most `FILL` of the day's slots, so that pacing has an effect and budgets can run out.
- * Higher bidders get a larger share.
+ * At the mean bids, the budgets together pay for at most the share `FILL` of the day's ad slots, so that pacing has an
+ * effect and budgets can run out. Higher bidders get a larger share.
  */
 export function campaignsOf(
   advertisers: readonly AdvertiserFigures[],
@@ -36,7 +36,7 @@ export function campaignsOf(
       if (product === undefined) return []
       const suffix = 2 * i >= PRODUCTS.length ? `-${Math.floor((2 * i) / PRODUCTS.length) + 1}` : ''
       const campaignId = `${product.name}${suffix}`
-      // Halve the budget of a campaign that targets categories, since it fits only about half of the pages.
+      // Halve the budget of a campaign that targets categories, since it matches only some of the pages.
       const reach = product.categories.length > 0 ? 0.5 : 1
       const slotsMicros = reach * (slots / products.length) * (advertiser.meanCpmMicros / 1_000)
       return [campaignOf(campaignId, product, advertiser, Math.round(slotsMicros))]
@@ -118,7 +118,7 @@ const VARIANTS = [
 ] as const
 
 /**
- * The share of the day's slots that all budgets could pay for at full bids, before targeted campaigns' budgets are
- * halved.
+ * The share of the day's ad slots that all budgets together could buy at the mean bids, before the budgets of targeted
+ * campaigns are halved.
  */
 const FILL = 0.6

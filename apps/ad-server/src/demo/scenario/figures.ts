@@ -1,7 +1,4 @@
-/**
- * Credits the public recordings from which the built-in scenario is derived. `--replay` derives its figures in the same
- * way as the tables below.
- */
+/** Credits the public recordings from which the built-in scenario is derived. */
 export const SOURCE: string =
   'prices and clicks: Numenta Anomaly Benchmark, realAdExchange (MIT); volume: Numenta Anomaly Benchmark, ' +
   'realTweets (MIT); pages: Apache access log of the Elastic examples (Apache-2.0)'
@@ -48,8 +45,8 @@ export const EXCHANGES = [
 ] as const
 
 /**
- * The traffic volume per UTC hour, relative to the weekly mean. It averages three companies' Twitter mentions per 5
- * minutes, each normalized, with bursts capped at five times the mean.
+ * The traffic volume per UTC hour, relative to the weekly mean. It is the average of three companies' normalized
+ * Twitter mention counts, with bursts capped at five times the mean.
  */
 export const VOLUME_BY_HOUR = {
   workday: [

@@ -4,7 +4,7 @@ import { AdServerError } from '../../errors.ts'
 import { readText } from '../../text-file.ts'
 import type { RecordedFile, Recordings } from './replay.ts'
 
-/** Reads the recordings in a folder. Throws `REPLAY_UNREADABLE` if files are missing. */
+/** Reads the recordings in a folder. Throws `REPLAY_UNREADABLE` if a file is missing or unreadable. */
 export async function readRecordings(folder: string): Promise<Recordings> {
   const weblog = await read(folder, 'weblog/requests.tsv')
   const trafficFiles = await list(folder, 'traffic', /^volume-.+\.csv$/, 'volume-NAME.csv')

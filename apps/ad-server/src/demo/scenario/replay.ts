@@ -27,8 +27,7 @@ export interface Recordings {
 
 /**
  * Builds a scenario from recordings: pages and visit order from the weblog, volume from the traffic files, and hourly
- * bids and click rates from the ad exchanges. The recordings date from different years, so each is looped with weekdays
- * and hours aligned.
+ * bids and click rates from the ad exchanges. The recordings may cover different dates, so each time series is looped.
  *
  * Throws `REPLAY_UNREADABLE` if a file has no usable row.
  */
@@ -115,7 +114,7 @@ function advertiserOn({ id, cpmMicros, clickRate }: Exchange, at: number): Adver
   }
 }
 
-/** Returns the 24 hourly means of the day containing `at`, each above 0. */
+/** Returns the 24 hourly means of the day containing `at`. Each mean is kept above 0. */
 function hoursOf(series: TimeSeries, at: number): number[] {
   const midnight = Math.floor(at / DAY_MS) * DAY_MS
   return Array.from({ length: 24 }, (_, hour) => {

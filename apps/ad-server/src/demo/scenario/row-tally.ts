@@ -4,7 +4,7 @@ export class RowTally {
   readonly file: string
   readonly #refused = new Map<string, number>()
   #used = 0
-  /** The first malformed row for each reason, as `file:line: problem`. */
+  /** Warnings for the user, such as the first malformed row for each reason. */
   readonly problems: string[] = []
 
   constructor(file: string) {

@@ -14,7 +14,7 @@ export const SLOT_SIZES = [
 
 /**
  * Splits a recorded site into one site per section (`/blog/…` becomes `blog`), so that there are several entities to
- * distribute. Small sections share a site. `places[i]` locates `pages[i]` in the result.
+ * distribute over the nodes. Small sections share a site. `places[i]` locates `pages[i]` in the result.
  */
 export function sitesOf(pages: readonly PageViews[]): {
   readonly sites: readonly SiteData[]

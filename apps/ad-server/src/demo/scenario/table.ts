@@ -136,8 +136,8 @@ export function timeOf(text: string): number | undefined {
 }
 
 /**
- * Returns a parser for a column's numbers, inferring the decimal mark from all rows. It returns NaN for anything but a
- * number >= 0.
+ * Returns a parser for a column's numbers, inferring the decimal mark from all rows. The parser returns NaN for
+ * anything but a number >= 0.
  */
 export function numberReader(
   rows: readonly Row[],

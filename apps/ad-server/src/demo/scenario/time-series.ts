@@ -6,8 +6,8 @@ export interface Sample {
 /**
  * Evenly spaced recorded values, repeated endlessly.
  *
- * A recording of up to six days is padded to whole days, and a longer one to whole weeks, so that weekdays match.
- * Padding copies the previous week or day; other gaps repeat the previous value.
+ * A recording of up to six days is padded to whole days. A longer one is padded to whole weeks, so that weekdays stay
+ * aligned. Padding copies the previous week or day. A gap within the recording repeats the previous value.
  */
 export class TimeSeries {
   readonly #firstMs: number
@@ -30,7 +30,6 @@ export class TimeSeries {
     this.#fillGaps(this.#placeOf(most(times)))
   }
 
-  /** Returns the value at any time, wrapping around. */
   at(ms: number): number {
     return this.#values[this.#placeOf(ms)] ?? 0
   }

@@ -8,7 +8,7 @@ export interface Drive {
   readonly traffic: Traffic
   /** The row counts of each replayed file; empty without recordings. */
   readonly rows: readonly RowCounts[]
-  /** Notes for the user on how the recordings were adjusted. */
+  /** Notes for the user about problems in the recordings, and adjustments made to them. */
   readonly remarks: readonly string[]
 }
 

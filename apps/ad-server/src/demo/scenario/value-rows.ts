@@ -2,7 +2,9 @@ import type { RowTally } from './row-tally.ts'
 import { got, numberReader, readTable, TIME_FORM, TIME_NAMES, timeOf } from './table.ts'
 import type { Sample } from './time-series.ts'
 
-/** Reads `timestamp,value` rows, one per `stepMs`, with values >= 0. `check` may return a reason to refuse a row. */
+/**
+ * Reads `timestamp,value` rows with values >= 0, at most one per `stepMs`. `check` may return a reason to refuse a row.
+ */
 export function readValueRows(
   text: string,
   stepMs: number,

@@ -11,8 +11,8 @@ export interface RecordedVolume {
 /**
  * Combines recordings of traffic volume per 5 minutes into one series with mean 1.
  *
- * Each file is divided by its own mean, so all weigh the same. Bursts are capped at `VOLUME_MAX`, since larger ones
- * would only overload the load generator. Returns undefined if a file has no usable row.
+ * Each file's values are divided by their mean, so that all files weigh the same. Bursts are capped at `VOLUME_MAX`,
+ * since larger ones would overload the load generator. Returns undefined if a file has no usable row.
  */
 export function readVolume(
   files: readonly { readonly text: string; readonly tally: RowTally }[],
@@ -34,6 +34,6 @@ export function readVolume(
   return { volume: joint.map((value) => value / mean), capped }
 }
 
-/** The volume cap, as a multiple of the mean. A normal week peaks at twice the mean. */
+/** The volume cap, as a multiple of the mean. A normal week peaks at about twice the mean. */
 export const VOLUME_MAX = 5
 const STEP_MS = 300_000

@@ -62,8 +62,8 @@ function pageOf({ line, cells }: Row, tally: RowTally): string | undefined {
 }
 
 /**
- * Detects bots. Plain labels from anonymized logs, such as `browser`, bypass the `isbot` library, which would flag
- * them.
+ * Detects bots by user agent. Plain labels from anonymized logs, such as `browser`, are not passed to the `isbot`
+ * library, which would flag them as bots.
  */
 function isBot(agent: string): boolean {
   return /^[a-z -]*$/i.test(agent) ? /bot|crawl|spider|curl|wget/i.test(agent) : isbot(agent)
@@ -80,5 +80,5 @@ const COLUMNS = [
   { names: ['bytes'], isOptional: true },
   { names: ['agent', 'useragent', 'httpuseragent', 'ua'], isOptional: true },
 ]
-/** Limits the pages, since each adds index entries for three slots on every node. */
+/** Limits the number of pages, since each page adds three ad slots to every node's index. */
 const PAGES_MAX = 10_000

@@ -16,7 +16,7 @@ export interface CellParts {
 
 /**
  * Puts budget leases into shared memory cells, from which the main and serving threads pay for ads. A withdrawn lease
- * keeps its cell until all payments from it are recorded, so a payment's cell always identifies its lease.
+ * keeps its cell until all its payments are recorded, so a payment's cell always identifies the lease that paid.
  */
 export class LeaseCells<Lease extends OpenLease> {
   readonly #parts: CellParts
@@ -31,7 +31,7 @@ export class LeaseCells<Lease extends OpenLease> {
     return this.#leases.get(cell) as Lease
   }
 
-  /** Publishes a campaign's leases to shared memory. Idempotent. A lease without a free cell waits for a later call. */
+  /** Publishes a campaign's leases to shared memory. Idempotent. A lease is skipped if no cell is free. */
   offer(
     campaignId: string,
     leases: readonly Lease[],
@@ -83,8 +83,8 @@ export class LeaseCells<Lease extends OpenLease> {
 }
 
 /**
- * Pays from the oldest ordinary lease that covers `micros`, or else the reserve lease. Returns the lease's cell, or -1.
- * Thread-safe.
+ * Pays `micros` from the oldest ordinary lease that covers it, or else from the reserve lease. Returns the lease's
+ * cell, or -1 if no lease can pay. Thread-safe.
  */
 export function pay(memory: SharedMemory, campaign: number, micros: number, now: number): number {
   const first = campaign * CELLS

@@ -6,13 +6,13 @@ import { OUTAGE_MS, Reserve } from './reserve.ts'
  * Manages a serving node's leases (blocks) of each campaign's budget.
  *
  * Ads are paid from open leases in shared memory, and then recorded here. The next lease is requested when the current
- * one is half spent. Unspent money is returned on expiry, idleness, `recall` and shutdown. A lease's final report waits
- * until no thread can pay from it and all its ads are recorded.
+ * one is half spent or about to expire. Unspent money goes back to the campaign on expiry, idleness, `recall` and
+ * shutdown. A lease's final report is sent once all its payments are recorded, and is repeated until acknowledged.
  *
- * A reserve is an extra lease that lasts for minutes and pays only when no other can.
+ * A reserve is an extra lease that lasts for minutes and pays only when no ordinary lease can.
  *
- * Times are monotonic. A lease's lifetime counts from when it was first requested, so it expires here before it does at
- * the campaign. Final reports are repeated until acknowledged.
+ * Times are monotonic. A lease's lifetime counts from the first request for it, so it expires on this node earlier than
+ * at the campaign entity.
  */
 export class Leases {
   readonly #nodeId: string
@@ -22,7 +22,6 @@ export class Leases {
   #requests = 0
   #isLeaving = false
 
-  /** `nodeId` identifies this incarnation of the node. */
   constructor(
     nodeId: string,
     cells: LeaseCells<Block>,
@@ -49,13 +48,12 @@ export class Leases {
     purse.askedMicros = Math.max(purse.askedMicros, amountMicros)
   }
 
-  /** Publishes a campaign's open leases to shared memory, where ads are paid from them. */
   offer(campaignId: string): void {
     const { blocks = [], reserveBlock, isRefused = false } = this.#purses.get(campaignId) ?? {}
     this.#cells.offer(campaignId, blocks, reserveBlock, isRefused)
   }
 
-  /** Keeps a lease ready, so that the first request after an idle period gets an ad. */
+  /** Keeps a lease ready, so that the first ad request after an idle period can be filled. */
   prepare(campaignId: string, amountMicros: number, now: number, leastMicros = 0): void {
     // `amountMicros` only estimates an impression's cost, to size the lease.
     const wantMicros = Math.max(leastMicros, amountMicros * this.#settings.impressionsFirst)
@@ -73,7 +71,10 @@ export class Leases {
     return blocks
   }
 
-  /** Returns the spend of each unsettled lease. Read its `lines` at once, because the next ad mutates them. */
+  /**
+   * Returns the spend of each unsettled lease that has paid for an ad. Read the `lines` arrays at once, because later
+   * ads mutate them.
+   */
   spentByLease(): Map<string, Required<Spend>> {
     const spent = new Map<string, Required<Spend>>()
     const add = (block: Block): void => {
@@ -110,7 +111,7 @@ export class Leases {
     return effects
   }
 
-  /** Handles a granted lease. A lease without a pending request is returned at once. */
+  /** Handles a granted lease. If no matching request is pending, the lease is given back at once. */
   granted(campaignId: string, grant: Grant, now: number): LeaseEffect[] {
     const purse = this.#purseOf(campaignId, 1)
     if (purse.known.has(grant.leaseId)) return []
@@ -136,7 +137,8 @@ export class Leases {
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
     if (request === purse.reserveRequest) {
-      // A grant also counts as partial if its lifetime is too short, as from a campaign entity on release 0.2.0.
+      // A reserve also counts as partly granted if its lifetime is too short, as it is when the campaign entity runs
+      // release 0.2.0.
       const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
       replaceReserve(purse, block, isWhole, now)
     } else {
@@ -149,11 +151,10 @@ export class Leases {
     return []
   }
 
-  /** Handles a refused lease request, and schedules a retry. */
   refused(campaignId: string, requestId: string, now: number): void {
     const purse = this.#purses.get(campaignId)
-    // If a new reserve lease is refused, return the current reserve too: the campaign needs that money for ordinary
-    // leases.
+    // If a new reserve lease is refused, give back the current reserve, because the campaign needs that money for
+    // ordinary leases.
     if (purse?.reserveRequest?.requestId === requestId) replaceReserve(purse, undefined, false, now)
     if (purse?.request?.requestId !== requestId) return
     purse.request = undefined
@@ -170,7 +171,10 @@ export class Leases {
     purse.known.delete(leaseId)
   }
 
-  /** Returns all leases of a paused or removed campaign, and requests none until it is used again. */
+  /**
+   * Gives back all leases of a paused or removed campaign, and stops requesting leases until the campaign is used
+   * again.
+   */
   recall(campaignId: string, now: number): LeaseEffect[] {
     const purse = this.#purses.get(campaignId)
     if (purse === undefined) return []
@@ -181,7 +185,7 @@ export class Leases {
     return effects
   }
 
-  /** Returns all leases before the node leaves, and stops requesting more. */
+  /** Gives back all leases before the node leaves, and stops requesting more. */
   returnAll(now: number): LeaseEffect[] {
     this.#isLeaving = true
     return [...this.#purses.keys()].flatMap((campaignId) => this.recall(campaignId, now))
@@ -219,8 +223,8 @@ export class Leases {
   }
 
   #report(purse: Purse, now: number, effects: LeaseEffect[]): void {
-    // Skip interim reports to an unresponsive campaign, where they would pile up. The spend journal still records the
-    // spend.
+    // Skip interim reports to an unresponsive campaign entity, where they would pile up. The spend still reaches it
+    // through the spend journal.
     if (!isUnanswered(purse, now))
       for (const block of openOf(purse)) this.#reportOpen(block, now, effects)
     for (const block of purse.closing) {
@@ -287,7 +291,7 @@ export class Leases {
   }
 
   /**
-   * Sizes the next lease to outlast a campaign entity's failover (about five seconds) without locking money for long.
+   * Sizes the next lease to outlast a campaign entity's failover (about five seconds), without tying up money for long.
    */
   #adapt(purse: Purse, now: number): void {
     // On the first grant there is no previous one to measure from, so keep the size.
@@ -331,7 +335,7 @@ export interface Grant {
 export interface LeaseSettings {
   /** The minimum size of the first lease request, in impressions. */
   readonly impressionsFirst: number
-  /** The limit to which `#adapt` grows lease requests. It bounds the money that a crash locks. */
+  /** The size at which `#adapt` stops growing lease requests, because a node crash locks the leased money. */
   readonly wantMicrosMax: number
   /** How long before its expiry a lease is replaced. */
   readonly renewMs: number
@@ -346,7 +350,8 @@ export interface LeaseSettings {
   /** The idle time after which a campaign's leases are returned. */
   readonly idleMs: number
   /**
-   * Whether to hold reserve leases. False under accelerated scenario time, where a reserve would lock hours of spend.
+   * Whether to hold reserve leases. False when simulated time is accelerated, because a reserve would tie up hours of
+   * budget.
    */
   readonly hasReserves: boolean
 }
@@ -402,7 +407,7 @@ interface Purse {
   reserveBlock: Block | undefined
   reserveRequest: Request | undefined
   wantMicros: number
-  /** The highest impression cost that no lease could pay. New leases must cover at least this. */
+  /** The highest impression cost that no ordinary lease could pay. New ordinary leases must cover it. */
   askedMicros: number
   isRefused: boolean
   lastUsedAt: number
@@ -434,8 +439,8 @@ function openOf({ blocks, reserveBlock }: Purse): readonly Block[] {
 }
 
 /**
- * Adds an impression to a lease's spend lines. Once they near the message size limit, new creative and site pairs share
- * one line with empty ids.
+ * Adds an impression to a lease's spend lines. Once the lines near the message size limit, all new (creative, site)
+ * pairs share one line with empty ids.
  */
 function addLine(block: Block, creativeId: string, siteId: string, amountMicros: number): void {
   const key = `${creativeId}|${siteId}`
@@ -461,7 +466,7 @@ function closeReserve(purse: Purse): void {
   purse.reserveBlock = undefined
 }
 
-/** Installs a new reserve lease, or none. The next tick returns the old one to the campaign. */
+/** Replaces the reserve lease with `block`, if any. A later tick gives the old reserve back to the campaign. */
 function replaceReserve(
   purse: Purse,
   block: Block | undefined,

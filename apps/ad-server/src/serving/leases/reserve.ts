@@ -16,8 +16,8 @@ export class Reserve {
   }
 
   /**
-   * Returns the reserve size to request, or undefined for no request. `isShort` means the campaign refused an ordinary
-   * lease.
+   * Returns the reserve size to request, or undefined if no request is due. `isShort` means that the campaign refused
+   * an ordinary lease.
    */
   wanted(
     held: { readonly leftMicros: number; readonly expiresAt: number } | undefined,
@@ -36,7 +36,7 @@ export class Reserve {
       : wantMicros
   }
 
-  /** Sets the earliest time for the next request, which is later if this one was not granted in full. */
+  /** Schedules the next reserve request after a reply. The wait is longer unless the reserve was granted in full. */
   answered(isWhole: boolean, now: number): void {
     this.#askAgainAt = now + (isWhole ? 1_000 : 10_000)
   }

@@ -17,9 +17,12 @@ export interface ServingParts {
   campaign(campaignId: string): { tell(command: CampaignCommand): void }
   /** Counts the live serving nodes, including this one. */
   servingNodes(): number
-  /** Records the serving thread's ads and the failed payments in `leases`. */
+  /** Updates `leases` with the serving thread's ads, and with failed payments. */
   collect(): void
-  /** Returns whether to keep ticking because ads are being served. If false, the next ad request sends `Spent`. */
+  /**
+   * Returns true if ads were requested since the last call, or if there is a serving thread. After a false result, the
+   * next ad request sends `Spent`.
+   */
   takeActivity(): boolean
   /** Runs the node's once-a-second tasks, such as sharing click statistics. */
   refresh(): void
@@ -28,7 +31,7 @@ export interface ServingParts {
 export type ServingCommand =
   /** Wakes the actor when ad requests resume. */
   | { readonly type: 'Spent' }
-  /** Returns all leases, and replies when every campaign has settled them. */
+  /** Gives back all leases, and replies when every campaign has settled them. */
   | { readonly type: 'ReturnLeases'; readonly replyTo: ActorRef<'Returned'> }
 
 type Message =
@@ -77,8 +80,7 @@ class ServingDriver {
     switch (message.type) {
       case 'Spent':
       case 'Tick': {
-        // Keep ticking while busy, so that spend is journaled once per tick. The first ad after an idle period is
-        // journaled at once.
+        // Keep ticking while busy, so that spend is journaled once per tick instead of once per ad.
         const isBusy = this.#parts.takeActivity()
         if (isBusy) this.#context.timers.startSingleTimer('tick', { type: 'Tick' }, TICK_MS)
         journal.write('memory', leases.spentByLease())
@@ -115,8 +117,8 @@ class ServingDriver {
     const { leases, journal, clock } = this.#parts
     const spends = leases.spentByLease()
     const wallMs = this.#context.system.platform.clock.wallMs()
-    // Near midnight, journal every lease's spend per creative and site. Otherwise a restarted campaign entity would
-    // wait for the lease reports, and charge them to the next day.
+    // Near midnight, journal every lease's spend per creative and site. Without that detail, a restarted campaign
+    // entity would wait for the lease reports, and charge the spend to the next day.
     const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
     journal.write('memory', spends)
     journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))
@@ -143,11 +145,10 @@ class ServingDriver {
       this.#perform(this.#parts.leases.recall(change.campaignId, this.#now()))
   }
 
-  /** Requests a campaign's first lease before any ad request needs it. */
   #prepare(campaignId: string): void {
     const record = this.#parts.directory.recordOf(campaignId)
     if (record?.status !== 'Active' || record.isExhausted) return
-    // Start the lease at 0.1% of the budget, to absorb a sudden rise in traffic.
+    // Request at least 0.1% of the budget, to absorb a sudden rise in traffic.
     this.#parts.leases.prepare(
       campaignId,
       impressionMicros(record.maxCpmMicros),
@@ -191,5 +192,7 @@ class ServingDriver {
 
 const TICK_MS = 50
 const REFRESH_MS = 1_000
-/** The period before midnight in which all leases' detailed spend is journaled: one lease lifetime. */
+/**
+ * The period before midnight in which all leases' detailed spend is journaled. It equals an ordinary lease's lifetime.
+ */
 const DAY_END_MS = 30_000

@@ -79,7 +79,6 @@ interface Part {
 }
 
 interface Prepared extends Pick<Part, 'ids' | 'asset'> {
-  /** The cached JSON fragments by site number, for up to `SITES_MAX` sites. */
   readonly sites: Map<number, Part>
 }
 

@@ -47,7 +47,6 @@ export class AdHttp {
     this.#answers = new AdAnswers(tokens)
   }
 
-  /** Returns the response to an ad or beacon request, or undefined for other routes. */
   answer({
     method,
     target,

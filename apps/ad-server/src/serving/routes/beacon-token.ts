@@ -12,7 +12,6 @@ export interface ClickTarget {
 }
 
 export interface Beacon {
-  /** Identifies the impression. */
   readonly requestId: string
   readonly isExpired: boolean
   /** The clicked ad; undefined for an impression. */
@@ -22,9 +21,9 @@ export interface Beacon {
 /**
  * Signs impression and click URLs, so that any node can verify them.
  *
- * A token is `issued.responseId.digests.mac.ad`. One HMAC-SHA256 covers the digests of all ads in a response; its first
- * half signs their impressions and its second half their clicks. `ad` identifies one ad: by its digest in an impression
- * token, and by its payload in a click token.
+ * A token is `issued.responseId.digests.mac.ad`. One HMAC-SHA256 covers the digests of all ads in a response.
+ * Impression tokens carry the first half of the HMAC, and click tokens the second half. `ad` identifies one ad: by its
+ * digest in an impression token, and by its payload in a click token.
  */
 export class BeaconTokens {
   readonly #mac: (text: string) => string
@@ -59,7 +58,7 @@ export class BeaconTokens {
     const position = digests.indexOf(digest) / DIGEST_LENGTH
     if (digest.length !== DIGEST_LENGTH || !Number.isInteger(position)) return undefined
     return {
-      // `join` copies the string. A concatenation would keep the whole URL in memory.
+      // `join` copies the string, whereas a concatenation would keep the whole URL in memory.
       requestId: [responseId, position].join('.'),
       isExpired: Math.abs(now - Number(issued) * 1_000) > TOKEN_TTL_MS,
       target: event === 'click' ? targetOf(ad) : undefined,

@@ -6,7 +6,6 @@ import { fileRoutes, PAGE_HEADERS, pageFile } from '../../static-files.ts'
 import type { AdHost, AdHttp, HttpAnswer } from './ad-http.ts'
 import { creativeImage } from './creative-image.ts'
 
-/** Serves the script that publishers embed. */
 export function tagRoute(): Hono {
   return fileRoutes({ '/v1/ad.js': pageFile('ad.js') })
 }
@@ -36,8 +35,8 @@ export function publicRoutes(node: AdHost): Hono {
 export function adListener(ads: AdHttp, routes: Hono): HttpListener {
   const others = getRequestListener(routes.fetch, { overrideGlobalObjects: false })
 
-  // Under load, the responses of one event loop turn are written together, which costs less CPU time. Otherwise each is
-  // written at once, so that it does not wait for actors that run later in the turn.
+  // Under load, the responses of one event loop turn are written together, which costs less CPU time. With few
+  // requests, each response is written at once, so that it does not wait for actors that run later in the turn.
   const unsent: {
     response: ServerResponse
     answer: HttpAnswer

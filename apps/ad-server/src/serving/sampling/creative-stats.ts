@@ -6,7 +6,7 @@ import type { CreativeCounts } from '../../shared/serve-view.ts'
  * Each creative has a ring of 60 one-minute buckets. Old counts drop out entirely, so past performance does not mask
  * current performance.
  *
- * This node's counts are incremented locally. Those of other nodes are stored separately, and replaced by replicated
+ * This node's counts are incremented locally. Other nodes' counts are stored separately, and overwritten by replicated
  * values.
  */
 export class CreativeStats {
@@ -17,21 +17,18 @@ export class CreativeStats {
     return this.#windows.size
   }
 
-  /**
-   * Counts an impression when the ad is chosen, not when its beacon arrives, so that the next sample already reflects
-   * it.
-   */
+  /** Counts an impression. This happens when the ad is chosen, without waiting for its beacon. */
   impression(creativeId: string, now: number): void {
     this.#own(creativeId, minuteOf(now), IMPRESSIONS)
   }
 
-  /** Counts a click in the current minute, since its impression's minute may have left the window. */
+  /** Counts a click in the current minute, because the minute of the impression may have left the one-hour window. */
   click(creativeId: string, now: number): void {
     this.#own(creativeId, minuteOf(now), CLICKS)
   }
 
   /**
-   * Replaces the other nodes' total counts for one minute. Ignores a minute that is too old, or so far ahead that it
+   * Replaces the other nodes' total counts for `minute`. Ignores a minute that is too old, or so far ahead that it
    * would push valid counts out of the window.
    */
   replaceOthers(creativeId: string, minute: number, counts: CreativeCounts, now: number): void {
@@ -92,7 +89,6 @@ export class CreativeStats {
 /** This node's total counts for a creative in the five minutes from `minute`. A later total replaces an earlier one. */
 export interface OwnMinute extends CreativeCounts {
   readonly creativeId: string
-  /** The period's start, in minutes since 1970. */
   readonly minute: number
 }
 

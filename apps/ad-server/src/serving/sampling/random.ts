@@ -1,5 +1,4 @@
 export interface Random {
-  /** Returns a number in [0, 1). */
   next(): number
   /** Returns an integer in [0, bound). */
   below(bound: number): number
@@ -7,7 +6,7 @@ export interface Random {
 
 /**
  * A seeded generator with the same output on every machine: Chris Doty-Humphrey's "small fast counting" design, whose
- * counter prevents short cycles. For traffic and tests; never for secrets.
+ * counter prevents short cycles. Do not use it for secrets.
  */
 export class SeededRandom implements Random {
   #a: number

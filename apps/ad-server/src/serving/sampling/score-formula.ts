@@ -43,10 +43,10 @@ export interface ClearingInput {
 }
 
 /**
- * Returns the quality-adjusted second price: the lowest CPM at which the winner still beats the runner-up, between the
- * floor and the bid.
+ * Returns the quality-adjusted second price: the lowest CPM at which the winner still beats the runner-up, clamped
+ * between the floor and the bid.
  *
- * It uses expected values, so that a lucky sample cannot affect the price. Without a rival, it is the floor.
+ * It uses expected click rates, because sampled rates would add noise. Without a runner-up, the price is the floor.
  */
 export function clearingPrice(input: ClearingInput): number {
   const { formula, runnerUpMeanScore, winnerMeanEngagement, floorMicros, bidMicros } = input

@@ -4,8 +4,8 @@ import { minuteOf, type CreativeStats } from './creative-stats.ts'
 import { placeOf, placesOf, sumAt, type MinuteCounts } from './shared-counts.ts'
 
 /**
- * Replicates creatives' impression and click counts. Each node writes its own map and reads the other nodes' maps.
- * Entries are overwritten after an hour, and removed when no node has shown the creative for an hour.
+ * Replicates creatives' impression and click counts. Each node writes its own map and reads the other nodes' maps. Map
+ * keys are reused hourly. A creative's entries are removed when no node has shown it for an hour.
  */
 export class StatsReplica {
   readonly #data: DistributedData

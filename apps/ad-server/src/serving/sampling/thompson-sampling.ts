@@ -6,9 +6,9 @@ import { powerScore } from './score-formula.ts'
 /**
  * Chooses a creative by Thompson sampling, which balances proven creatives against new ones.
  *
- * Each candidate's click rate is sampled from Beta(clicks + 1, misses + 1), and the highest `rate * price weight` wins.
- * A new creative's samples vary widely, so it sometimes wins until its rate is known. A creative without impressions
- * samples around its category score instead.
+ * Each candidate's click rate is sampled from Beta(clicks + 1, unclicked impressions + 1), and the highest `rate *
+ * price weight` wins. A new creative's samples vary widely, so it sometimes wins until its rate is known. Without
+ * impressions, the rate is sampled around the category score instead.
  *
  * Candidates are numbered from 0 after each `clear`. Use one instance per thread.
  */
@@ -68,7 +68,7 @@ export class ThompsonSampling {
     return this.#means[position] ?? 0
   }
 
-  /** Returns a candidate's expected score, or 0 if it is excluded, so that it cannot set the clearing price. */
+  /** Returns a candidate's expected score. An excluded candidate scores 0, so that it cannot set the clearing price. */
   meanScore(position: number): number {
     if ((this.#scores[position] ?? EXCLUDED) === EXCLUDED) return 0
     return (this.#means[position] ?? 0) * (this.#weights[position] ?? 0)
@@ -93,7 +93,9 @@ export class ThompsonSampling {
   }
 }
 
-/** Returns the expected click rate: (clicks + 1) / (impressions + 2), or the category score without impressions. */
+/**
+ * Returns the expected click rate: the mean of the Beta distribution, or `categoryScore` if there are no impressions.
+ */
 export function meanRate(impressions: number, clicks: number, categoryScore: number): number {
   return impressions === 0 ? categoryScore : (clicks + 1) / (Math.max(impressions, clicks) + 2)
 }

@@ -41,7 +41,6 @@ export interface TableCampaign {
 
 export interface TableCreative {
   readonly number: number
-  /** The entity id, `advertiser|campaign`. */
   readonly campaignId: string
   readonly creativeId: string
   readonly campaign: CampaignData
@@ -79,7 +78,6 @@ export interface SlotsUpdate {
 
 /** One thread's copy of the data for ad decisions: the catalog, and each slot's candidates. */
 export class ServeTable {
-  /** Counts catalog changes. */
   revision = 0
   trafficByHour: readonly number[] | undefined
   readonly campaigns: Map<string, TableCampaign> = new Map()
@@ -97,7 +95,7 @@ export class ServeTable {
   }
 
   /**
-   * Returns a slot's candidate rows, first marking as expired those that the catalog disallows. This enforces pauses
+   * Returns a slot's candidate rows. Rows that the catalog disallows are first marked as expired, which enforces pauses
    * and removals even if the ad index lags.
    */
   rowsOf(slot: TableSlot): Float64Array {

@@ -7,7 +7,7 @@ export interface SharedMemory {
   readonly control: Int32Array
   /** The monotonic time at which the serving thread stops serving ads, unless the main thread extends it. */
   readonly servesUntil: Float64Array
-  /** Each campaign's fields, at the offsets in `Campaign`. */
+  /** Each campaign's fields, at the offsets in `Campaign`. Both threads write `unpublishedMicros`. */
   readonly campaigns: Float64Array
   /** By campaign: the highest price that its ordinary leases could not pay. Both threads raise it. */
   readonly missedMicros: Int32Array
@@ -40,11 +40,11 @@ export const Campaign = {
   budgetMicros: 4,
   spentMicros: 5,
   /**
-   * This node's spend since the campaign's last replicated record. Both threads add without a lock, since only pacing
-   * reads it.
+   * This node's spend since the campaign's last replicated record. Both threads add to it without a lock, because
+   * pacing tolerates a lost update.
    */
   unpublishedMicros: 6,
-  /** 1 if the campaign has refused the last request for a lease. */
+  /** 1 if the campaign has refused the last request for an ordinary lease. */
   isRefused: 7,
   fields: 8,
 } as const

@@ -87,8 +87,8 @@ export class TableWriter {
 }
 
 /**
- * Builds a key from the fields that a creative's index entries depend on, so that changing one gives the creative a new
- * numeric id.
+ * Builds a creative's key from its ids, URLs and size, so that changing any of these gives the creative a new numeric
+ * id.
  */
 function keyOf(campaignId: string, creative: CreativeData): string {
   const { creativeId, assetUrl, landingUrl, width, height } = creative
@@ -96,12 +96,13 @@ function keyOf(campaignId: string, creative: CreativeData): string {
 }
 
 /**
- * Assigns numeric ids to items of one kind. A number is never reused, and no two in use are equal modulo the capacity.
+ * Assigns numeric ids to items of one kind. A number is never reused, and no two numbers in use are equal modulo the
+ * capacity.
  */
 export class Numbers {
   readonly #capacity: number
   #byKey = new Map<string, number>()
-  /** Item ids by number modulo the capacity, including removed items not yet freed. */
+  /** The items' string ids, keyed by numeric id modulo the capacity. Includes removed items not yet freed. */
   readonly #ids = new Map<number, string>()
   #next = 0
 

@@ -7,13 +7,13 @@ export type Book = (cell: number, creative: number, site: number, micros: number
  * A lock-free ring buffer that carries served ads from the serving thread to the main thread. An ad is added before its
  * response is written, so a thread crash loses no charge.
  *
- * The serving thread increments `STEP` before and after each ad decision, so it is odd during one. After the main
- * thread changes shared state, the next even value shows that no decision uses the old state.
+ * The serving thread increments the counter `STEP` before and after each ad decision, so `STEP` is odd during a
+ * decision. After the main thread changes shared state, the next even value shows that no decision uses the old state.
  */
 export class AdRing {
   readonly memory: Int32Array
   readonly #capacity: number
-  /** The `STEP` value at the last `drain`. All earlier decisions' ads are recorded. */
+  /** The `STEP` value at the last `drain`. The ads of all earlier decisions are recorded. */
   #bookedStep = 0
   readonly #waiting: { readonly step: number; readonly action: () => void }[] = []
 
@@ -87,5 +87,5 @@ export class AdRing {
 }
 
 const [STEP, WRITTEN, READ, HEADER] = [0, 1, 2, 4]
-/** The ring's default capacity in ads: three seconds at full load. */
+/** The ring's default capacity in ads: three seconds at 87,000 ads per second. */
 const CAPACITY = 262_144

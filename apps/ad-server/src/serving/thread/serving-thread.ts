@@ -64,8 +64,8 @@ export class ServingThread {
   #lastStep = 0
   #silentSeconds = 0
   /**
-   * Whether to start the thread without Node.js preloaded modules. Set after a failed start, since a preloaded tracing
-   * agent that opens a port fails in a worker.
+   * Whether to start the thread without Node.js preloaded modules. Set after a start fails for a reason other than the
+   * serving port, because a preloaded tracing agent may fail in a worker.
    */
   #skipsPreloads = false
 
@@ -75,7 +75,7 @@ export class ServingThread {
     this.port = options.port
   }
 
-  /** Starts the thread, and resolves when it listens. Rejects with PORT_UNUSABLE if it cannot. */
+  /** Starts the thread, and resolves when it listens. Rejects with PORT_UNUSABLE if the address is unusable. */
   async start(): Promise<void> {
     const shutdown = this.#node.system.coordinatedShutdown
     // Drain the thread's port during the phase in which the main port drains.
@@ -105,7 +105,7 @@ export class ServingThread {
   }
 
   /**
-   * Terminates the thread if it hangs. Call it once a second: it counts calls instead of time, so a process pause is
+   * Terminates the thread if it hangs. Call this once a second. It counts calls instead of time, so a process pause is
    * not mistaken for a hang.
    */
   checkAlive(): void {

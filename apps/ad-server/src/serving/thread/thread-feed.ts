@@ -7,12 +7,11 @@ export type Post = (update: CatalogUpdate | SlotsUpdate, transfer: ArrayBuffer[]
 
 /**
  * Keeps one serving thread's ad table current. Catalog changes are sent at once, and apply before the thread's next ad
- * decision. Changed ad slots follow in batches, each after the thread has handled the last.
+ * decision. Changed ad slots follow in batches, each sent once the previous batch is handled.
  */
 export class ThreadFeed {
   readonly #serving: NodeServing
   readonly #post: Post
-  /** The index keys of the changed ad slots not yet sent, oldest first. */
   readonly #changed = new Set<string>()
 
   /** Sends the whole ad table to a new serving thread. The previous thread, if any, must have ended. */
@@ -76,6 +75,9 @@ export class ThreadFeed {
   }
 }
 
-/** A stalled main thread receives no takedowns and journals no spend, so the serving thread stops after this long. */
+/**
+ * How long the serving thread keeps serving ads while the main thread is stalled. A stalled main thread applies no
+ * takedowns and journals no spend.
+ */
 export const STALL_MS = 3_000
 const BATCH_SLOTS = 100

@@ -46,8 +46,8 @@ export class ThreadPath {
   decide(request: AdRequest, at: Moment): Decision {
     const { ring } = this.#parts
     if (this.isStalled(at.monotonicMs) || !ring.hasRoom(request.slots.length)) return STALLED
-    // Begin the decision before reading updates, so that the main thread either waits for this decision, or the
-    // decision sees its update.
+    // Begin the decision before reading updates. Then either the decision sees a concurrent update, or the main thread
+    // waits for the decision.
     ring.beginDecision()
     try {
       this.currentTable()

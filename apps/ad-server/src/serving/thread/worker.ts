@@ -21,7 +21,8 @@ const main = parentPort as MessagePort
 const send = (message: FromThread): void => main.postMessage(message)
 const ring = new AdRing(data.ring)
 const clock = new ScenarioClock(data.origin)
-// Convert to the main thread's monotonic clock, which leases use. Only `hrtime` has the same origin on all threads.
+// Convert to the main thread's monotonic clock, which leases use. `hrtime` is the reference, since its origin is the
+// same on all threads.
 const offsetMs = data.clockOffsetMs + Number(process.hrtime.bigint()) / 1e6 - performance.now()
 const path = new ThreadPath({
   ...data.settings,
@@ -84,7 +85,7 @@ main.on('message', (message: ToThread) => {
   isDraining = true
   if (message === 'Stop') server.close(() => process.exit())
 })
-// Send a heartbeat: an empty decision shows the main thread that this one is alive.
+// Send a heartbeat: an empty decision shows the main thread that the serving thread is alive.
 setInterval(() => {
   ring.beginDecision()
   ring.endDecision()
