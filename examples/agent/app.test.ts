@@ -47,7 +47,7 @@ it("a conversation restarts the model's response after a crash, and its transcri
   expect(await answer()).toBe(scriptedAnswer('Why?'))
 })
 
-it('cancel() aborts the model call, and no further text is stored', async () => {
+it("a conversation's cancel() aborts the model call, and no text is stored after the cancellation", async () => {
   const model = vi.fn(scriptedModel)
   const { t, conversation, events } = await answering(model)
   await conversation.cancel()

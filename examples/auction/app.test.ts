@@ -159,7 +159,7 @@ it('the auction app rejects invalid HTTP requests and a negative price, and char
 })
 
 // exploreApp runs the scenario again for each message: it is overtaken, lost or late, replication lags, or a node crashes.
-it('in every run with one injected fault, an ad is charged at most once and is removed when its campaign is paused', async () => {
+it("in each explored run with one injected fault, an ad view is charged at most once, and a paused campaign's ad is removed", async () => {
   let isChecking = false // the auctions that follow on the timer get no faults
   const others = /blog|coffee|cocoa/ // their messages would only repeat the runs of news and tea
 

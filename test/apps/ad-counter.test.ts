@@ -36,7 +36,7 @@ describe('the ad counter on three nodes', () => {
     expect(report.linkMessages).toBeGreaterThan(0)
   })
 
-  it('shows each ad only up to its view limit while all clients are online, but exceeds the limit when some are offline', async () => {
+  it('with 100 ms between requests, shows no ad beyond its view limit while all clients are online, but exceeds a limit when some are offline', async () => {
     await using t = await begin(8, { pauseMs: 100 })
 
     const { rounds } = await t.report()

@@ -135,7 +135,7 @@ describe('CampaignEntity', () => {
   })
 
   it.each<StoreFault>(['FailsBefore', 'FailsAfter'])(
-    'does not reply to a lease request whose write failed, and grants the lease when the request is repeated: %s',
+    'does not reply to a lease request whose write failed, and grants the lease when the request is repeated (store fault: %s)',
     async (fault) => {
       await using f = new CampaignsUnderTest()
       const campaign = await f.start()

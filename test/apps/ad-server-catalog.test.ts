@@ -131,7 +131,7 @@ describe('an ad server node that restarts with a catalog file', () => {
     [[], 'tea Active 5'],
     [['unknown'], 'tea Paused 5'],
   ])(
-    'resumes a campaign that an older release stored as paused, unless a takedown is also stored (takedowns: %j; result: %s)',
+    "resumes a campaign that is stored as paused in an older release's format, unless a takedown is also stored (takedowns: %j; result: %s)",
     async (takedowns, expected) => {
       const catalog = new Uint8Array(gzipSync(JSON.stringify(fileOf('tea', paused))))
       const state = { current: { revision: 1, catalog, takedowns }, imported: catalog }
@@ -226,7 +226,7 @@ it(
 )
 
 it(
-  'a campaign with a budget of 0 is accepted from a file and from the admin API, as in release 0.2.0, and serves no ads',
+  '0.2.0 compatibility: a campaign with a budget of 0 is accepted from a file and from the admin API, and serves no ads',
   { tags: 'long' },
   async () => {
     const stopped = { dailyBudgetMicros: 0 }
@@ -267,7 +267,7 @@ describe('a node that has missed a catalog change during a partition', () => {
   )
 
   it.each(['short', 'served'])(
-    'can delete a campaign that was created during the partition, as soon as the partition heals (id form: %s)',
+    'can delete a campaign created during the partition as soon as it heals, by short id or by the served id that includes the advertiser: %s',
     { tags: 'long' },
     async (form) => {
       const { admin, cluster, lonely } = await start('POST /campaigns', campaignOf('new'))
@@ -302,7 +302,7 @@ it('the ad server starts with a catalog file that has a relative landing URL and
 })
 
 it(
-  'the ad server opens a gzipped catalog stored by release 0.2.0, and keeps its relative landing URL and tiny budget',
+  'the ad server opens a gzipped catalog stored in the format of release 0.2.0, and keeps its relative landing URL and tiny budget',
   { tags: 'long' },
   async () => {
     const file = fileOf('tea banned', { dailyBudgetMicros: 100 })

@@ -64,7 +64,7 @@ it.each([
   ['the index ends up with the new prices', 4e6, Array(250).fill(4e6)],
   ['the index ends up empty if the bids are below the floor price', 1_000, []],
 ])(
-  'when all bids change at once, the serve index is updated gradually: %s',
+  'when all bids change at once, the serve index is updated within four seconds: %s',
   async (_, maxCpmMicros, expected) => {
     const catalogAt = (bid: number) =>
       manySites(
@@ -322,7 +322,7 @@ it('the ad server logs one warning when the serve index is large', async () => {
 })
 
 it.each(['0', '51', '1.5', 'many'])(
-  'readSettings rejects a --candidates-max that is not an integer from 1 to 50: %s',
+  'readSettings rejects a value of AD_CANDIDATES_MAX that is not an integer from 1 to 50: %s',
   async (value) => {
     vi.stubEnv('AD_CANDIDATES_MAX', value)
     const settings = readSettings()

@@ -165,7 +165,7 @@ it(
   },
 )
 
-it('GET /reports includes spend that was charged under release 0.2.0, although that release stores no itemized ledger', async () => {
+it('GET /reports includes spend that was stored without an itemized ledger, the way release 0.2.0 stores it', async () => {
   const { admin, cluster } = await startAds(SHOES)
   const fresh = freshCampaign('adv|hats', 'x', 9)
   let state: CampaignState = {

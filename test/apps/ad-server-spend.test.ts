@@ -141,7 +141,7 @@ it('retiredAfter keeps the old ids of 1,000 campaigns through five advertiser ch
   expect(retired.at(-1)?.[0]).toBe('shop-9|shoes-999')
 })
 
-it('GET /spend reports a problem for a campaign exactly when its settings prevent it from being served', async () => {
+it("GET /spend reports why a campaign's bid, targeting, creatives or budget keep it from being served, and no problem for a served campaign", async () => {
   const { admin, cluster, node, serve, wait } = await startAds(scenarioOf())
   const shoes = campaignOf('shoes')
   for (const [edit, problem] of [

@@ -111,7 +111,7 @@ it(
 )
 
 it.each([0, 1, 2])(
-  'ads served shortly before midnight are charged to that day, even if the store fails just after the last ad (node %i)',
+  'ads served shortly before midnight are charged to that day, even if the store fails just after the last ad (serving node: %i)',
   { tags: 'long' },
   async (i) => {
     const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 30_000 })
@@ -152,7 +152,7 @@ it(
   },
 )
 
-it('the serve index keys are the only replicated keys of the ad server that are configured to expire', async () => {
+it('of the replicated keys that the ad server creates while serving and pausing a campaign, only the serve index keys are set to expire', async () => {
   const ads = await startAds(SHOES)
   await serveFor(ads, 2)
   await ads.admin('POST /campaigns/shoes/pause')

@@ -12,7 +12,7 @@ describe('the list of mutants', () => {
     expect(new Set(names).size).toBe(names.length)
   })
 
-  it('has a search string for each mutant that matches exactly one place in the code', () => {
+  it("has a search string for each mutant that matches exactly one place in that mutant's file", () => {
     for (const { file, search, replacement } of mutants) {
       expect.soft(existsSync(join(root, file)), file).toBe(true)
       const text = readFileSync(join(root, file), 'utf8')

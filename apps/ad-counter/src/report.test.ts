@@ -101,7 +101,7 @@ describe("the ad counter's round report", () => {
     expect(roundAccount(roundReport(round, broken), 2)).toContain('FAILED')
   })
 
-  it('prints the settings, the views per ad and the traffic as text', () => {
+  it("is printed as text with the views per ad, after the run's settings and before the traffic totals", () => {
     const lines = [
       announcement(defaultConfig),
       roundAccount(roundReport(round, played), 2),

@@ -22,7 +22,7 @@ const supported = fc.anything({ key: text, values, withMap: true, withSet: true 
 
 afterEach(() => vi.restoreAllMocks())
 
-it('encode and decode round-trip every supported value', () => {
+it('encode and decode round-trip random values of the supported types, including Map, Set, Date, bigint and Buffer', () => {
   fc.assert(
     fc.property(supported, (value) => {
       deepStrictEqual(decode(Buffer.from(encode(value, 'value')).toString()), value)

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { troupeStart } from '../../processes/support/troupe-command.ts'
 import { newStore, patienceOf, sidesOf } from './sides.ts'
 
-describe('request attempts and startWithinMs in a cluster with release 0.7.0', () => {
+describe('0.7.0 compatibility: request attempts and startWithinMs', () => {
   const sides = sidesOf('0.7.0')
 
   it.each([

@@ -54,7 +54,7 @@ describe.each(COMPARED_APPS)('command-line compatibility with release %s', (rele
     return compared
   }
 
-  it('troupe keeps its subcommands, flags, environment variables, defaults and choices', async () => {
+  it("troupe --help still lists the release's subcommands, flags, environment variables, defaults and choices", async () => {
     expect(await compare(TROUPE)).toEqual(
       expect.arrayContaining([
         'start --port VALUE',
@@ -65,7 +65,7 @@ describe.each(COMPARED_APPS)('command-line compatibility with release %s', (rele
     )
   })
 
-  it('troupe-ad-server keeps its flags, environment variables and defaults', async () => {
+  it("troupe-ad-server --help still lists the release's flags, environment variables and defaults", async () => {
     expect(await compare(AD_SERVER)).toContain('--rate default 100')
     expect(await compare(AD_SERVER, 'node')).toContain('node --admin-token env: AD_ADMIN_TOKEN')
   })

@@ -92,7 +92,7 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
   )
 
   it.each(['folder', 'PostgreSQL'] as const)(
-    'keeps its data and pending work when it crashes, restarts on the current code, crashes again and is rolled back: %s',
+    'keeps its data and pending work when it crashes, restarts on the current code, crashes again and is rolled back (store: %s)',
     { timeout: 400_000 },
     async (kind) => {
       const store = await newStore(kind)

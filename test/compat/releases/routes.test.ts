@@ -123,7 +123,7 @@ describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (relea
   afterAll(() => Promise.all([old?.stop('SIGKILL'), next?.stop('SIGKILL')]))
 
   it.each(ROUTES.filter(({ since = '0.2.0' }) => isAtLeast(release, since)))(
-    'responds to $request with $reply, and still includes every field and header that the release returned',
+    'responds to $request with $reply, and still includes the JSON fields and the troupe-* and CORS headers that the release returned',
     async (route) => {
       const compare = async () => {
         const [before, now] = await Promise.all([send(old, route), send(next, route)])

@@ -143,7 +143,7 @@ describe.each(Object.values(sidesOf('0.7.0')))(
         .toEqual(success('The replicas agree.'))
     })
 
-    it('launch() runs a script preloaded through NODE_OPTIONS once per node, and an env file loaded by the app overrides envFile', async () => {
+    it('launch() with one node runs a script preloaded through NODE_OPTIONS once, and an env file loaded by the app overrides envFile', async () => {
       const [port] = await freePorts(1)
       write('.env', 'MAIL=live')
       write('.env.local', 'MAIL=sandbox')

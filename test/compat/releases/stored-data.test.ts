@@ -13,7 +13,7 @@ describe.each(COMPARED)('the stores of release %s', (release) => {
     { kind: 'folder', formats: ['persistence', 'durable-keys', 'queue', 'crdts'] },
     { kind: 'PostgreSQL', formats: ['persistence', 'durable-keys'] },
   ] as const)(
-    'keep their data through an upgrade, a rollback and a second upgrade: $kind',
+    'keep their data through an upgrade, a rollback and a second upgrade (store: $kind)',
     async ({ kind, formats }) => {
       const place = {
         folder: await newStore('folder'),

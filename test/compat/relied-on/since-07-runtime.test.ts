@@ -62,7 +62,7 @@ async function withSpawned(
   return result
 }
 
-describe('a request with `attempts` above 1, as in release 0.7.0', () => {
+describe('0.7.0 compatibility: a request with `attempts` above 1', () => {
   it.each([StatusReply.error('unavailable'), new Error('unavailable')])(
     "is handled a second time if the first attempt's late reply is an error: %o",
     async (failure) => {
@@ -76,7 +76,7 @@ describe('a request with `attempts` above 1, as in release 0.7.0', () => {
     },
   )
 
-  it('can be serialized as JSON by the recipient, and has no extra fields', async () => {
+  it("can be serialized as JSON by the recipient, and has only the sender's fields and replyTo", async () => {
     await using t = await sharded(
       worker((message) => Object.keys(JSON.parse(JSON.stringify(message)))),
     )
@@ -96,7 +96,7 @@ describe('a request with `attempts` above 1, as in release 0.7.0', () => {
     expect(await askAgain(t.refs[0]!, create, TWICE)).toBe(2)
   })
 
-  it('overtakes queued messages in a priority mailbox', async () => {
+  it('overtakes queued messages of lower priority in a priority mailbox', async () => {
     const priority = ({ type }: Command) => (type === 'Get' ? 0 : 1)
     const reply = withSpawned(
       worker(() => 'rate'),
@@ -174,8 +174,8 @@ it('a reply can contain the same remote actor ref twice, and both copies equal t
   }
 })
 
-describe('a CRDT', () => {
-  it('silently ignores an assignment to `value` in non-strict JavaScript, but throws a TypeError if Object.assign sets `value`', () => {
+describe('0.7.0 compatibility: CRDTs', () => {
+  it('an LWWRegister ignores an assignment to `value` in non-strict JavaScript, but throws a TypeError if Object.assign sets `value`', () => {
     const register = LWWRegister.create<number>(clock('a'))
     runInThisContext('(register) => register.set(register.value = 2)')(register)
     expect(register.value).toBe(2)
@@ -186,7 +186,7 @@ describe('a CRDT', () => {
   it.each([
     ['a Buffer', (bytes: Uint8Array) => Buffer.from(Buffer.from(bytes).toString('hex'), 'hex')],
     ['an array from JSON', (bytes: Uint8Array) => JSON.parse(JSON.stringify([...bytes]))],
-  ])('merges an encoded state that is passed as %s', (_, sent) => {
+  ])('an LWWRegister and an ORSet can merge an encoded state that is passed as %s', (_, sent) => {
     const [register, set] = [LWWRegister.create(clock('a')), ORSet.create(clock('a'))]
     register.set('tea')
     set.add({ name: 'tea' })
@@ -196,7 +196,7 @@ describe('a CRDT', () => {
     expect([copies[0].value, ...copies[1].values()]).toEqual(['tea', { name: 'tea' }])
   })
 
-  it('is equal under toStrictEqual to a copy made from its encoded state', () => {
+  it('a GSet is equal under toStrictEqual to a copy made from its encoded state', () => {
     const [set, copy] = [GSet.create(), GSet.create()]
     set.add({ name: 'tea' })
     mergeState(copy, encodeState(set))

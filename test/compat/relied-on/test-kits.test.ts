@@ -75,7 +75,7 @@ it('a test helper can build an AppHarness with its own network and store', async
 })
 
 it(
-  'fishForMessage fails within two virtual hours, even if ignored messages keep arriving every second',
+  'fishForMessage fails within about two virtual hours, even if ignored messages keep arriving every second',
   { tags: ['long'] },
   async () => {
     await using t = await TestCluster.start({ nodes: 1 })

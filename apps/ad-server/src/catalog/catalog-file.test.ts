@@ -87,7 +87,7 @@ it.each([
   ['[596]', '[596', /^c.yaml:\d: .*expected JSON or YAML/],
   [YAML, 'id,bid\na,1', /^c.yaml:1: expected a JSON or YAML object/],
 ])(
-  'parseCatalog rejects an invalid catalog with an error that locates the mistake (case %#)',
+  'parseCatalog rejects an invalid catalog with an error that describes the mistake (case %#)',
   (from, to, message) => {
     expect(() => parseCatalog('c.yaml', YAML.replace(from, to))).toThrow(message)
   },

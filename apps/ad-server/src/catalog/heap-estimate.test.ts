@@ -67,12 +67,12 @@ describe('mayFitImported', () => {
     expect(mayFitImported(sites(100), 0, heapBytes)).toBe(false)
   })
 
-  it('rejects a catalog whose strings are too long for the heap', () => {
+  it('returns false for a catalog whose strings are too long for the heap', () => {
     expect(mayFitImported({ url: 'x'.repeat(100_000) }, 0, heapBytes)).toBe(true)
     expect(mayFitImported({ url: 'x'.repeat(300_000) }, 0, heapBytes)).toBe(false)
   })
 
-  it('counts the memory of an ad slot once, even if both its page and its site list that slot', () => {
+  it('its size estimate, importBytes, counts an ad slot once, even if both the page and the site list that slot', () => {
     const slots = Array.from({ length: 100 }, (_, i) => ({ slotId: `s${i}` }))
     expect(importBytes({ pages: [{ slots }], slots })).toBe(importBytes({ pages: [{ slots }] }))
     expect(importBytes({ pages: [null], slots })).toBeGreaterThan(importBytes({ slots }))

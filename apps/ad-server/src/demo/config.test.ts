@@ -12,7 +12,7 @@ const reasonOf = (...args: string[]) => {
 }
 
 describe('the command line of the ad server', () => {
-  it('defaults to three nodes on free ports when there are no flags', () => {
+  it('defaults to three nodes, no fixed base port and page port 8080 when there are no flags', () => {
     expect(configOf()).toEqual({
       nodes: 3,
       basePort: undefined,
@@ -29,7 +29,7 @@ describe('the command line of the ad server', () => {
     })
   })
 
-  it('parses every flag', () => {
+  it('parses a command line that combines --nodes, --port, --rate, --for, --kill and several other flags', () => {
     const line =
       '--nodes 5 --port 9000 --page-port=8090 --data d --replay r --rate 1000 --speed 0.5 ' +
       '--for 20s --json --kill --seed 7'
@@ -82,7 +82,7 @@ describe('the command line of the ad server', () => {
     expect(reasonOf(...args)).toBe(`${reason}; --help lists all flags`)
   })
 
-  it('returns Help for -h, and the help text lists every flag', () => {
+  it('returns Help for -h, and the help text lists flags such as --rate, --nodes and --seed', () => {
     expect(parseArguments(['--rate', '5', '-h'])).toEqual({ type: 'Help' })
     for (const flag of [
       'rate',

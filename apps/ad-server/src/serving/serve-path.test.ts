@@ -242,7 +242,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
   })
 
   describe('campaign takedown', () => {
-    it("stops the campaign's ads from being served, although they are still in the serve index", () => {
+    it('stops ads from an older campaign epoch from being served, although they are still in the serve index', () => {
       const node = fixture()
         .show('top', view('a'), view('b'))
         .pay('adv|a', 100_000)
@@ -282,7 +282,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
       expect(shown(node.decide())).toBe('budget')
     })
 
-    it("charges the floor price if there is no competing bid, and otherwise no more than the winner's bid", () => {
+    it("charges the floor price if there is no competing bid, and the winner's full bid if an equal bid competes", () => {
       const alone = fixture().show('top', view('a')).pay('adv|a', 100_000).decide()
       const rivals = fixture()
         .show('top', view('a', { cpmMicros: 5_000_000 }), view('b', { cpmMicros: 5_000_000 }))

@@ -66,7 +66,7 @@ it.each([
     { after: '19', failed: 2, stop: undefined },
   ],
 ])(
-  'BackfillRun distinguishes a store outage from isolated timeouts: %s',
+  'BackfillRun distinguishes an outage, in which all calls time out, from isolated timeouts: %s',
   async (_, timesOut, expected) => {
     async function* ids() {
       for (let id = 0; id < 20; id++) yield await Promise.resolve(String(id))

@@ -70,7 +70,7 @@ it('init prints the pnpm settings instead of creating a settings file if package
   })
 })
 
-it('init asks the user to add a bufferutil setting to a pnpm-workspace.yaml that an earlier release created', () => {
+it('init asks the user to add the bufferutil build setting to an existing pnpm-workspace.yaml that lacks it', () => {
   const text = 'packages: [apps/*]\nallowBuilds:\n  esbuild: false\n  lmdb: false\n'
   const { output } = initAmong({ 'pnpm-workspace.yaml': text }, { project: 'apps/shop' })
   expect(output).toMatch(/Set this in [^]*bufferutil: false/)

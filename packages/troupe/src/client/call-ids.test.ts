@@ -36,7 +36,7 @@ it.each([new Error('aborted'), new TroupeError('CALL_TIMED_OUT', 'late')])(
   },
 )
 
-it('formatCallId produces ids that are valid for earlier releases, and parseCallId distinguishes those ids from custom call ids', () => {
+it('formatCallId produces ids of 16 to 64 characters that parseCallId parses, and parseCallId returns undefined for custom call ids', () => {
   const number = { session: 'f'.repeat(32), sequence: 1e15, floor: 1e15 }
   expect(formatCallId(number)).toMatch(/^[\w-]{16,64}$/)
   expect(parseCallId(formatCallId(number))).toEqual(number)

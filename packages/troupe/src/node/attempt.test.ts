@@ -31,7 +31,7 @@ it('withAttempt sets timeouts so that every attempt of a call ends at least 2 * 
   expect(() => attemptAt(NOW + SKEW_MS)).toThrow(EXPIRED)
 })
 
-it('withAttempt gives the deduplication key a lifetime of a day on a retry, but only the timeout plus clock skew on a first attempt', () => {
+it('withAttempt gives the deduplication key a lifetime of a day on a retry, but only the timeout plus 2 * SKEW_MS on a first attempt', () => {
   expect(withAttempt(request, first, NOW).key?.until).toBe(NOW + 3_000 + 2 * SKEW_MS)
   expect(withAttempt(request, { ...first, isRetry: true }, NOW)).toMatchObject({
     isRetry: true,

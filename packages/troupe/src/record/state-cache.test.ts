@@ -144,7 +144,7 @@ it('StateCache rejects a symbol key deep in a large cached state, and a state ov
   )
 })
 
-it('StateCache parses and serializes only the changed part of a large state', () => {
+it("StateCache parses and serializes less than 5% of a large state's JSON when one item of the state changes", () => {
   const cache = new StateCache(new Memory(Infinity))
   let text = encode({ shop: { items: itemsOf(2_000) } }, 'state')
   const change = (i: number) => {

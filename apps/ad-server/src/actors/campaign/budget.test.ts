@@ -76,7 +76,7 @@ describe('Budget leases', () => {
     expect(sum).toBe(250_000)
   })
 
-  it('a nearly exhausted budget is split among the nodes, in leases that each pay for at least one impression', () => {
+  it('a nearly exhausted budget is granted in leases that each pay for one impression, until too little remains for another', () => {
     const budget = budgetOf(12_000)
     const blocks = ['n1', 'n2', 'n3'].map((nodeId) => {
       const { reply } = budget.grantLease(wish({ nodeId, requestId: nodeId, servingNodes: 3 }), 0)
@@ -152,7 +152,7 @@ describe('Budget leases', () => {
     ).toBe(1)
   })
 
-  it('leases requested with isReserve together take at most half of the remaining budget, and last for reserveTtlMs', () => {
+  it('three nodes that each request a lease with isReserve share half of the remaining budget, and those leases last for reserveTtlMs', () => {
     const budget = budgetOf(600_000)
     const reserve = (nodeId: string, leastMicros = PRICE) =>
       wish({ nodeId, wantMicros: 1e6, leastMicros, servingNodes: 3, isReserve: true })
@@ -167,7 +167,7 @@ describe('Budget leases', () => {
     expect(next.recoverLeases(end, nobodyLives).reply.leases).toBe(3)
   })
 
-  it('each lease requested with isReserve takes half of the budget that is still free, so some budget always remains', () => {
+  it('with one serving node, each successive lease requested with isReserve takes half of the budget that is still free', () => {
     const budget = budgetOf(800_000)
     const reserve = (nodeId: string) =>
       wish({ nodeId, wantMicros: 1e6, servingNodes: 1, isReserve: true })

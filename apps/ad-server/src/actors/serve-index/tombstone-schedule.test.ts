@@ -25,7 +25,7 @@ it('TombstoneSchedule.takeDue returns each bucket once a minute, with the same p
   expect(Math.max(...calls.map((due) => due.length))).toBeLessThan(30)
 })
 
-it('TombstoneSchedule.add makes a bucket that was just taken due again within two seconds, with the same pruning cutoff', () => {
+it('TombstoneSchedule returns a bucket again within two seconds, with the same pruning cutoff, if it is re-added right after takeDue', () => {
   const schedule = started()
   const [name, cutoffMs] = schedule.takeDue(START_MS + 1_000)[0]!
   schedule.add(name)

@@ -302,7 +302,7 @@ describe("node errors in the demo's summary", () => {
 describe("the demo's final report", () => {
   const facts = { scenario: 's', elapsedMs: 20_000, rate: 1, speed: 300, kills: 1, rows: [] }
 
-  it('keeps all of its machine-readable figures through a JSON round trip', () => {
+  it('still has its request, latency and spend figures after a JSON round trip', () => {
     const report = JSON.parse(JSON.stringify(finalReport(summary, facts))) as object
 
     expect(report).toMatchObject({

@@ -138,7 +138,7 @@ describe('spending from a budget lease', () => {
     expect(leases.spend(PRICE, TTL - settings.marginMs)).toBeUndefined()
   })
 
-  it("stops when the lease's TTL runs out, counted from the first request for the lease and not from the grant", () => {
+  it("stops marginMs before the lease's TTL ends, where the TTL counts from the request for the lease and not from the grant", () => {
     const leases = new OneCampaign()
     leases.prepare('c', PRICE, 0)
     const requestId = asked(leases.tick(0))
@@ -148,7 +148,7 @@ describe('spending from a budget lease', () => {
     expect(leases.spend(PRICE, 29_000)).toBeUndefined()
   })
 
-  it('does not get extra money when the same lease grant is delivered twice', () => {
+  it('a lease grant that is delivered twice makes its amount available only once', () => {
     const leases = purseWith(2)
     leases.granted(
       'c',
@@ -273,7 +273,7 @@ describe('Leases with a campaign that is slow to reply', () => {
     return times
   }
 
-  it('stops sending interim spend reports while a lease request is unanswered, and lists the open lease in unanswered()', () => {
+  it('stops sending interim spend reports if a lease request stays unanswered, and lists the open lease in unanswered()', () => {
     const leases = purseWith(100)
     leases.spend(60 * PRICE, 100)
 

@@ -26,7 +26,7 @@ describe('clearingPrice', () => {
     expect(clearingPrice({ ...input, ...change })).toBe(price)
   })
 
-  it('uses score formulas whose cpmMicrosAt() is the inverse of their weightOf()', () => {
+  it('its score formula, powerScore, has a cpmMicrosAt() that is the inverse of its weightOf()', () => {
     for (const formula of [powerScore(0.3), powerScore(0.5), powerScore(0.7)])
       expect(formula.cpmMicrosAt(formula.weightOf(3_000_000))).toBeCloseTo(3_000_000, 3)
   })

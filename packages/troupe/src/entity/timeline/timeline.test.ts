@@ -100,7 +100,7 @@ describe('Timeline', () => {
     expect(kept.length + timeline.dropped).toBe(5_002)
   })
 
-  it('stays within 32 MiB, and counts the entries that it drops', () => {
+  it('keeps less than 32 MiB of call arguments when it is given 20,000 large entries, and counts the entries that it drops', () => {
     const timeline = new Timeline()
     const args = JSON.stringify(['x'.repeat(2_000)])
     for (let i = 0; i < 20_000; i++) begin(timeline, `r${i}`, `${i}`, { args })

@@ -203,7 +203,7 @@ describe('CallHistory', () => {
     ['send', 'KK-KK', 'KK-KK'],
     ['numberedSend', 'KK-KK', 'KK-KK'],
   ])(
-    "decides from a call's kind and outcome whether to store a deduplication record (kind: %s, expected for a first attempt: %s, for a retry: %s)",
+    "decides from a call's kind and outcome whether to store a deduplication record (kind: %s; decision codes for first attempts: %s; for retries: %s)",
     (kind, first, retry) => {
       const letter = (run: Run, isRetry: boolean): string => {
         const entity = new Entity()
@@ -296,7 +296,7 @@ describe('CallHistory', () => {
     expect(entity.sweep()).toEqual(['x/pay/1'])
   })
 
-  it("stores oversized call results in separate rows, and erases those rows when the caller's session expires", () => {
+  it("stores large call results that do not fit in the entity's record in separate rows, and erases those rows when the caller's session expires", () => {
     const entity = new Entity()
     const calls = [1, 2, 3].map((sequence) => callOf({ sequence }))
     const replies = calls.map(({ sequence }) => result(String(sequence).repeat(100_000)))
@@ -409,7 +409,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     ['rejects the retry if it joined after the last write', false, { code: 'CALL_EXPIRED' }],
     ['returns the stored reply if it was a member at the last write', true, CHANGE.reply],
   ])(
-    'does not rerun a retried call after failover to a node on an older release: that node %s',
+    'does not rerun a retried call after failover to a node that ignores stored client sessions, as older releases do: that node %s',
     (_, isMember, reply) => {
       const entity = new Entity()
       entity.runs(request(numberedId(1, 1)))

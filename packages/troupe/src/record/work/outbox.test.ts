@@ -58,7 +58,7 @@ class Sender {
 
 const FAILED = { reason: 'no', jitter: 0 }
 
-it('Outbox delivers each stored message to its target once and in order, under random faults', () => {
+it('Outbox sends each stored message so that a deduplicating target applies it once and in order, under random faults', () => {
   forSeeds(8, (dice) => {
     const sender = new Sender()
     const targets = new Map(['a', 'b', 'c'].map((id) => [id, [] as number[]]))
@@ -176,7 +176,7 @@ it("Outbox stores messages in the entity's record, as release 0.2.0 did, if they
   ])
 })
 
-it('Outbox retries a failed message on its own after a backoff, without delaying messages to other targets', () => {
+it('Outbox retries a failed message in a batch of one after a backoff, without delaying messages to other targets', () => {
   const sender = new Sender()
   sender.add('a', 3)
   sender.commit()

@@ -57,7 +57,7 @@ function runAll(reminders: Reminders, store: FakeStore): string[] {
 }
 
 it(
-  'Reminders runs reminders in order of due time, then kind, then scheduling order, whether stored in the record or in rows',
+  'Reminders orders reminders by due time, then kind (one-off, repeating, retried), then scheduling order, whether stored in the record or in rows',
   { tags: 'long' },
   () => {
     const kinds = [{}, {}, {}, { isRepeat: true }, { failures: 1 }] as const

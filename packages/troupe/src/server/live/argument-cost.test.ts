@@ -8,7 +8,7 @@ it('countValues counts JSON values, and ignores brackets and commas inside strin
   expect(countValues(JSON.stringify([1, { a: '[,{"\\', b: [2] }, '\\",,,']))).toBe(6)
 })
 
-it('checkCost accepts arguments that are exactly at each of its limits', () => {
+it('checkCost accepts 50,000 numbers, a 1,000-digit bigint, a Set of 1,000 items, and a string of a million commas', () => {
   for (const args of [numbers(50_000), [10n ** 999n], [new Set(numbers(1_000))], [','.repeat(1e6)]])
     expect(() => checkCost(encode(args, 'arguments'))).not.toThrow()
 })
