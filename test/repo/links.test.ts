@@ -37,7 +37,7 @@ const RELEASED_LINKS = [
 ]
 
 describe('the documentation pages', () => {
-  it('have no broken links', () => {
+  it('have no broken relative links', () => {
     for (const page of pages) {
       const dead = linksOf(page).filter((target) => isBroken(target, page))
 
@@ -45,7 +45,7 @@ describe('the documentation pages', () => {
     }
   })
 
-  it('still include every page that an error message or tooltip of a past release links to', () => {
+  it('still include the pages in RELEASED_LINKS, which error messages and tooltips of past releases link to', () => {
     expect(RELEASED_LINKS.filter((target) => isBroken(target, 'README.md'))).toEqual([])
   })
 

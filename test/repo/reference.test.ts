@@ -38,7 +38,7 @@ describe('docs/reference/settings.md', () => {
       return { folder, types, rows: new Map(rowsOf(text).map(([name, value]) => [name, value])) }
     })
 
-  it('covers every exported options type', () => {
+  it("covers each *Options or *Settings type that a package's index.ts files name, except under spi/", () => {
     const covered = new Set(tables.flatMap(({ types }) => types))
     const exported = sources
       .filter(({ path }) => path.endsWith('/index.ts') && !path.includes('/spi/'))
@@ -80,7 +80,7 @@ describe('docs/reference/entity-api.md', () => {
   )
 })
 
-it('docs/reference/metrics.md lists every metric with its help text', () => {
+it('docs/reference/metrics.md lists the metrics that the source code defines, each with its help text', () => {
   const metrics = sources.flatMap(({ text }) => metricsIn(text))
   const ofApps = sourcesIn(['apps']).flatMap(({ text }) => metricsIn(text, /'(ad_\w+)'/))
 
@@ -101,7 +101,7 @@ it.each([
   },
 )
 
-it('docs/reference/commands.md lists every command, and every flag with its environment variable and default', () => {
+it("docs/reference/commands.md lists the commands and flags declared in cli/main.ts, with each flag's environment variable and default", () => {
   const main = readFileSync(join(root, 'packages/troupe/src/cli/main.ts'), 'utf8')
   const [declaration = '', option] = /function passwordFile\(\).*([^}]*)/.exec(main) ?? []
   const flags = main

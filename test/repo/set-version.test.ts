@@ -46,7 +46,7 @@ it('set-version changes no file when it is given the current version', () => {
 })
 
 it.each(['987.0.1', '987.10.0-dev'])(
-  'set-version writes %s to every manifest, the lock file and the install docs, and changes nothing else',
+  'set-version writes %s to the workspace manifests, the lock file and the install docs, and changes nothing else in those files',
   (next) => {
     const { texts } = setVersion(next)
 

@@ -50,7 +50,7 @@ function expectToPaste(block: string) {
 const hasZsh = spawnSync('setsid', ['zsh', '--version']).status === 0
 
 describe.skipIf(!hasZsh)('shell code blocks', () => {
-  it('in all Markdown pages behave the same when pasted into bash or zsh as when run as a script', () => {
+  it('in the Markdown pages run the same commands when pasted into bash or zsh as in a bash script', () => {
     const blocks = pages().flatMap((page) =>
       Array.from(
         readFileSync(page, 'utf8').matchAll(

@@ -12,7 +12,7 @@ describe('the repository', () => {
     expect(violations(files)).toEqual([])
   })
 
-  it('constructs a PostgreSQL Pool under test/ only in the shared pool helper and in three sample apps', () => {
+  it('has only four TypeScript files under test/ that construct a PostgreSQL Pool: the shared pool helper and three sample apps', () => {
     const creators = files.filter(
       ({ path, text }) => path.startsWith('test/') && /new (pg\.)?Pool\(/.test(text),
     )
@@ -25,7 +25,7 @@ describe('the repository', () => {
     ])
   })
 
-  it('declares in each package.json only the dependencies that MAY_IMPORT allows', () => {
+  it("declares in each package's and app's package.json only the runtime dependencies that MAY_IMPORT allows", () => {
     for (const [workspace, allowed] of Object.entries(MAY_IMPORT)) {
       const manifest = JSON.parse(readFileSync(join(root, workspace, 'package.json'), 'utf8')) as {
         dependencies?: Record<string, string>

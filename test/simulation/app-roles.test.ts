@@ -72,7 +72,7 @@ const [plain, api] = [release(undefined), release('worker')]
 const worker = { ...api, settings: { cluster: { roles: ['worker'] } } }
 const ROLES = { a: api, b: api, c: worker, d: worker }
 
-it('each entity has one instance, on a node with its role, and loses no send or reminder through deploys and crashes', async () => {
+it('through deploys and crashes, no entity runs on two live nodes at once, API nodes run no worker code, and no send or reminder is lost', async () => {
   const options = { name: 'app roles', nodes: 4, arbiter: true, seeds: seeds(48, 2) }
   await simulateApp(plain, options, async (t) => {
     const isLive = (host: Host) => {

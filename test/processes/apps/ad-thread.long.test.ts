@@ -207,7 +207,7 @@ describe("the ad server's serving thread", () => {
     expect(paid.get('adv|tight') ?? 0).toBeLessThanOrEqual(TIGHT_MICROS)
   })
 
-  it('restarts on the same port after it is killed, and every served ad is charged', async () => {
+  it('restarts on the same port after it is killed, and the total charged covers the prices of the served ads', async () => {
     const { failures } = await underLoad(async (seen) => {
       await vi.waitFor(() => expect(seen.length).toBeGreaterThan(20), WAIT)
       node.process.kill('SIGUSR2')

@@ -7,11 +7,14 @@ afterEach(() => vi.restoreAllMocks())
 it.each([
   { name: 'on with busyPollMs', settings: { busyPollMs: 0.2 }, isAwake: true },
   { name: 'off by default', settings: {}, isAwake: false },
-])('cluster nodes busy-poll only if busyPollMs is set: $name', async ({ settings, isAwake }) => {
-  const arrived = vi.spyOn(BusyPoll.prototype, 'arrived')
+])(
+  'cluster nodes busy-poll only if busyPollMs is set (polling is $name)',
+  async ({ settings, isAwake }) => {
+    const arrived = vi.spyOn(BusyPoll.prototype, 'arrived')
 
-  const nodes = await startCluster(2, settings)
+    const nodes = await startCluster(2, settings)
 
-  expect(arrived.mock.calls.length > 0).toBe(isAwake)
-  await Promise.all(nodes.map(({ system }) => system.terminate()))
-})
+    expect(arrived.mock.calls.length > 0).toBe(isAwake)
+    await Promise.all(nodes.map(({ system }) => system.terminate()))
+  },
+)

@@ -37,7 +37,7 @@ function refusals({ logs }: RealNode): readonly unknown[] {
 }
 
 describe('the cluster secret', () => {
-  it('can be rotated in a running cluster without any refused connection if nodes temporarily accept both the old and the new secret', async () => {
+  it('can be rotated in a running cluster: nodes that list both the old and the new secret accept peers with either secret', async () => {
     await using a = await first({ secret: [OLD, NEW] })
     const seeds = [`127.0.0.1:${a.port}`]
     await using b = await startNode({ seeds, secret: OLD })

@@ -274,7 +274,7 @@ describe('a link from an untrusted client', () => {
   })
 
   it(
-    'takes linear CPU time to receive a 4 MiB frame that arrives in 16,000 chunks (actor-ts #588)',
+    'takes linear CPU time to receive a 4 MiB frame that arrives in 256-byte chunks (actor-ts #588)',
     { tags: 'long' },
     async () => {
       // Without a secret anybody gets so far as to be listened to.

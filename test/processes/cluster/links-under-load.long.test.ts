@@ -169,7 +169,7 @@ describe('an ask that follows a burst of 100 messages', () => {
 })
 
 describe('large messages to an actor in largeMessagePaths (LargeMessageClusterSpec)', () => {
-  it('arrive in order over a separate stream, and the peer stays reachable', async () => {
+  it('arrive over a separate stream, and the peer stays reachable', async () => {
     const settings = { largeMessagePaths: ['/system/counter'] }
     const [a, b] = await pairOf(undefined, settings)
     await using _a = a

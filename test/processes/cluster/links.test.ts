@@ -381,7 +381,7 @@ describe('Cluster.start', () => {
   })
 
   it(
-    "a seed address that differs from the seed's advertised address makes whenUp time out with an error that names both addresses",
+    "with a seed address that differs from the seed's advertised address, whenUp times out with an error that names both addresses",
     { tags: 'long' },
     async () => {
       await using seed = await startNode()

@@ -16,7 +16,7 @@ it.skipIf(promtool('--version').error).each([
   expect(status, stdout + stderr).toBe(0)
 })
 
-it("the project template's Prometheus alert rules use only metrics that are listed in the metrics reference", () => {
+it("each troupe_* metric in the project template's Prometheus alert rules is listed in the metrics reference", () => {
   const text = (path: string) => readFileSync(join(root, path), 'utf8')
   const used = text(RULES)
     .replaceAll('_bucket', '')

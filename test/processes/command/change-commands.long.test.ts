@@ -236,7 +236,7 @@ it.each([
   ['a URL in place of the app', '', ['postgres://u:hunter2@127.0.0.1/db', '--store', 's']],
   ['an app that exits while it loads', 'state: process.exit(1)', ['--store', 's']],
 ])(
-  'troupe check exits with code 2 without printing the store password when it is given %s',
+  'troupe check exits with code 2, and prints no password from its arguments, when it is given %s',
   { timeout: 30_000 },
   async (_, options, args) => {
     const { code, output } = await troupe(project(options), ['check', ...args]).ended

@@ -137,7 +137,7 @@ describe.concurrent('troupe dev with a debugger', () => {
 })
 
 describe('troupe dev', () => {
-  it('passes .env variables to the nodes but not to its own process, and reloads the variables when the file changes', async () => {
+  it('passes .env variables to the nodes without overriding the real environment, and reloads the variables when the file changes', async () => {
     const folder = project()
     const write = (text: string) => writeFileSync(join(folder, '.env'), text)
     write('\uFEFFMAILER="test one"\r\nREAL=file\r\nTROUPE_STORE=from-file\r\n')

@@ -70,7 +70,7 @@ it.each([
 )
 
 it.each(['', OPEN_HANDLE])(
-  'a node exits with code 0 even if its trace collector never replies (extra app code: "%s")',
+  'a stopping node exits with code 0 even if its trace collector never replies (top-level code in app.ts: "%s")',
   async (head) => {
     const { code } = await traceAndStop(head, () => new Promise(() => {}))
     expect(code).toBe(0)

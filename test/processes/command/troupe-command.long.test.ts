@@ -172,7 +172,7 @@ describe('troupe start', () => {
   const statuses = (url: string, paths: string[]) =>
     Promise.all(paths.map(async (path) => (await fetch(`${url}/_troupe/${path}`)).status))
 
-  it('serves only the probes and metrics under /_troupe if TROUPE_TOKEN is not set', async () => {
+  it('serves the probes and metrics, but not the dashboard, the status or entity calls, if TROUPE_TOKEN is not set', async () => {
     await using node = await troupeStart(folder, { TROUPE_STORE: 'closed' })
     expect(await statuses(node.url, ['alive', 'ready', 'metrics', '', 'status'])).toEqual([
       200, 200, 200, 404, 404,

@@ -37,7 +37,7 @@ it('troupe start logs its store folder, warns about an unused DATABASE_URL, and 
 })
 
 it.each(['PROMETHEUS', 'OPENMETRICS'])(
-  'troupe start merges the metrics of the @prometheus-io/client and prom-client packages into one page (format: %s)',
+  'troupe start merges the metrics of prom-client and of a stand-in for @prometheus-io/client into one page (format: %s)',
   async (format) => {
     const folder = project()
     const library = join(root, 'node_modules/prom-client')

@@ -88,7 +88,7 @@ it('start() rejects a mistyped store URL without revealing its password', async 
   )
 })
 
-it('self.send messages and reminders run in the trace of the call that created them, even after a restart', async () => {
+it('self.send messages, and a reminder that fires after a restart, run in the traces of the calls that created them', async () => {
   const current = new AsyncLocalStorage<unknown>()
   const spans: unknown[] = []
   const observer: Observer = {

@@ -60,7 +60,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
         ] as const
       ).filter(onEachStore),
     )(
-      'blames a call for a process crash only if it can trace the crash to that call (%s, %s attempt, exit code %i, reason: %s)',
+      'blames a call for a process crash only if it can trace the crash to that call (scenario: %s, attempt: %s, exit code: %i, recorded reason: %s)',
       async (scenario, attempt, code, reason) => {
         await using node = guardedProcess(store, scenario, attempt)
         const ended = await node.ended

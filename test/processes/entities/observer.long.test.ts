@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { defineApp, entity, start } from 'troupe'
 import { expect, it, onTestFinished } from 'vitest'
 
-it("an Observer reports a send inside task.commit as a message of type Call, with the task's name as its method", async () => {
+it("Observer.told sees a send inside task.commit as a message of type Call, with the task's name as its method", async () => {
   const store = mkdtempSync(join(tmpdir(), 'troupe-observer-'))
   onTestFinished(() => rmSync(store, { recursive: true }))
   const told: unknown[] = []

@@ -79,7 +79,7 @@ it("the troupe package in a new project contains the repository's CHANGELOG.md a
 
 // `tool` has the tarball of the checkout, and `shop` the one that init packs from that installation.
 it.each(PROJECTS)(
-  'the installed troupe package contains every file that its docs or source maps refer to (test project: %s)',
+  'the installed troupe package contains the files that its manual pages and source maps refer to (test project: %s)',
   (name) => {
     const troupe = join(scratch, name, 'node_modules/troupe')
     const files = readdirSync(troupe, { recursive: true, encoding: 'utf8' }).filter(

@@ -105,7 +105,7 @@ it("a call's first attempt without a deadline header is still deduplicated when 
 })
 
 it.each([5 * HOUR_MS, -5 * HOUR_MS])(
-  "a client whose clock is off by %i ms retries its first call once to adjust to the gateway's clock, and needs no retry afterward",
+  "a client whose clock differs from the gateway's by %i ms retries its first call once, and needs no retry for the next call",
   async (aheadMs) => {
     const { requests, client } = await bank(aheadMs)
 

@@ -33,196 +33,182 @@ const HTML = '<img src=x onerror=alert(1)>'
 const problems: string[] = []
 let browser: Browser
 
-describe.skipIf(chromiumPath === undefined)(
-  'the live-update example pages in Chromium under troupe dev',
-  () => {
-    beforeAll(async () => void (browser = await launchChromium()))
-    afterEach(() => expect(problems.splice(0)).toEqual([]))
-    afterAll(() => browser.close())
+describe.skipIf(chromiumPath === undefined)('live updates in Chromium under troupe dev', () => {
+  beforeAll(async () => void (browser = await launchChromium()))
+  afterEach(() => expect(problems.splice(0)).toEqual([]))
+  afterAll(() => browser.close())
 
-    it('the chat example shows each message once and in order across a node kill and an app reload', async () => {
-      const dev = await startExample('chat')
-      const { room } = connect<typeof chat>(dev.url)
-      const ann = await signIn(dev.url, 'ann')
-      await submit(ann, 'User to invite', 'bob')
-      await eventually(() => texts(ann, '#members .name')).toEqual(['ann', 'bob'])
-      const sent = Array.from({ length: 55 }, (_, i) => `old ${i}`)
-      for (const text of sent) await room('general', { as: { id: 'ann' } }).post(text)
-      const bob = await signIn(await otherOrigin('chat', dev.url), 'bob')
-      const messages = (page: Page) => texts(page, '.message p')
-      const online = (page: Page) => texts(page, '.online + .name')
-      await eventually(() => messages(bob)).toEqual(sent.slice(5))
-      await bob.getByRole('button', { name: 'Load earlier' }).click()
+  it('the chat example shows each message once and in order across a node kill and an app reload', async () => {
+    const dev = await startExample('chat')
+    const { room } = connect<typeof chat>(dev.url)
+    const ann = await signIn(dev.url, 'ann')
+    await submit(ann, 'User to invite', 'bob')
+    await eventually(() => texts(ann, '#members .name')).toEqual(['ann', 'bob'])
+    const sent = Array.from({ length: 55 }, (_, i) => `old ${i}`)
+    for (const text of sent) await room('general', { as: { id: 'ann' } }).post(text)
+    const bob = await signIn(await otherOrigin('chat', dev.url), 'bob')
+    const messages = (page: Page) => texts(page, '.message p')
+    const online = (page: Page) => texts(page, '.online + .name')
+    await eventually(() => messages(bob)).toEqual(sent.slice(5))
+    await bob.getByRole('button', { name: 'Load earlier' }).click()
 
-      const cat = await signIn(dev.url, 'cat')
-      await eventually(() => cat.getByRole('alert').textContent()).toContain('FORBIDDEN')
-      await submit(bob, 'User to invite', 'cat')
-      await eventually(() => texts(bob, '#members .name')).toContain('cat')
-      await cat.getByRole('button', { name: 'Try again' }).click()
-      await cat.getByRole('button', { name: 'Load earlier' }).click()
-      await using watch = troupe(dev.folder, [
-        'watch',
-        'room',
-        'general',
-        'people',
-        '--url',
-        dev.url,
-      ])
-      await watch.line('"cat"')
+    const cat = await signIn(dev.url, 'cat')
+    await eventually(() => cat.getByRole('alert').textContent()).toContain('FORBIDDEN')
+    await submit(bob, 'User to invite', 'cat')
+    await eventually(() => texts(bob, '#members .name')).toContain('cat')
+    await cat.getByRole('button', { name: 'Try again' }).click()
+    await cat.getByRole('button', { name: 'Load earlier' }).click()
+    await using watch = troupe(dev.folder, ['watch', 'room', 'general', 'people', '--url', dev.url])
+    await watch.line('"cat"')
 
-      const pages = [ann, bob, cat]
-      async function everyonePosts(text: string) {
-        for (const [i, page] of pages.entries()) {
-          sent.push(`${text} ${i}`)
-          await submit(page, 'Message', `${text} ${i}`)
-        }
+    const pages = [ann, bob, cat]
+    async function everyonePosts(text: string) {
+      for (const [i, page] of pages.entries()) {
+        sent.push(`${text} ${i}`)
+        await submit(page, 'Message', `${text} ${i}`)
       }
-      async function expectAgreement() {
-        await eventually(async () => (await messages(ann)).toSorted()).toEqual(sent.toSorted())
-        const stored: string[] = []
-        for await (const { entry } of room.stream('general', 'messages')) stored.push(entry.text)
-        for (const page of pages) {
-          await eventually(() => messages(page)).toEqual(stored)
-          await eventually(() => online(page)).toEqual(['ann', 'bob', 'cat'])
-        }
+    }
+    async function expectAgreement() {
+      await eventually(async () => (await messages(ann)).toSorted()).toEqual(sent.toSorted())
+      const stored: string[] = []
+      for await (const { entry } of room.stream('general', 'messages')) stored.push(entry.text)
+      for (const page of pages) {
+        await eventually(() => messages(page)).toEqual(stored)
+        await eventually(() => online(page)).toEqual(['ann', 'bob', 'cat'])
       }
-      await everyonePosts(HTML)
-      await dev.killOwner('room', 'general')
-      await everyonePosts('after the kill')
-      await expectAgreement()
-      appendFileSync(join(dev.folder, 'app.ts'), '\n// saved\n')
-      await everyonePosts('during the reload')
-      await dev.ready()
-      await everyonePosts('after the reload')
-      await expectAgreement()
+    }
+    await everyonePosts(HTML)
+    await dev.killOwner('room', 'general')
+    await everyonePosts('after the kill')
+    await expectAgreement()
+    appendFileSync(join(dev.folder, 'app.ts'), '\n// saved\n')
+    await everyonePosts('during the reload')
+    await dev.ready()
+    await everyonePosts('after the reload')
+    await expectAgreement()
 
-      await ann.getByRole('button', { name: 'Remove bob' }).click()
-      await eventually(() => bob.getByRole('alert').textContent()).toContain('FORBIDDEN')
-      const callAs = (id: string, method: string, text: string) =>
-        dev.run('call', 'room', 'general', method, `"${text}"`, '--as', JSON.stringify({ id }))
-      expect(await callAs('bob', 'post', 'let me in')).toMatchObject({
-        code: 1,
-        output: expect.stringContaining('FORBIDDEN'),
-      })
-      expect(await callAs('cat', 'post', 'secret')).toEqual({
-        code: 0,
-        output: `${sent.length + 1}`,
-      })
-      await eventually(async () => (await messages(ann)).slice(sent.length)).toEqual(['secret'])
-      expect(await messages(bob)).toHaveLength(sent.length)
-      await cat.close()
-      await eventually(() => online(ann)).toEqual(['ann'])
-      await submit(ann, 'User to invite', 'dan')
-      await watch.line('"dan"')
-      expect(await ann.locator('img').count()).toBe(0)
+    await ann.getByRole('button', { name: 'Remove bob' }).click()
+    await eventually(() => bob.getByRole('alert').textContent()).toContain('FORBIDDEN')
+    const callAs = (id: string, method: string, text: string) =>
+      dev.run('call', 'room', 'general', method, `"${text}"`, '--as', JSON.stringify({ id }))
+    expect(await callAs('bob', 'post', 'let me in')).toMatchObject({
+      code: 1,
+      output: expect.stringContaining('FORBIDDEN'),
     })
-
-    it("the chat example never shows a signed-out user's data to the next user, even with a slow connection and a killed node", async () => {
-      const dev = await startExample('chat')
-      const { room } = connect<typeof chat>(dev.url)
-      const [asAnn, asBob] = [{ as: { id: 'ann' } }, { as: { id: 'bob' } }]
-      await room('general', asAnn).join()
-      await room('general', asAnn).invite('bob')
-      const page = await signIn(await slowLink(dev.url, 12_000), 'ann')
-      await page.evaluate('window.wasLoaded = true')
-      await submit(page, 'Room to create or join', 'diary')
-      await eventually(() => page.title()).toBe('# diary')
-      await submit(page, 'Message', 'secret')
-      await eventually(() => texts(page, '.message p')).toEqual(['secret'])
-      for (let i = 0; i < 30; i++) await room('diary', asAnn).post('secret '.repeat(280))
-
-      await dev.killOwner('room', 'diary')
-      await submit(page, 'Message', 'secret, perhaps unsent')
-      await page.getByLabel('Message', { exact: true }).fill('secret draft')
-      await page.getByRole('button', { name: 'Sign out' }).click()
-      await page.evaluate(WATCH_FOR_SECRETS)
-      await submit(page, 'Your name', 'bob')
-      await page.locator('#post fieldset:enabled').waitFor()
-      expect(await page.getByLabel('Message', { exact: true }).inputValue()).toBe('')
-      await submit(page, 'Message', 'hello')
-      await eventually(() => texts(page, '.message.mine p')).toEqual(['hello'])
-      await eventually(() => texts(page, '.online + .name')).toEqual(['bob'])
-      await submit(page, 'Room to create or join', 'diary')
-      await eventually(() => page.getByRole('alert').textContent()).toContain('FORBIDDEN')
-
-      const entries = async (id: string, as: typeof asAnn) => {
-        const all: string[] = []
-        for await (const { entry } of room.stream(id, 'messages', as))
-          all.push(`${entry.from}: ${entry.text.slice(0, 5)}`)
-        return [...new Set(all)]
-      }
-      expect([await entries('diary', asAnn), await entries('general', asBob)]).toEqual([
-        ['ann: secre'],
-        ['bob: hello'],
-      ])
-      expect(await page.evaluate('[window.wasLoaded, window.hasShownSecret]')).toEqual([
-        true,
-        false,
-      ])
+    expect(await callAs('cat', 'post', 'secret')).toEqual({
+      code: 0,
+      output: `${sent.length + 1}`,
     })
+    await eventually(async () => (await messages(ann)).slice(sent.length)).toEqual(['secret'])
+    expect(await messages(bob)).toHaveLength(sent.length)
+    await cat.close()
+    await eventually(() => online(ann)).toEqual(['ann'])
+    await submit(ann, 'User to invite', 'dan')
+    await watch.line('"dan"')
+    expect(await ann.locator('img').count()).toBe(0)
+  })
 
-    it('the agent example shows a complete response after a page reload and a node kill, and its Stop button cancels a response', async () => {
-      const dev = await startExample('agent', GATED_AGENT)
-      const gate = join(dev.folder, 'gate')
-      const page = await open(await otherOrigin('agent', dev.url))
-      const answers = () => texts(page, '.answer')
-      const start = (question: string) =>
-        scriptedAnswer(question)
-          .split(/(?<= )/, 10)
-          .join('')
-      await page.locator('#ask:enabled').waitFor()
-      await submit(page, 'Question', HTML)
-      await eventually(answers).toEqual([start(HTML)])
-      await page.reload()
-      await eventually(answers).toEqual([start(HTML)])
+  it("the chat example never shows a signed-out user's data to the next user, even with a slow connection and a killed node", async () => {
+    const dev = await startExample('chat')
+    const { room } = connect<typeof chat>(dev.url)
+    const [asAnn, asBob] = [{ as: { id: 'ann' } }, { as: { id: 'bob' } }]
+    await room('general', asAnn).join()
+    await room('general', asAnn).invite('bob')
+    const page = await signIn(await slowLink(dev.url, 12_000), 'ann')
+    await page.evaluate('window.wasLoaded = true')
+    await submit(page, 'Room to create or join', 'diary')
+    await eventually(() => page.title()).toBe('# diary')
+    await submit(page, 'Message', 'secret')
+    await eventually(() => texts(page, '.message p')).toEqual(['secret'])
+    for (let i = 0; i < 30; i++) await room('diary', asAnn).post('secret '.repeat(280))
 
-      const { hash } = new URL(page.url())
-      await dev.killOwner('conversation', hash.slice(1))
-      writeFileSync(gate, '')
-      await eventually(() => texts(page, '.note')).toEqual([''])
-      expect(await answers()).toEqual([scriptedAnswer(HTML)])
-      let attempts = 0
-      const { conversation } = connect<typeof agent>(dev.url)
-      for await (const { entry } of conversation.stream(hash.slice(1), 'events'))
-        if (entry.type === 'attempt') attempts++
-      expect(attempts).toBeGreaterThan(1)
+    await dev.killOwner('room', 'diary')
+    await submit(page, 'Message', 'secret, perhaps unsent')
+    await page.getByLabel('Message', { exact: true }).fill('secret draft')
+    await page.getByRole('button', { name: 'Sign out' }).click()
+    await page.evaluate(WATCH_FOR_SECRETS)
+    await submit(page, 'Your name', 'bob')
+    await page.locator('#post fieldset:enabled').waitFor()
+    expect(await page.getByLabel('Message', { exact: true }).inputValue()).toBe('')
+    await submit(page, 'Message', 'hello')
+    await eventually(() => texts(page, '.message.mine p')).toEqual(['hello'])
+    await eventually(() => texts(page, '.online + .name')).toEqual(['bob'])
+    await submit(page, 'Room to create or join', 'diary')
+    await eventually(() => page.getByRole('alert').textContent()).toContain('FORBIDDEN')
 
-      rmSync(gate)
-      await submit(page, 'Question', 'Again')
-      await eventually(answers).toEqual([scriptedAnswer(HTML), start('Again')])
-      // The model is held at the gate, so a cancel that waited for it would never return.
-      await page.getByRole('button', { name: 'Stop' }).click()
-      await eventually(() => texts(page, '.note')).toEqual(['', 'Stopped'])
-      writeFileSync(gate, '')
-      const stranger = await open(`${dev.url}/${hash}`)
-      await eventually(() => stranger.getByRole('alert').textContent()).toContain('FORBIDDEN')
-      expect(await texts(stranger, '#turns p')).toEqual([])
-      await page.reload()
-      await eventually(() => texts(page, '.note')).toEqual(['', 'Stopped'])
-      expect(await answers()).toEqual([scriptedAnswer(HTML), start('Again')])
-      expect(await page.locator('img').count()).toBe(0)
-    })
+    const entries = async (id: string, as: typeof asAnn) => {
+      const all: string[] = []
+      for await (const { entry } of room.stream(id, 'messages', as))
+        all.push(`${entry.from}: ${entry.text.slice(0, 5)}`)
+      return [...new Set(all)]
+    }
+    expect([await entries('diary', asAnn), await entries('general', asBob)]).toEqual([
+      ['ann: secre'],
+      ['bob: hello'],
+    ])
+    expect(await page.evaluate('[window.wasLoaded, window.hasShownSecret]')).toEqual([true, false])
+  })
 
-    it("the dashboard's entity page shows new collection and stream rows without polling, and escapes their HTML", async () => {
-      const dev = await startExample('chat', SHELF, '--nodes', '1')
-      const put = (text: string) => dev.run('call', 'shelf', 's1', 'put', JSON.stringify(text))
-      await put('first')
-      const page = await open(`${dev.url}/_troupe/`, WITHOUT_POLL)
-      await page.getByRole('link', { name: 'Entities' }).click()
-      await page.getByText('s1', { exact: true }).click()
-      // The timeline below shows the same text again.
-      const shown = async () =>
-        (await page.locator('main').innerText()).replace(/\nTimeline[^]*/, '')
-      await eventually(shown).toMatch(/Collection items[^]*first[^]*Stream log[^]*first/)
+  it('the agent example shows a complete response after a page reload and a node kill, and its Stop button cancels a response', async () => {
+    const dev = await startExample('agent', GATED_AGENT)
+    const gate = join(dev.folder, 'gate')
+    const page = await open(await otherOrigin('agent', dev.url))
+    const answers = () => texts(page, '.answer')
+    const start = (question: string) =>
+      scriptedAnswer(question)
+        .split(/(?<= )/, 10)
+        .join('')
+    await page.locator('#ask:enabled').waitFor()
+    await submit(page, 'Question', HTML)
+    await eventually(answers).toEqual([start(HTML)])
+    await page.reload()
+    await eventually(answers).toEqual([start(HTML)])
 
-      for (const text of ['second', HTML]) {
-        await put(text)
-        await eventually(async () => (await shown()).split(text).length - 1).toBe(3)
-      }
-      expect(await page.locator('img').count()).toBe(0)
-    })
-  },
-)
+    const { hash } = new URL(page.url())
+    await dev.killOwner('conversation', hash.slice(1))
+    writeFileSync(gate, '')
+    await eventually(() => texts(page, '.note')).toEqual([''])
+    expect(await answers()).toEqual([scriptedAnswer(HTML)])
+    let attempts = 0
+    const { conversation } = connect<typeof agent>(dev.url)
+    for await (const { entry } of conversation.stream(hash.slice(1), 'events'))
+      if (entry.type === 'attempt') attempts++
+    expect(attempts).toBeGreaterThan(1)
+
+    rmSync(gate)
+    await submit(page, 'Question', 'Again')
+    await eventually(answers).toEqual([scriptedAnswer(HTML), start('Again')])
+    // The model is held at the gate, so a cancel that waited for it would never return.
+    await page.getByRole('button', { name: 'Stop' }).click()
+    await eventually(() => texts(page, '.note')).toEqual(['', 'Stopped'])
+    writeFileSync(gate, '')
+    const stranger = await open(`${dev.url}/${hash}`)
+    await eventually(() => stranger.getByRole('alert').textContent()).toContain('FORBIDDEN')
+    expect(await texts(stranger, '#turns p')).toEqual([])
+    await page.reload()
+    await eventually(() => texts(page, '.note')).toEqual(['', 'Stopped'])
+    expect(await answers()).toEqual([scriptedAnswer(HTML), start('Again')])
+    expect(await page.locator('img').count()).toBe(0)
+  })
+
+  it("the dashboard's entity page shows new collection and stream rows without polling, and escapes their HTML", async () => {
+    const dev = await startExample('chat', SHELF, '--nodes', '1')
+    const put = (text: string) => dev.run('call', 'shelf', 's1', 'put', JSON.stringify(text))
+    await put('first')
+    const page = await open(`${dev.url}/_troupe/`, WITHOUT_POLL)
+    await page.getByRole('link', { name: 'Entities' }).click()
+    await page.getByText('s1', { exact: true }).click()
+    // The timeline below shows the same text again.
+    const shown = async () => (await page.locator('main').innerText()).replace(/\nTimeline[^]*/, '')
+    await eventually(shown).toMatch(/Collection items[^]*first[^]*Stream log[^]*first/)
+
+    for (const text of ['second', HTML]) {
+      await put(text)
+      await eventually(async () => (await shown()).split(text).length - 1).toBe(3)
+    }
+    expect(await page.locator('img').count()).toBe(0)
+  })
+})
 
 /** Runs a copy of the example. `entry` is the source of an app to run in its place. */
 async function startExample(name: string, entry?: string, ...flags: string[]) {

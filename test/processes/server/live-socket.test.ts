@@ -205,7 +205,7 @@ describe('a WebSocket connection to the live endpoint', () => {
     expect(await closed).toMatch(/^(1008 too many pings within one message|1006)/)
   })
 
-  it('is closed when a frame arrives byte by byte', { tags: 'long' }, async () => {
+  it('is closed if the client sends a 64 KiB frame byte by byte', { tags: 'long' }, async () => {
     const { socket, closed } = await raw('ann')
     const stream = (socket as unknown as { _socket: Socket })._socket
     // The header of a masked text frame of 65,535 bytes.

@@ -90,7 +90,7 @@ describe.each([process.execPath, ...node24])(
       return { url, doc, unrelated, survives, open: () => process.kill(server.pid!, 'SIGUSR2') }
     }
 
-    it('stores more entity state than fits in the heap, and rejects excess watches with TOO_MANY_SUBSCRIPTIONS', async () => {
+    it('stores 120 MB of entity state, and rejects some of the watches on that state with TOO_MANY_SUBSCRIPTIONS', async () => {
       const { doc, unrelated, survives } = await serve()
       await survives(inParallel(1_200, (id) => doc(id).fill()))
       const stop = new AbortController()
@@ -113,7 +113,7 @@ describe.each([process.execPath, ...node24])(
       expect([await watch('0'), ...(await unrelated())]).toEqual(['watched', 200, 'pong'])
     })
 
-    it('ends some watches with TOO_MANY_SUBSCRIPTIONS when the watched states outgrow the heap', async () => {
+    it('ends some watches with TOO_MANY_SUBSCRIPTIONS when the watched states grow to 120 MB in total', async () => {
       const { doc, unrelated, survives } = await serve()
       const stop = new AbortController()
       onTestFinished(() => stop.abort())
@@ -136,7 +136,7 @@ describe.each([process.execPath, ...node24])(
       expect(await unrelated()).toEqual([200, 'pong'])
     })
 
-    it('keeps serving while one entity has a long queue, and returns 429 for large requests before they fill the heap', async () => {
+    it('keeps serving while one entity has a long queue, and survives a flood of large requests, replying to each with 200 or 429', async () => {
       const { url, unrelated, survives, open } = await serve()
       await fetch(`${url}/newsletter`)
       expect(await unrelated()).toEqual([200, 'pong'])
@@ -164,7 +164,7 @@ describe.each([process.execPath, ...node24])(
       await expect.poll(unrelated, { timeout: 30_000 }).toEqual([200, 'pong'])
     })
 
-    it("stays responsive when its entities' undelivered sends are too large to all fit in the heap", async () => {
+    it('stays responsive while its entities have 120 MB of undelivered sends', async () => {
       const { doc, unrelated, survives } = await serve()
       await survives(inParallel(2_000, (id) => doc(id).post()))
 

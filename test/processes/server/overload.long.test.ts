@@ -196,7 +196,7 @@ async function releasedClient(commit: string): Promise<typeof import('troupe/cli
 }
 
 it.skipIf(spawnSync('prometheus', ['--version']).error)(
-  "the queries of the project template's Grafana dashboard return data from Prometheus for an entity app and an actor app",
+  "the project template's Grafana queries return data from Prometheus for an entity app, and its actor queries also do for an actor app",
   async () => {
     const gate = EntityType.create('gate', () => Behaviors.ignore)
     const shop = await serve()

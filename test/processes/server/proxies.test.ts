@@ -94,7 +94,7 @@ describe('the entity ID in a gateway URL', () => {
     },
   )
 
-  it('is encoded by entityPath in a form that a gateway on release 0.2.0 can also read', () => {
+  it('is encoded by entityPath so that the parsing rule of release 0.2.0 (id parameter, or else path segment) recovers it', () => {
     const read = IDS.map((id) => {
       const { searchParams, pathname } = new URL(entityPath('user', id, 'who'), 'http://localhost')
       return searchParams.get('id') ?? decodeURIComponent(pathname.split('/')[3]!)

@@ -486,7 +486,7 @@ it('troupe export and troupe import copy the data of a running app to a new, ind
 })
 const TOKEN = 'a-token-that-is-long-enough'
 
-it('the list of LMDB tables in a folder store matches the tables that export and import handle', async () => {
+it('a folder store has exactly the LMDB tables listed in this test, so that a new table is not forgotten in export and import', async () => {
   const folder = await sampleStore('folder')
   const file = open({ path: join(folder, 'state.mdb'), ...lmdbLayout.MODE, readOnly: true })
   onTestFinished(() => file.close())
@@ -561,7 +561,7 @@ describe.skipIf(programs === undefined)('export and import with PostgreSQL', () 
     )
   })
 
-  it('the database schema has exactly the columns that export handles, and export refuses a schema from a newer release', async () => {
+  it('the database schema has exactly the columns listed in this test, and export refuses a schema with a newer version', async () => {
     const store = await newStore('postgres')
     await claim(store)
     const rows = await sql(

@@ -38,7 +38,7 @@ const oldWrite = (schema: string, id: string, base: number) =>
     '[{"place":0,"id":"${id}","epoch":1,"base":${base},"tags":["t"],"state":[1,1,1]}]', 'x')`
 
 describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
-  it('become incomplete when a node on release 0.2.0 changes or creates an entity', async () => {
+  it('become incomplete when a write in the format of release 0.2.0 changes or creates an entity', async () => {
     const { client, store, indexes, value } = await connected('old')
     await client.query(`create role old_app; grant usage on schema old to old_app;
       grant select, insert, update on old.entities to old_app`)
@@ -60,7 +60,7 @@ describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
     expect(await begun(filler.indexes, 't|i')).toBeDefined()
   })
 
-  it('a write by a node on release 0.2.0 fails with a serialization error if its transaction snapshot predates an index rebuild', async () => {
+  it('a write in the format of release 0.2.0 fails with a serialization error if its transaction snapshot predates an index rebuild', async () => {
     const [writer, filler] = [await connected('snapshot'), await connected('snapshot')]
     await writer.client.query('begin isolation level repeatable read; select 1')
     await completed(filler.indexes, 't|i')

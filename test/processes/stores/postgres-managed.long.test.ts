@@ -208,7 +208,7 @@ describe.skipIf(programs === undefined)('a node that starts on PostgreSQL', () =
   })
 
   it.each(['LATIN1', 'SQL_ASCII'])(
-    'stores any state in a database with the encoding %s, and rejects only IDs and tags that the encoding cannot represent',
+    'stores Unicode state in a database with the encoding %s, and rejects an ID or tag only if the encoding cannot represent it',
     async (encoding) => {
       await sql(`create database "${encoding}" encoding '${encoding}' template template0`)
       const { client, warnings } = await started(urlOf(encoding))
@@ -281,7 +281,7 @@ describe.skipIf(programs === undefined)(
 )
 
 it.skipIf(programs === undefined)(
-  'postgresStore explains each TLS connection failure, and the URL options that it suggests work',
+  'postgresStore suggests a remedy for common TLS connection failures, and the URL options that it suggests work',
   async () => {
     const [port] = await freePorts(1)
     const secure = await startPostgres(programs as string, 'off', '127.0.0.1', port)

@@ -265,7 +265,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     },
   )
 
-  it('each query of the entity store reads fewer than 120 database pages on large tables, with stale or fresh statistics', async () => {
+  it("the entity store's load, write, events, ids and due each read fewer than 120 pages on large tables, with stale or fresh statistics", async () => {
     const pages: number[] = []
     const pool = intercepted(async (client, text, values) => {
       if (text.startsWith('select * from')) {

@@ -217,7 +217,7 @@ describe.skipIf(server === undefined)('epoch fencing of entity groups in Postgre
 })
 
 describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
-  it('no entity table keeps data for an ID that was only read, was removed through the store, or was deleted with SQL', async () => {
+  it('the entity, event, row, tag and expiry tables keep no data for an ID that was only read, was removed, or was deleted with SQL', async () => {
     const store = await opened({ url, schema: 'clean' })
     await store.load('read', 1, READING)
     await store.write(full('a'))
@@ -280,7 +280,7 @@ describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
     await expect(opened({ url, schema: 'newer' })).rejects.toThrow('run a newer release')
   })
 
-  it('each query reads fewer than 120 database pages on large tables, with stale or fresh statistics', async () => {
+  it('loads, writes and row queries each read fewer than 120 database pages on large tables, with stale or fresh statistics', async () => {
     const client = await connected()
     const pages: number[] = []
     const pool = poolOf(async (text, values) => {
@@ -355,7 +355,7 @@ describe.skipIf(programs === undefined)('the PostgreSQL migration to schema 4', 
     },
   )
 
-  it('lets a node on release 0.2.0 keep writing with its old database grants, but a node on the current code needs new grants', async () => {
+  it("still allows writes in the format of release 0.2.0 with that release's database grants, but the current code needs new grants", async () => {
     const old = await restore('0.2.0', 'persistence', programs as string)
     const owner = await connected(old.url)
     await owner.query(`create role app login; grant usage on schema troupe to app;

@@ -27,7 +27,7 @@ describe.skipIf(server === undefined)('the PostgreSQL store of durable keys', ()
     await Promise.all(stores.map((store) => store.close()))
   })
 
-  it("rejects a write from a process after another process has loaded the same node's records", async () => {
+  it("rejects a write from one store instance after another instance has loaded the same node's records", async () => {
     const [old, successor] = [1, 2].map(() => postgresStore({ url, node: 'web-0' })) as [S, S]
     await old.load()
     await old.write(new Map([[1, Uint8Array.of(1)]]))

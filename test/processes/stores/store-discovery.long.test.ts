@@ -82,11 +82,11 @@ async function survivesCrashes(store: string) {
 }
 
 describe('troupe start without seeds', () => {
-  it('forms one cluster on a folder store, and survives the crash of two of three nodes without losing durable keys', () =>
+  it('forms one cluster on a folder store, survives the crash of two of three nodes, and keeps a durable key after the third crashes', () =>
     survivesCrashes('data'))
 
   it.skipIf(!programs || !pgBouncer())(
-    'forms one cluster through PgBouncer, and survives the crash of two of three nodes without losing durable keys',
+    'forms one cluster through PgBouncer, survives the crash of two of three nodes, and keeps a durable key after the third crashes',
     async () => {
       const server = await startPostgres(programs!)
       cleanUps.push(() => server.stop())

@@ -180,7 +180,7 @@ it('processes that share an LMDB file lose no confirmed write when they are kill
   await store.close()
 })
 
-it('an LMDB file of durable keys cannot be loaded by a second node until the first node has closed it', async () => {
+it('an LMDB file of durable keys cannot be loaded by a second store instance until the first instance has closed it', async () => {
   const path = newPath()
   const [first, second] = [keyStore({ path }), keyStore({ path })]
   await first.load()
