@@ -63,7 +63,7 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
     ['0.10', 'HANDLER_FAILED'],
     ['0.9', 'CALL_TIMED_OUT'],
   ])(
-    "report a handler's exception with a code that depends on the app's `defaults` setting (defaults: %s, code: %s)",
+    "report a handler's exception with an error code that depends on the app (defineApp defaults version: %s, code: %s)",
     async (defaults, code) => {
       await using t = await started({}, { defaults })
       await expect(t.ask('voting', 'Throw')).rejects.toMatchObject({ name: 'TroupeError', code })
@@ -187,7 +187,7 @@ describe("keyReport (the comparison of a CRDT key's replicas)", () => {
   })
 })
 
-it("actorsReport and keyReport flag a node on an earlier release, and keyReport does not count that node's replica as agreeing", async () => {
+it('actorsReport and keyReport attribute an empty or old-format reply to an earlier release, and keyReport then reports no agreement', async () => {
   const old: NodeAnswer = { name: 'old', state: 'up' }
   const current = { ...old, name: 'new', answer: [{ name: 'gauge', kind: 'sharded' }] }
   const report = actorsReport([old, current], { name: 'gauge', id: '1' })

@@ -10,7 +10,7 @@ import { keyReport } from '../../packages/troupe/src/server/gateway/actor-routes
 const Cart = LWWMapKey.create<string, { count: number }>('cart')
 const Lines = ORSetKey.create<{ count: number }>('lines')
 
-it('the `troupe data` command names the node that mutated a replicated value in place, until the value is written again', async () => {
+it('the report of `troupe data` names the node that mutated a replicated value in place, until the value is written again', async () => {
   const monitors: Monitor[] = []
   const setup = (node: unknown) => void monitors.push(new Monitor(node as never))
   await using t = await testApp(defineApp({ name: 'shop', entities: {}, setup }))
@@ -37,7 +37,7 @@ it('the `troupe data` command names the node that mutated a replicated value in 
   expect(await verdicts()).toEqual(agreed)
 })
 
-it('the `troupe data` command reports that replicas with equal digests differ if their content hashes differ, but not if a hash is missing', async () => {
+it('keyReport treats replicas with equal digests as different if their content hashes differ, but not if a hash is missing', async () => {
   const old = { json: '[]', digest: '1:1' }
   const reportOf = (...answers: Replica[]) =>
     keyReport(

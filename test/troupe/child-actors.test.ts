@@ -122,7 +122,7 @@ describe('actor inspection', () => {
     expect(await t.inspect('sharded', 'a')).toEqual({ ...fields, ...stored })
   })
 
-  it('shows the child count as unknown if the report has no children field, as in release 0.7', () => {
+  it("shows the child count as unknown, and no child rows, if an actor's report has no children field", () => {
     expect(childCountText({})).toContain('unknown')
     expect(childRows({})).toEqual([])
   })

@@ -215,7 +215,7 @@ describe('the report of unfinished actor messages that are dropped when a node l
     ['singleton', 0],
     ['sharded', 0],
   ])(
-    'counts pending pipeToSelf results, and counts stashed messages that do not move to another node (%s actor, %d stashed)',
+    'counts pending pipeToSelf results, and stashed messages that do not move to another node (actor kind: %s, stashed count: %d)',
     async (kind, stashed) => {
       const { counts, times } = await leaveWith(kind, worker, JOBS.slice(0, 5))
       expect(counts).toEqual({ queued: 0, stashed, piped: 2 * times, running: 0 })
@@ -284,7 +284,7 @@ describe('the dependencies of a node', () => {
     ['0.10', 'audit', ['audit begins', 'db begins', 'db ends']],
     ['0.9', undefined, ['db begins', 'audit begins', 'db ends', 'audit ends']],
   ] as const)(
-    "are disposed in reverse order under defaults: '0.10', and concurrently under '0.9' (defaults: %s, hanging: %s, events: %j)",
+    "are disposed in reverse order under defaults: '0.10', and concurrently under '0.9' (version: %s, hanging disposer: %s, events: %j)",
     async (defaults, hanging, expected) => {
       const events: string[] = []
       await using t = await testApp(appWith(defaults, events, hanging), {
@@ -297,7 +297,7 @@ describe('the dependencies of a node', () => {
     },
   )
 
-  it('are each given 5 seconds for disposal if their disposers hang, even in an app that has tasks', async () => {
+  it("are each given 5 seconds for disposal under defaults: '0.10' if their disposers hang, even in an app that has tasks", async () => {
     const job = entity('job', { state: 0, methods: {}, tasks: { work: { run: async () => {} } } })
     const hanging = () => ({ [Symbol.asyncDispose]: () => new Promise<void>(() => {}) })
     const app = defineApp({
@@ -319,7 +319,7 @@ describe('the dependencies of a node', () => {
     })
   })
 
-  it('are disposed in reverse order when the test stops', async () => {
+  it("are disposed in reverse order under defaults: '0.10' when the test stops", async () => {
     const events: string[] = []
     const t = await testApp(appWith('0.10', events), { nodes: 2 })
     await t.nodes[1].leave()
@@ -367,7 +367,7 @@ describe('a request with retryTimeouts: false', () => {
     ['0.10', 'OUTCOME_UNKNOWN'],
     ['0.9', 'ASK_TIMED_OUT'],
   ] as const)(
-    "fails without a retry when its reply is dropped because the link's buffer is full (defaults: %s, code: %s)",
+    "fails without a retry when its reply is dropped because the link's buffer is full (defineApp defaults version: %s, code: %s)",
     async (defaults, code) => {
       const waiting: ActorRef<string>[] = []
       const Doc = actor<Get>(

@@ -72,7 +72,7 @@ describe("a test's error list (t.errors) for a reminder that sends a request to 
     ['mute', '0.10', ['ASK_TIMED_OUT']],
     ['throw', '0.10', ['HANDLER_FAILED']],
   ] as const)(
-    "omits the timeout of a dropped request under defaults: '0.10', but lists real bugs (bug: %s, defaults: %s, codes: %j)",
+    "omits a dropped request's timeout under defaults: '0.10', but lists real bugs (actor's bug: %s, defaults version: %s, error codes: %j)",
     async (flaw, defaults, codes) => {
       expect(await errorsAfterDrop(lockers(flaw, defaults))).toEqual(codes)
     },
@@ -148,7 +148,7 @@ describe('an unsupervised persistent actor under injected store faults', () => {
     ['0.10', []],
     ['0.9', ['WRITE_FAILED', 'RECOVERY_FAILED']],
   ] as const)(
-    "adds store failures to t.errors under defaults: '0.9', but not under '0.10' (defaults: %s, codes: %j)",
+    "adds store failures to t.errors under defaults: '0.9', but not under '0.10' (defaults version: %s, codes in t.errors: %j)",
     async (defaults, codes) => {
       isJammed = false
       await using t = await testApp(counters(defaults), { logger, arbiter: false })
@@ -256,35 +256,38 @@ describe('a mock HTTP server that an actor under testApp calls through a saved r
     })()
   const slow: RequestListener = (_, response) => void setTimeout(() => response.end('420'), 200)
 
-  describe.each([undefined, '0.10'] as const)('with defaults %s', (defaults) => {
-    it.each([10_000, 700])(
-      'streams its response on virtual time (clock step: %i ms)',
-      async (stepMs) => {
-        expect(await inActor(defaults, streaming, read, stepMs)).toEqual(['0123456789', 5_000])
-      },
-    )
+  describe.each([undefined, '0.10'] as const)(
+    'with the defineApp defaults version %s',
+    (defaults) => {
+      it.each([10_000, 700])(
+        'streams its response on virtual time (clock step: %i ms)',
+        async (stepMs) => {
+          expect(await inActor(defaults, streaming, read, stepMs)).toEqual(['0123456789', 5_000])
+        },
+      )
 
-    it("makes the actor's request time out if a timer in the server delays the response beyond the request's timeout", async () => {
-      expect(await inActor(defaults, slow, readOrDefault)).toEqual(['default', 100])
-    })
+      it("makes the actor's request time out if a timer in the server delays the response beyond the request's timeout", async () => {
+        expect(await inActor(defaults, slow, readOrDefault)).toEqual(['default', 100])
+      })
 
-    it('transfers large bodies without advancing virtual time, even while a timer in the server is pending', async () => {
-      const guarded: RequestListener = (sent, response) => {
-        setTimeout(() => response.destroy(), 5_000)
-        sent.resume().on('end', () => response.end('x'.repeat(3e6)))
-      }
-      const size = async (get: Get) => `${(await (await get('x'.repeat(3e6))).text()).length}`
-      expect(await inActor(defaults, guarded, size)).toEqual(['3000000', 0])
-    })
+      it('transfers large bodies without advancing virtual time, even while a timer in the server is pending', async () => {
+        const guarded: RequestListener = (sent, response) => {
+          setTimeout(() => response.destroy(), 5_000)
+          sent.resume().on('end', () => response.end('x'.repeat(3e6)))
+        }
+        const size = async (get: Get) => `${(await (await get('x'.repeat(3e6))).text()).length}`
+        expect(await inActor(defaults, guarded, size)).toEqual(['3000000', 0])
+      })
 
-    it('responds without advancing virtual time if the server cancels the timer that it started', async () => {
-      const guarded: RequestListener = (_, response) => {
-        clearTimeout(setTimeout(() => response.destroy(), 1_000))
-        response.end('420')
-      }
-      expect(await inActor(defaults, guarded, readOrDefault)).toEqual(['420', 0])
-    })
-  })
+      it('responds without advancing virtual time if the server cancels the timer that it started', async () => {
+        const guarded: RequestListener = (_, response) => {
+          clearTimeout(setTimeout(() => response.destroy(), 1_000))
+          response.end('420')
+        }
+        expect(await inActor(defaults, guarded, readOrDefault)).toEqual(['420', 0])
+      })
+    },
+  )
 
   it("uses real timers under defaults: '0.9', and responds without advancing virtual time", async () => {
     expect(await inActor('0.9', slow, readOrDefault)).toEqual(['420', 0])

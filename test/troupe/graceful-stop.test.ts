@@ -221,7 +221,7 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
     ([name]) => kind === 'sharded' || stop !== 'last leave' || !name.includes('sharded'),
   )
   it.each(places)(
-    'finishes all accepted messages, wherever they are queued, and logs no warning: %s',
+    'finishes all accepted messages, and logs no warning, when the work is waiting in %s',
     async (_, place) => {
       expect(await run(kind, stop, place)).toMatchObject({ done: IDS, warnings: [] })
     },

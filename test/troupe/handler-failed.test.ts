@@ -338,7 +338,7 @@ describe('the restart of an actor()', () => {
     ['0.10', 1],
     ['0.9', 8],
   ] as const)(
-    "happens once when eight watched children fail together, but once per child under defaults: '0.9' (defaults: %s, restarts: %d)",
+    "happens once when eight watched children fail together, but once per child under defaults: '0.9' (defaults version: %s, restarts: %d)",
     async (defaults, restarts) => {
       let starts = 0
       const Feeds = actor<Command>('feeds', () =>
@@ -378,7 +378,7 @@ describe('an actor() that has stopped permanently', () => {
     ['that has stopped itself', '0.10', stopping, 0],
     ['whose routees have stopped themselves', '0.10', Routers.pool(2, stopping), 0],
   ])(
-    'is logged as an error only if a failure caused the stop (an actor %s, defaults: %s)',
+    'logs the error "actor has stopped after a failure" only if a failure caused the stop (an actor %s, defaults version: %s)',
     async (_, defaults, behavior, lines) => {
       const error = vi.spyOn(logger as { error(fields: object, phrase: string): void }, 'error')
       const Lost = actor('lost', () => behavior)
@@ -435,7 +435,7 @@ describe('an entity() handle used as a value', () => {
     ['0.10', 0, 'paid', 1],
     ['0.9', 1, 'NOT_SERIALIZABLE', 1],
   ] as const)(
-    'is rejected in a remote message, but does not stop a local message from being delivered (defaults: %s, sender node: %d, result: %s, errors: %d)',
+    "is rejected in a remote message but delivered in a local one (defaults version: %s, sender's node index: %d, result: %s, entries in t.errors: %d)",
     async (defaults, from, result, errors) => {
       await using t = await start({ ...parts, defaults }, { nodes: 2, strict: 'all' })
       const node = t.nodes[from]

@@ -183,7 +183,7 @@ describe('a reply of undefined', () => {
     ['0.10', 1],
     ['0.9', 0],
   ] as const)(
-    "is dropped with a warning if replyTo is an ordinary actor's ref (defaults: %s, test errors: %d)",
+    "is dropped with a warning if replyTo is an ordinary actor's ref (defineApp defaults version: %s, entries in t.errors: %d)",
     async (defaults, errors) => {
       const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
       const Sink = actor<void>('sink', () => Behaviors.ignore)
@@ -200,7 +200,7 @@ describe('a reply of undefined', () => {
 })
 
 describe('the main entry point of the troupe package', () => {
-  it('re-exports Behaviors, every key factory and every consistency level as the same objects as the underlying packages', () => {
+  it('re-exports Behaviors, EntityType, key factories and consistency levels as the same objects as the underlying packages', () => {
     const replicated = Object.entries(replicatorLayer).filter(([name]) =>
       /Key$|^(read|write|keyOf|Replicate$)/.test(name),
     )
@@ -237,7 +237,7 @@ describe('the main entry point of the troupe package', () => {
     ['0.9', ['id', 'typeName', 'shard', 'epoch', 'passivate']],
     ['0.10', ['id', 'typeName', 'shard', 'epoch', 'passivate', 'data']],
   ] as const)(
-    "makes `data` an enumerable field of the EntityType context under defaults: '0.10' only (defaults: %s, fields: %j)",
+    "makes `data` an enumerable field of the EntityType context under defaults: '0.10', not '0.9' (defaults version: %s, fields: %j)",
     async (defaults, fields) => {
       const Page = EntityType.create<{ type: 'Fields'; replyTo: ActorRef<string[]> }>(
         'page',

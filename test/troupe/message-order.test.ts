@@ -118,7 +118,7 @@ async function reordered(kind: string, defaults: '0.9' | undefined): Promise<str
 describe.each(['local', 'sharded', 'singleton', 'stored', 'pipelined'])(
   'message ordering at a %s actor',
   (kind) => {
-    it("is preserved between any two ways of delivering a message, from local and remote senders, under defaults: '0.9'", async () => {
+    it("is preserved across tells, message adapters, ask replies and Terminated, from local and remote senders, under defaults: '0.9'", async () => {
       expect(await reordered(kind, '0.9')).toEqual([])
     })
 

@@ -56,7 +56,7 @@ const Office = actor('office', () => purse('office'), { singleton: true })
 const app = defineApp({ name: 'bank', entities: { purse: Purses }, actors: [Office] })
 const KINDS = ['durable', 'events', 'pipelined']
 
-it('inspect shows the state of each kind of persistent actor, including after a restart and a delete', async () => {
+it('inspect shows the state of DurableState and EventSourced actors, including after a restart and a delete', async () => {
   await using t = await testApp(app, { nodes: 1 })
   const ids = [...KINDS, 'wrapped']
   const expectAfter = async (type: Command['type'], isStored: boolean, state: string) => {

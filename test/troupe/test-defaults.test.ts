@@ -17,7 +17,7 @@ describe('the cluster arbiter in tests', () => {
     [{ settings: { cluster: { seeds: [] } } }, {}, false],
     [{ settings: { cluster: { seeds: [] } } }, { arbiter: true }, true],
   ])(
-    'is on by default under testApp if the app sets `defaults`, unless downing or seeds are set (app: %j, options: %j, on: %s)',
+    'is on by default under testApp if the app sets `defaults`, unless downing, failure detection or seeds are configured (app: %j, options: %j, on: %s)',
     async (app, options, isOn) => {
       await using t = await testApp(defineApp({ ...base, ...app }), { nodes: 1, ...options })
       expect(t.nodes[0].cluster.settings.arbiter !== undefined).toBe(isOn)

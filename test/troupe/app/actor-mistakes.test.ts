@@ -52,8 +52,8 @@ beforeEach(() => {
   return () => spy.mockRestore()
 })
 
-describe('testApp', () => {
-  it('prints an unsupervised exception once per actor type', async () => {
+describe('the test harness (testApp and simulateApp)', () => {
+  it("prints an actor's exception once per actor type, but not for a supervised actor or a child that its parent watches", async () => {
     await using t = await testApp(app, { nodes: 1, strict: true })
     for (const id of ['1', '2']) {
       t.client.gauge(id).tell({ type: 'Fail' })
@@ -81,7 +81,7 @@ describe('testApp', () => {
     ['a function', () => 1],
     ['a 5 MB string', 'x'.repeat(5e6)],
   ])(
-    'reports an unserializable message even if it is delivered on the same node: a message that contains %s',
+    'reports an unserializable message to a sharded actor or singleton even on the same node: a message that contains %s',
     async (_, extra) => {
       await using t = await testApp(app, { nodes: 1, strict: 'all' })
       const [a] = t.nodes
@@ -129,7 +129,7 @@ describe('testApp', () => {
     ])
   })
 
-  it('passivates an idle behavior when virtual time passes the idle timeout, and not earlier', async () => {
+  it('passivates an idle sharded actor when virtual time passes the idle timeout, and not earlier', async () => {
     await using t = await testApp(app, { nodes: 1 })
     const counts = []
     for (const pause of ['2m', '119s', '151s', '1d'] as const) {

@@ -32,8 +32,8 @@ const app = defineApp({
   actors: [Local, Single],
 })
 
-describe('actor()', () => {
-  it('runs one instance on each node by default, and one instance in the whole cluster with singleton: true', async () => {
+describe('the app runtime', () => {
+  it('runs one instance of an actor() on each node by default, and one in the whole cluster with singleton: true', async () => {
     await using t = await testApp(app)
     const replies = []
     for (const definition of [Local, Single])
@@ -47,7 +47,7 @@ describe('actor()', () => {
     [{ bufferSize: 10 }, 'bufferSize of actor jobs applies only to a singleton'],
     [{ singleton: true, stopTimeoutMs: -1 }, 'must be a whole number from 0 to 3600000, got -1'],
     [{ singleton: true, bufferSize: Infinity }, 'from 0 to 1000000, got Infinity'],
-  ])('rejects invalid options: %j', (options, text) => {
+  ])('rejects invalid actor() options: %j', (options, text) => {
     expect(() => actor('jobs', () => Behaviors.empty, options)).toThrow(text)
   })
 
@@ -82,7 +82,7 @@ describe('actor()', () => {
     },
   )
 
-  it('increases the restart backoff only for consecutive failures', async () => {
+  it("increases an actor's restart backoff only for consecutive failures", async () => {
     await using t = await testApp(app, { nodes: 1, logger: new CapturedLogs().logger })
     const ref = refOf(t.nodes[0], Local)
     async function timeOfFailures(between: () => void) {
@@ -96,7 +96,7 @@ describe('actor()', () => {
     expect(await timeOfFailures(() => {})).toBeGreaterThan(6_000)
   })
 
-  it('rejects a request with MAILBOX_FULL beyond mailboxCapacity, and logs a warning when a shutdown drops queued messages', async () => {
+  it("rejects a request with MAILBOX_FULL beyond an actor's mailboxCapacity, and warns when a shutdown drops queued messages", async () => {
     const hanging = Behaviors.receive<Command>(() => new Promise(() => {}))
     const Slow = actor('slow', () => hanging, { mailboxCapacity: 2 })
     const logs = new CapturedLogs()
@@ -229,7 +229,7 @@ describe('actor()', () => {
     ['needs a synchronous function', () => actor('x', Behaviors.ignore as never)],
     ['Behaviors.withResource', () => actor('x', (async () => {}) as never)],
     ['singelton', () => actor('x', () => Behaviors.ignore, { singelton: true } as never)],
-  ])('rejects an invalid definition with an explanatory error: %s', (message, define) => {
+  ])('rejects an invalid actor definition with an explanatory error: %s', (message, define) => {
     expect(define).toThrow(message)
   })
 })

@@ -40,9 +40,9 @@ function loseZone(t: Harness) {
   t.store.cutOff(['b', 'c'])
 }
 
-describe('a node that is cut off from the cluster', () => {
+describe('writes and readiness during a partition', () => {
   it(
-    'gets timeouts for majority reads and writes if the cluster has an arbiter, but confirms writes that need fewer replicas',
+    'with an arbiter, a cut-off node fails majority reads and writes, but confirms writes that need fewer replicas',
     { tags: 'long' },
     async () => {
       const lines: string[] = []
@@ -72,7 +72,7 @@ describe('a node that is cut off from the cluster', () => {
     },
   )
 
-  it('confirms a pending majority write once the partition heals, even while the store is still down', async () => {
+  it('a pending majority write is confirmed once the partition heals, even while the store is still down', async () => {
     const lines: string[] = []
     const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
     await using t = await testApp(app, { arbiter: true, logger })
@@ -101,7 +101,7 @@ describe('a node that is cut off from the cluster', () => {
     [{}, 200],
     [{ readyWhenCutOff: false }, 503],
   ])(
-    'passes the readiness probe until its node lease ends, after which readyWhenCutOff decides the result (settings: %j, status: %i)',
+    'a cut-off node is ready until its node lease ends, and then readyWhenCutOff decides (app settings: %j, HTTP status: %i)',
     async (given, status) => {
       await using t = await testApp(appWith(given), { arbiter: true })
       const probe = async () => {
@@ -121,13 +121,13 @@ describe('a node that is cut off from the cluster', () => {
     },
   )
 
-  it('fails a write to a durable key with StoreFailure, even with writeLocal', async () => {
+  it('a node that is cut off from the store fails a write to a durable key with StoreFailure, even with writeLocal', async () => {
     await using t = await testApp(app, { arbiter: true })
     loseZone(t)
     expect(await write(t, 1, writeLocal, Stored)).toBe('StoreFailure')
   })
 
-  it('still confirms a majority write if the cluster uses downing instead of an arbiter', async () => {
+  it('without an arbiter, a node on the majority side confirms a majority write although it cannot reach the store', async () => {
     await using t = await testApp(app)
     loseZone(t)
     await t.clock.advance('3s')

@@ -80,7 +80,7 @@ async function start(options: { keepsFailures?: boolean } = {}) {
   return { t, keys, callAsUser, warnings, runs: () => runs, [Symbol.asyncDispose]: () => t.stop() }
 }
 
-describe("an end user's call that is repeated with the same call id", () => {
+describe("an end user's repeated call", () => {
   it.each([
     'pay',
     'payOnly',
@@ -92,7 +92,7 @@ describe("an end user's call that is repeated with the same call id", () => {
     'failAfterTopUp',
     'hangAfterTopUp',
   ] as const)(
-    'sees the same self.callId five minutes later, so an external side effect that is keyed by self.callId happens once (method: %s)',
+    'with the same call id five minutes later, does not rerun the method or nested call that read self.callId (method: %s)',
     async (method) => {
       await using s = await start()
       await s.callAsUser(method)
@@ -104,7 +104,7 @@ describe("an end user's call that is repeated with the same call id", () => {
     },
   )
 
-  it('sees the same self.callId if the call has an idempotency key, so an external side effect that is keyed by self.callId happens once', async () => {
+  it('with the same idempotency key, does not rerun a method that read self.callId but changed no state', async () => {
     await using s = await start()
 
     for (const _ of [1, 2]) await s.callAsUser('payOnly', 'key')
@@ -112,7 +112,7 @@ describe("an end user's call that is repeated with the same call id", () => {
     expect(s.keys).toHaveLength(1)
   })
 
-  it('is not run again five minutes later if it changed an entity through two levels of nested calls', async () => {
+  it('with the same call id five minutes later, does not rerun a method that changed an entity through two levels of nested calls', async () => {
     await using s = await start()
     await s.callAsUser('addFarAway')
     await s.t.clock.advance('5m')
@@ -121,7 +121,7 @@ describe("an end user's call that is repeated with the same call id", () => {
   })
 
   it.each(['plain', 'look'] as const)(
-    'runs again five minutes later if the method neither read self.callId nor changed another entity (method: %s)',
+    'with the same call id five minutes later, reruns a method that neither read self.callId nor changed another entity (method: %s)',
     async (method) => {
       await using s = await start()
       await s.callAsUser(method)
@@ -155,7 +155,7 @@ describe('a call with an idempotency key that fails after its nested call has ch
     [false, 2, 0],
     [undefined, 2, 1],
   ])(
-    'runs again when it is repeated, unless keepsFailures is true (keepsFailures: %s, runs: %i, warnings: %i)',
+    'runs again when it is repeated, unless keepsFailures is true (keepsFailures: %s, runs of the method: %i, warning logged: %i)',
     async (keepsFailures, runs, warnings) => {
       await using s = await start(keepsFailures === undefined ? {} : { keepsFailures })
       const call = () =>
@@ -174,7 +174,7 @@ describe('a call with an idempotency key that fails after its nested call has ch
     },
   )
 
-  it('causes a warning that suggests keepsFailures, once for each method', async () => {
+  it('causes only one warning that suggests keepsFailures, even if the method fails again with another key', async () => {
     await using s = await start()
     await s.callAsUser('failAfterLook', 'a')
     await s.callAsUser('failAfterAdd')

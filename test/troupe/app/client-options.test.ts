@@ -19,7 +19,7 @@ const deck = entity('deck', {
 })
 const app = defineApp({ name: 'cards', entities: { card, deck } })
 
-it('list, stream and find honor their timeout and signal options while the store is slow', async () => {
+it('list() and stream() honor their timeout while the store is slow, and find() rejects if its signal is aborted', async () => {
   const inner = memoryStore()
   let isSlow = false
   const slowly = async <T>(read: Promise<T>) => (isSlow && (await sleep(2_000)), read)

@@ -187,7 +187,7 @@ it('a call is retried when a collection read fails in the store, even if the met
   await t.clock.advance('1s')
 })
 
-it('calls that add collection or stream rows wait while any cluster member might be running release 0.2.0, but other calls proceed', async () => {
+it('calls that add collection or stream rows wait until every cluster member is known to support rows, but other calls proceed', async () => {
   const { logger, phrases } = complaints()
   const { store, contentOf } = watchedStore()
   await using t = await testApp(app, { store, logger, nodes: 1 })

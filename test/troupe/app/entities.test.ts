@@ -345,7 +345,7 @@ describe('an idempotency key', () => {
   })
 
   it(
-    "does not make the entity's later writes larger, and still deduplicates after receipts are compacted and the node restarts",
+    'leaves almost all later writes of the entity small, and still deduplicates after receipts are compacted and the node restarts',
     { tags: 'long' },
     async () => {
       const { store, writes } = ownStore()
@@ -369,7 +369,7 @@ describe('an idempotency key', () => {
 })
 
 describe('calls and sends between entities', () => {
-  it('fail with CALL_CYCLE when they form a cycle, and the error shows the call chain', async () => {
+  it('nested calls that form a cycle fail with CALL_CYCLE, and the error shows the call chain', async () => {
     await using t = await testApp(app)
     await expect(t.client.box('a').relay(['b', 'a'])).rejects.toMatchObject({
       code: 'CALL_CYCLE',
@@ -377,7 +377,7 @@ describe('calls and sends between entities', () => {
     })
   })
 
-  it('are applied once when the calling method is rerun after a failed write', async () => {
+  it('nested calls are applied once when the calling method is rerun after a failed write', async () => {
     let failures = 1
     const { store } = ownStore(
       ({ id }) => id === 'box|a' && failures-- > 0 && Promise.reject(new Error('lost')),
@@ -388,7 +388,7 @@ describe('calls and sends between entities', () => {
   })
 
   it(
-    'complete even when two entities call each other at the same time from independent calls',
+    'two independent calls complete even if their two entities call each other at the same time',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -400,7 +400,7 @@ describe('calls and sends between entities', () => {
   )
 
   it(
-    'deliver queued sends in order once a failing target recovers, and meanwhile deliver sends to other targets',
+    'queued sends arrive in order once a failing target recovers, and meanwhile sends to other targets are delivered',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -422,7 +422,7 @@ describe('calls and sends between entities', () => {
     },
   )
 
-  it('fail with OUTBOX_FULL when one method makes more than 10,000 sends', async () => {
+  it('a method that makes more than 10,000 sends fails with OUTBOX_FULL', async () => {
     await using t = await testApp(app)
     await expect(t.client.box('a').forward('b', Array(10_001).fill(0))).rejects.toMatchObject({
       code: 'OUTBOX_FULL',

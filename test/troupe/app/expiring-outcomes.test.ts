@@ -80,7 +80,7 @@ const booksOf = async (t: Awaited<ReturnType<typeof shopApp>>) => ({
 })
 
 it.each(['shop', 'agent'] as const)(
-  'a task that keeps retrying a failed call with an idempotency key gets the stored failure for a day, and then the call runs again (%s)',
+  'a task that retries a failed call with an idempotency key gets the stored failure for a day, and then the call runs again (entity: %s)',
   { tags: 'long' },
   async (name) => {
     await using t = await shopApp()
@@ -93,7 +93,7 @@ it.each(['shop', 'agent'] as const)(
 )
 
 it.each(['shop', 'agent'] as const)(
-  'if a failed call with an idempotency key is retried every minute, it runs again exactly once after its stored failure expires (%s)',
+  'a failed call with an idempotency key that is retried every minute runs again once, after its stored failure expires (entity: %s)',
   async (name) => {
     await using t = await shopApp()
     const buy = () =>

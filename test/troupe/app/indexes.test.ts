@@ -117,7 +117,7 @@ describe('a new index', () => {
     [NaN, /is NaN.*under defaults$/],
     [null, /or a Date$/],
   ])(
-    'rejects an invalid key part with INVALID_KEY, and suggests the `defaults` option if the part is undefined or NaN, but not null (part: %s)',
+    "rejects an invalid key part with INVALID_KEY, and suggests the entity's `defaults` option for undefined or NaN, but not null (part: %s)",
     async (part, message) => {
       await using t = await testApp(indexed, { nodes: 1 })
       await expect(t.client.item('a').set(part as number)).rejects.toMatchObject({

@@ -306,7 +306,7 @@ describe('a WebSocket session', () => {
     expect(paused()).toEqual([false, false, false])
   })
 
-  it("rejects arguments that are slow to decode, and limits the total size of a user's watch arguments", async () => {
+  it("rejects a bigint argument of more than 1,000 digits, and limits the total size of a user's watch arguments", async () => {
     await using s = await start()
     const peer = s.connect('ann')
     await s.advance(1)

@@ -58,7 +58,7 @@ it.each([
   ['Get', 'ab', []],
   ['ChangeAndWrite', 'ab', []],
 ])(
-  "testApp reports DurableState misuse under strict: 'warnings', but not under strict: 'all' (command: %s, ids: %s, warnings: %s)",
+  "testApp reports DurableState misuse under strict: 'warnings', not under 'all' (command: %s, one-letter entity ids: %s, expected warnings: %s)",
   async (type, ids, warnings) => {
     for (const strict of ['all', 'warnings'] as const) {
       expect(printed).toEqual([])
@@ -71,7 +71,7 @@ it.each([
 )
 
 it.each(['tags', 'lists'])(
-  'testApp prints a warning when an update function returns a different CRDT instance than it was given (key: %s)',
+  'testApp prints a warning when an update function returns a different CRDT instance than it was given (CRDT key name: %s)',
   async (key) => {
     await using t = await testApp(app, { nodes: 1 })
     const { data } = t.nodes[0]
@@ -94,7 +94,7 @@ it.each([
   ['Forget', 'each path of the handler replies'],
   ['Unknown', 'add a handler'],
 ])(
-  "a request's timeout error suggests how to fix the missing reply (message: %s, advice: %s)",
+  "a request's timeout error suggests how to fix the missing reply (message type: %s, advice: %s)",
   async (type, advice) => {
     await using t = await testApp(app, { nodes: 1 })
     await expect(request(refOf(t.nodes[0], Desk), { type })).rejects.toThrow(advice)

@@ -190,7 +190,7 @@ describe("a node's entity memory management", () => {
 
 describe("a node's memory budget for queued calls (waitingBytesMax)", () => {
   it(
-    'refuses external requests to the busiest entity first, and all external requests once it is full, but admits internal calls',
+    'refuses external requests to the busiest entity first, and other external requests once it is full, but admits internal calls',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000 })
@@ -215,7 +215,7 @@ describe("a node's memory budget for queued calls (waitingBytesMax)", () => {
     },
   )
 
-  it("identifies the entity with the most queued bytes, even when that entity's oldest call is small", async () => {
+  it("refuses requests to the entity with the most queued bytes, even when that entity's oldest call is small", async () => {
     await using app = await start({ waitingBytesMax: 1_000_000 })
     const { t, node } = app
     const call = (id: string, args: unknown[]) =>

@@ -87,7 +87,7 @@ afterEach(() => void vi.restoreAllMocks())
 describe.each([{}, { version: 2, indexVersion: 1 }])(
   'a release that adds `defaults` to an entity type (options: %o)',
   (options) => {
-    it('applies the defaults to stored states and rows on every kind of read, and writes nothing for a query, a find or a stream read', async () => {
+    it('applies the defaults to stored states and rows that are read, and writes nothing for a query, a find or a stream read', async () => {
       await using t = await withBoards()
       const { board } = await t.deploy(second(options))
       const before = await t.stored('a')
@@ -259,7 +259,7 @@ describe("testApp's deploy", () => {
     [13_000, ['start', 'returned after abort', 'disposed', 'start']],
     [1e9, ['start', 'disposed', 'start']],
   ])(
-    "waits a limited time for a running task, and starts no further task until the old release's dependencies are disposed (task: %d ms)",
+    'waits a limited time for a running task, and starts no further task until the old dependencies are disposed (task duration: %d ms)',
     async (ms, expected) => {
       const events: string[] = []
       const job = entity('job', {

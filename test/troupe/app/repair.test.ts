@@ -308,7 +308,7 @@ it('the repair action Purge erases an entity and fails its running call, and a d
   expect((await app.inspect('user', 'u')).state).toMatchObject({ name: 'Bob' })
 })
 
-it('the repair action Drop is refused and changes nothing while any cluster member might be running release 0.2.0', async () => {
+it('the repair action Drop changes nothing, and its error mentions release 0.2.0, while the cluster lacks the EntityRows feature', async () => {
   await using app = await testApp(appOf(), { cluster: { disabledFeatures: ['EntityRows'] } })
   const { work, change } = toolsOf(app)
   await app.client.user('u').plan('fail', 86_400_000)

@@ -51,19 +51,23 @@ const app = defineApp({ name: 'shop', entities: { shop, inbox } })
 const keys = (count: number) => range(count).map(String)
 const NOTHING_LEFT = { revision: 0, format: undefined, others: 0, text: '' }
 
-describe('the store traffic of an entity call', () => {
-  it('does not grow with the number of pending sends', { tags: 'long' }, async () => {
-    const bytesFor = async (calls: number) => {
-      const { store, counts } = watchedStore()
-      await using t = await testApp(app, { store, nodes: 1 })
-      for (let i = 0; i < calls; i++) await t.client.shop('a').post(1)
-      return counts.bytesWritten
-    }
-    expect(await bytesFor(1_000)).toBeLessThan(10 * (await bytesFor(100)))
-  })
+describe('the store traffic of entity calls', () => {
+  it(
+    'the average bytes written per call do not grow with the number of pending sends',
+    { tags: 'long' },
+    async () => {
+      const bytesFor = async (calls: number) => {
+        const { store, counts } = watchedStore()
+        await using t = await testApp(app, { store, nodes: 1 })
+        for (let i = 0; i < calls; i++) await t.client.shop('a').post(1)
+        return counts.bytesWritten
+      }
+      expect(await bytesFor(1_000)).toBeLessThan(10 * (await bytesFor(100)))
+    },
+  )
 
   it(
-    'stays small on a newly loaded entity that has 9,000 reminders, 9,000 pending sends and 100 large stored results',
+    'a call reads under 300 kB and writes under 2 kB on a newly loaded entity with 9,000 reminders, 9,000 sends and 100 large results',
     { tags: 'long' },
     async () => {
       const { store, counts } = watchedStore()
@@ -126,7 +130,7 @@ describe('an entity that stores its call results, sends or reminders in separate
     },
   )
 
-  it('keeps the large results of concurrent calls out of its main record', async () => {
+  it('keeps its main record below 300 kB during 100 concurrent calls that each return 100 kB', async () => {
     let largest = 0
     const { store } = watchedStore(
       ({ state }) => (largest = Math.max(largest, state?.bytes.length ?? 0)),
@@ -189,7 +193,7 @@ describe('an entity that stores its call results, sends or reminders in separate
 })
 
 describe('store cleanup', () => {
-  it('stores nothing for an entity that was only read', async () => {
+  it('leaves nothing in the store for an entity that was only read', async () => {
     const { store, inner, counts } = watchedStore()
     await using t = await testApp(app, { store })
     await t.client.shop('typo').rung()
@@ -243,7 +247,7 @@ describe('store cleanup', () => {
     },
   )
 
-  it('rejects a delayed write that arrives after its entity was removed', async () => {
+  it('does not let a delayed write recreate an entity that was deleted 25 hours earlier', async () => {
     let delayed: Write | undefined
     const { store, inner, contentOf } = watchedStore((write) => {
       if (delayed !== undefined) return

@@ -105,7 +105,7 @@ it('settled() waits for the stored work of entities that are not loaded', async 
   ])
 })
 
-it('settled() waits for all pending work under random faults in simulateApp', async () => {
+it('settled() waits for a chain of a reminder, a task and sends under random faults in simulateApp', async () => {
   await simulateApp(app, { seeds: 2, logger }, async (t) => {
     const faults = t.faults({ duration: '20s' })
     await t.client.job('a', { timeout: '10m' }).chain(10_000)

@@ -120,7 +120,7 @@ describe.each(['topic', 'key', 'prefix', 'service'] as const)(
   "a sharded actor's ref subscribed to a %s",
   { tags: 'long' },
   (subject) => {
-    it('receives each change once across a passivation and a shard move, and none after unsubscribing', async () => {
+    it('keeps receiving changes across a passivation and a shard move, and receives none after unsubscribing', async () => {
       await using run = await start(subject)
       await run.publish()
       await run.tell('Passivate')

@@ -152,7 +152,7 @@ describe('a browser client whose token changes', () => {
     ])
   })
 
-  test("never uses the next user's token for a call that the previous user made before the client first connected", async ({
+  test("does not use the next user's token for a call that the previous user made before the client first connected", async ({
     open,
     orders,
   }) => {
@@ -234,7 +234,7 @@ describe('a browser client whose token changes', () => {
   })
 })
 
-describe('a browser client with a stale or missing token', () => {
+describe('a browser client with a token function', () => {
   for (const stale of ['expired', 'unreadable'])
     test(`uses the new token when an ${stale} token is replaced at page load`, async ({
       open,

@@ -121,7 +121,7 @@ describe('expectSteady over many simulated days', { tags: 'long', timeout: 180_0
   })
 
   it.each([[['heap']], [[]]])(
-    'detects leaking child actors even though each deploy stops them (allow: %j)',
+    'detects leaking child actors even though each deploy stops them (metrics ignored through `allow`: %j)',
     async (allow) => {
       const check = withActor((context) => () => context.spawn(Behaviors.empty))
 

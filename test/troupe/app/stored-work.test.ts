@@ -216,7 +216,7 @@ describe('a node', () => {
     expect(await t.inspect('job', 'busy')).toMatchObject({ state: { isClosed: true } })
   })
 
-  it('rejects a workConcurrency below 1', () => {
+  it('cannot be given a workConcurrency of 0, because defineApp throws', () => {
     expect(() => defineApp({ ...app, workConcurrency: 0 })).toThrow('workConcurrency')
   })
 

@@ -284,7 +284,7 @@ describe('task.commit', () => {
     expect([await commit, await t.a.get()]).toEqual(['CALL_ENDED', []])
   })
 
-  it('runs after a reminder that became due before the commit was queued', async () => {
+  it('runs after a reminder that became due earlier, and fails with CALL_ENDED if that reminder cancels the task', async () => {
     await using t = await running()
     await t.a.expire(100)
     const call = t.a.wait(300)

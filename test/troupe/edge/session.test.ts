@@ -64,8 +64,8 @@ async function rawSession(
   return { seen, send, session }
 }
 
-describe("the server side of an edge client's session", () => {
-  it('uses the fixed frame encoding of protocol version 1', () => {
+describe('the server side of the edge protocol', () => {
+  it('expects client frames in the fixed encoding of protocol version 1', () => {
     expect(
       [hello, openWrite(), write(300), openRead].map((each) =>
         Buffer.from(encode(toNode, each)).toString('hex'),

@@ -56,12 +56,12 @@ afterEach(() => {
 describe('the overtake fault of exploreApp', () => {
   const options = { ...one, faults: ['overtake'], messages: { type: 'A' } } as const
 
-  it("lets one to four messages from another sender overtake a held message, and preserves each sender's order", async () => {
+  it("holds back a message until one to four messages from another sender have overtaken it, and preserves each sender's order", async () => {
     const results = await resultsOf(app, options, (t) => write(t, 'AB', '12345'))
     expect(results).toEqual(['AB12345', '1AB2345', '12AB345', '123AB45', '1234AB5'])
   })
 
-  it('includes a run in which the held message is only delayed, so adding the delay fault causes no extra run', async () => {
+  it('needs only two faulty runs for a message that one other message can overtake, even if the delay fault is also enabled', async () => {
     const both = { ...options, faults: ['delay', 'overtake'] } as const
     expect(await resultsOf(app, both, (t) => write(t, 'A', '1'))).toEqual(['A1', '1A', '1A'])
   })
@@ -84,7 +84,7 @@ describe('the overtake fault of exploreApp', () => {
     await expect(exploreApp(app, { ...all, only: error.id }, scenario)).rejects.toThrow(race)
   })
 
-  it('is reported as a delay when no other message overtook the held message', async () => {
+  it('is reported as a delay if no other message arrived while it held a message back', async () => {
     const exploring = exploreApp(app, { ...options, delayMs: 5_000 }, async (t) => {
       expect(await write(t, 'A')).toBe('A')
     })
@@ -234,17 +234,17 @@ it(
   },
 )
 
-describe('the depth option of exploreApp', () => {
+describe('the depth option and run selection of exploreApp', () => {
   const options = { ...one, faults: ['lose'], depth: 2 } as const
   const scenario = async (t: ClusterHarness) => void (await write(t, 'ABC'))
 
-  it('makes exploreApp try every pair of faults after it has tried the single faults', async () => {
+  it('with depth: 2, exploreApp tries every pair of faults after it has tried the single faults', async () => {
     const results = await resultsOf(app, options, (t) => write(t, 'ABC'))
     expect(results.slice(0, 4)).toEqual(['ABC', 'BC', 'AC', 'AB'])
     expect(results.slice(4).sort()).toEqual(['A', 'B', 'C'])
   })
 
-  it("adds the field `untried` to exploreApp's result, which counts the fault pairs skipped because of runsMax", async () => {
+  it("with depth: 2, exploreApp's result has the field `untried`, which counts the fault pairs skipped because of runsMax", async () => {
     expect(await exploreApp(app, { ...options, runsMax: 4 }, scenario)).toEqual({
       runs: 4,
       untried: 2,
@@ -252,7 +252,7 @@ describe('the depth option of exploreApp', () => {
     expect(await exploreApp(app, { ...one, faults: ['lose'] }, scenario)).toStrictEqual({ runs: 3 })
   })
 
-  it('makes exploreApp report both faults of a failing pair, and the reported id reproduces the failure', async () => {
+  it('with depth: 2, exploreApp reports both faults of a failing pair, and the reported id reproduces the failure', async () => {
     const failing = async (t: ClusterHarness) => expect(await write(t, 'ABC')).not.toBe('B')
     const error = await exploreApp(app, options, failing).catch((thrown) => thrown)
     const both = 'lost A from pen/0 to book/x; then lost C from pen/0 to book/x'
@@ -268,12 +268,9 @@ describe('the depth option of exploreApp', () => {
     [{ only: 'lose-2+lose-2' }, 'no run "lose-2+lose-2"'],
     [{ only: 'lose-2+lose-3+lose-4' }, 'no run "lose-2+lose-3+lose-4"'],
     [{ faults: 'all', only: 'overtake-2.5' }, 'no run "overtake-2.5"'],
-  ])(
-    'makes exploreApp reject an invalid depth, fault list or run id: %j',
-    async (wrong, message) => {
-      await expect(exploreApp(app, { ...options, ...wrong }, scenario)).rejects.toThrow(message)
-    },
-  )
+  ])('exploreApp rejects an invalid depth, fault list or run id: %j', async (wrong, message) => {
+    await expect(exploreApp(app, { ...options, ...wrong }, scenario)).rejects.toThrow(message)
+  })
 })
 
 it.each([
@@ -295,7 +292,7 @@ it.each([
 )
 
 it.each(['delay', 'overtake'] as const)(
-  "exploreApp's failure report explains that the retry of a delayed call can arrive before the original (fault: %s)",
+  "exploreApp's failure report explains that the retry of a delayed call can arrive before the first attempt (fault: %s)",
   async (fault) => {
     const ledger = entity('ledger', { state: 0, methods: { add: (self) => ++self.state } })
     const Clerk = actor<'Go'>('clerk', () =>

@@ -192,7 +192,7 @@ describe('the deepDeps option of exploreApp', () => {
     },
   )
 
-  it('returns the correct result when a dependency returns a native promise that has an extra property', async () => {
+  it('preserves the result when a dependency returns a native promise that has an extra property', async () => {
     const get = () => Object.assign(Promise.resolve(1), { cancel() {} })
     const use = async ({ api }: Deps) => expect(await api.get()).toBe(1)
 
@@ -226,7 +226,10 @@ describe('the deepDeps option of exploreApp', () => {
   it.each([
     [{ deepDeps: 'yes' }, "deepDeps must be true or false, got 'yes'"],
     [{ deepDeps: true, faults: 'all', randomRuns: undefined }, 'add randomRuns'],
-  ])('rejects invalid options: %j', async (options, text) => {
-    await expect(warningsOf({}, () => {}, options)).rejects.toThrow(text)
-  })
+  ])(
+    'is rejected if it is not a boolean, or if randomRuns is not set: %j',
+    async (options, text) => {
+      await expect(warningsOf({}, () => {}, options)).rejects.toThrow(text)
+    },
+  )
 })
