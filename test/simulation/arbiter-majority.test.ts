@@ -67,7 +67,7 @@ async function started({ cluster, clock, random: randomFor }: Simulation) {
 }
 
 simulation(
-  'no confirmed majority write is lost when some nodes are cut off from both their peers and the store',
+  'when nodes are cut off from their peers and the store, confirmed majority writes survive (none is issued in the first 1.5 s)',
   { ...FIVE, seeds: seeds(16) },
   async (world) => {
     const { t, names, random, load, check, doubt } = await started(world)

@@ -107,7 +107,7 @@ describe('an HTTP server registered with closeWithSystem', () => {
   it.each<[string, (system: ActorSystem<never>) => Promise<void>]>([
     ['SIGINT', (system) => system.terminate('SIGINT')],
     [
-      'the cluster has downed the node',
+      'a call to coordinatedShutdown.fail',
       (system) => system.coordinatedShutdown.fail('downed by the cluster'),
     ],
   ])('closes without waiting for drainMs after %s', async (_, end) => {

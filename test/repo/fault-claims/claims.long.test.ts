@@ -360,7 +360,7 @@ describe('the code in the guides', async () => {
 
   const tasks = await manualApp('tasks', 'page < 60')
   survives(
-    'the task in tasks.md renders each page once',
+    'the task in tasks.md ends with exactly 60 pages committed',
     tasks.app,
     {},
     async (t: Untyped, faults) => {

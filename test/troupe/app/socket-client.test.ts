@@ -39,7 +39,7 @@ const outcome = (call: Promise<unknown>): Promise<string> =>
 
 describe.each([
   ['a current node', false],
-  ['a node on release 0.3.0', true],
+  ['a node that simulates release 0.3.0', true],
 ])('a browser client whose token changes (connected to %s)', (_, hasOldNode) => {
   test("makes later calls as the new user, and ends the previous user's watch with UNAUTHENTICATED", async ({
     open,
