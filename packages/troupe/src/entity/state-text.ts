@@ -51,7 +51,6 @@ function* partsOf(
   yield `${separator === ' ' ? '' : ' '}${isList ? ']' : '}'}`
 }
 
-/** Checks whether to leave a value's formatting to `util.inspect`, as for dates and actor refs. */
 function isOpaque(value: object): boolean {
   return inspect.custom in value || value instanceof Date || ArrayBuffer.isView(value)
 }

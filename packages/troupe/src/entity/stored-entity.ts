@@ -37,9 +37,9 @@ export interface Owner {
   /** Reports that the store has seen a newer owner. */
   fenced(newerEpoch: number): void
   plan(): void
-  /** Reschedules sends after they change or the entity is discarded. */
+  /** Starts the entity's due sends. If the entity was discarded, aborts its in-flight sends. */
   planSends(entity: StoredEntity): void
-  /** Reschedules tasks after they change or the entity is discarded. */
+  /** Starts due task attempts, and ends attempts that can no longer commit. */
   planTasks(entity: StoredEntity): void
 }
 
@@ -74,13 +74,13 @@ export class StoredEntity {
   readonly record: LoadedRecord
   readonly stateCache: StateCache
   isErasing = false
-  /** Set while an async method or reminder runs. */
+  /** Set while an async method, reminder or task commit runs. */
   running: Running | undefined
   /** Why this object was discarded, after which it must not be used. */
   failure: Reply | undefined
   /**
-   * Whether an unconfirmed write from an earlier load may still reach the store. This object's first write fences it
-   * off.
+   * Whether an unconfirmed write from an earlier load may still reach the store. Cleared by this load's first
+   * successful write.
    */
   #isFencing = false
   #isUnanswered = false
@@ -129,7 +129,7 @@ export class StoredEntity {
     this.#generation = generation
   }
 
-  /** The durable state, or undefined while an earlier unconfirmed write may land. */
+  /** The durable state, or undefined while an unconfirmed write from an earlier load may still be applied. */
   get committed(): Committed | undefined {
     return this.#isFencing ? undefined : this.record.committed
   }
@@ -209,7 +209,7 @@ export class StoredEntity {
     if (this.failure === undefined) rows.scanned(page, page.length < PAGE)
   }
 
-  /** Reads up to `limit` rows. Returns none if the read fails. */
+  /** Reads up to `limit` rows. Returns `[]` if the read fails. */
   async firstRows(
     range: KeyRange,
     limit: number,
@@ -244,8 +244,8 @@ export class StoredEntity {
   }
 
   /**
-   * Reads a page of reminders, or joins a read in progress. That read may be for another page, so callers must check
-   * again afterward.
+   * Reads a page of reminders, or joins a read in progress. That read may be for another page, so callers must recheck
+   * which page is missing.
    */
   readReminderPage(page: Page): Promise<unknown> {
     const { persistence } = this.owner.environment
@@ -407,7 +407,6 @@ export async function* rowPages(
   }
 }
 
-/** A page of the index of reminders or task runs, and the rows that it points to. */
 type IndexPage = [index: readonly Row[], values: readonly (Uint8Array | undefined)[]]
 
 export async function readIndexPage(
@@ -428,7 +427,7 @@ export function groupOf({ definition, shard }: Owner): string {
 export function storeFailure(error: unknown): Reply {
   if (error instanceof TroupeError) return toFailure(error)
   const { cause } = error as Error
-  // The store rejects this id, so no retry can load it.
+  // The store rejects this id, so a retry cannot help.
   if (cause instanceof PersistenceError && cause.code === 'INVALID_ID')
     return toFailure(new TroupeError('INVALID_ENTITY_ID', cause.message))
   return { type: 'Retry', reason: reasonOf(error) + (cause ? `: ${reasonOf(cause)}` : '') }

@@ -45,7 +45,10 @@ export class Transaction implements Self<unknown> {
   readonly #entity: StoredEntity
   readonly #cause: Cause
   readonly #chain: readonly string[] | undefined
-  /** Whether this work may have run before. If so, its nested calls may be repeats, and may have crashed a node. */
+  /**
+   * Whether this work may have run before. If so, its nested calls are marked as retries, so that their targets check
+   * for earlier crashes.
+   */
   readonly #isRerun: boolean
   readonly #recording: Recording | undefined
   #draft: unknown = UNREAD
@@ -69,7 +72,7 @@ export class Transaction implements Self<unknown> {
   #changingCalls = 0
   #hasReadCallId = false
   openCalls = 0
-  /** Set if the run cannot continue. This reply replaces the method's outcome, and makes the caller retry. */
+  /** Set if the run cannot continue. This `Retry` reply replaces the method's outcome. */
   retry: Reply | undefined
 
   constructor(
@@ -92,7 +95,8 @@ export class Transaction implements Self<unknown> {
     this.#checkOpen()
     if (this.#draft !== UNREAD) return this.#draft
     this.#draft = this.#entity.stateCache.decode(this.#base)
-    // Do not check a task commit's state for late mutations, because the task may keep using the returned objects.
+    // Do not check a task commit's state for late mutations, because the task may keep using objects that the commit
+    // returned.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
     // Store the migrated state if the method assigns a field that was filled from defaults. Read-only methods must
@@ -459,8 +463,8 @@ export class Transaction implements Self<unknown> {
   }
 
   /**
-   * Passes the client's remaining time to a nested call, so that an overloaded entity can drop that call. Dropping it
-   * aborts this run, and so is allowed only while this run has had no outside effect.
+   * Passes the client's remaining time to a nested call, so that an overloaded entity can drop that call. A dropped
+   * call aborts this run, so dropping is allowed only while this run has had no effect outside its entity.
    */
   #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
     const { arrival } = this.#cause

@@ -30,7 +30,6 @@ export class UnconfirmedWrites {
 
 const CHARACTERS_MAX = 1024 * 1024
 /**
- * How long every entity counts as unconfirmed after an overflow. This exceeds the time for which a connection
- * retransmits a write.
+ * How long every entity counts as unconfirmed after an overflow. This is longer than TCP keeps retransmitting a write.
  */
 const OVERFLOW_MS = 3_600_000

@@ -36,7 +36,8 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   const before = decode(record.state)
   const { state: decoded, filled, lost } = upgradeState(definition, before, stored.version)
   if (stored.version === definition.version && decoded === before) return { ...record, decoded }
-  // Skip the size limit, which defaults may exceed: the state must still load, so that a method can shrink it.
+  // Skip the size limit, because adding defaults may exceed it. The state must still load, so that a method can shrink
+  // it.
   const upgraded = {
     ...record,
     state: encode(decoded, 'state', Infinity),
@@ -47,7 +48,7 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   return { ...upgraded, lost, unmigrated: { state: record.state, version: stored.version, filled } }
 }
 
-/** A state after `migrate` and the defaults. `filled` and `lost` are empty unless `migrate` ran. */
+/** A migrated state with its defaults filled in. `filled` and `lost` are empty unless `migrate` ran. */
 export interface UpgradedState {
   readonly state: unknown
   /** The fields that the defaults have added to the result of `migrate`. */
@@ -79,7 +80,6 @@ export function upgradeState(
   }
 }
 
-/** Returns the paths of fields that have a value in `initial`, but are `NaN` or `undefined` in `state`. */
 function valuelessFields(initial: unknown, state: unknown): string[] {
   if (!hasFields(initial) || !hasFields(state)) return []
   return Object.entries(initial).flatMap(([field, first]) => {

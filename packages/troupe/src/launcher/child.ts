@@ -18,15 +18,15 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   /** Starts the node. Resolves with its HTTP port once it serves calls. */
   start(config: NodeConfig): Promise<number>
   metrics(): Promise<string>
-  /** Returns the messages and writes recorded for the timeline since the last call. */
+  /** Returns the messages and writes recorded for the timeline since the previous `collect`. */
   collect(): Collected | undefined
   answer(query: Query): unknown
   /** Reports that the member at `address` has exited. */
   stopped(address: string): void
   cut(ports: readonly number[] | 'all'): void
   /**
-   * Sets the injected network delay of this node, and of every node by cluster port. A link uses the larger delay of
-   * its two nodes.
+   * Sets the injected network delays: `ownMs` for this node, and `msByPort` for each node by cluster port. A link uses
+   * the larger delay of its two nodes.
    */
   delay(ownMs: number, msByPort: ReadonlyMap<number | undefined, number>): void
   suspendDowning(isSuspended: boolean): void
@@ -36,7 +36,7 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
    * share.
    */
   openInspector(port: number): number
-  /** Lets the shared debugging clock advance on this node. Returns whether the node has no open calls. */
+  /** Lets the shared debugging clock advance on this node. Returns true if all calls from this node have finished. */
   grant(grant: Grant): boolean
   pause(): void
   stop(): void

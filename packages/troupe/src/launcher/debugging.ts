@@ -16,8 +16,8 @@ export class Debugging {
   readonly #report: (child: Child, message: string) => void
   #grant = firstGrant(hostMs())
   /**
-   * Until this time, nodes do not count as idle, so that calls delayed by a breakpoint can start before the wall clock
-   * jumps.
+   * Until this time, nodes count as busy, so that calls delayed by a breakpoint can start before the wall clock jumps
+   * to real time.
    */
   #busyUntil = -Infinity
   #ticking: NodeJS.Timeout | undefined
@@ -76,7 +76,6 @@ export class Debugging {
 
   async #send(child: Child, follower: Follower): Promise<void> {
     follower.waitingSince = hostMs()
-    // The request fails if it times out, or if the process exits or is paused by a fault.
     const isIdle = await child.request(60_000, 'grant', this.#grant).catch(() => undefined)
     follower.waitingSince = undefined
     if (isIdle === undefined) return

@@ -84,7 +84,7 @@ export class DelayedLink implements Link {
       try {
         next.pass()
       } catch (error) {
-        // A handler's exception closes the link instead of crashing the process, as on an undelayed link.
+        // As on an undelayed link, a handler's exception closes the link instead of crashing the process.
         this.#link.close(INTERNAL_ERROR, `internal error: ${(error as Error).message}`)
       }
     }

@@ -6,8 +6,9 @@ import { CONTESTED } from './env-yield.ts'
 
 /**
  * Reads a `.env` file. A file such as `.env.local` may override some variables, but env loaders never replace a
- * variable that is already set. So if the app may load env files itself, the result omits those variables. If not, the
- * result keeps them, and lists them in the `CONTESTED` variable unless `given` sets them.
+ * variable that is already set. So if the app may load env files itself, the result omits the overridden variables. If
+ * the app does not, the result keeps those variables. It also lists each one in the `CONTESTED` variable, unless the
+ * environment `given` already sets it.
  */
 export function readEnvFile(
   path: string | undefined,
@@ -42,10 +43,6 @@ export function readEnvFile(
   return { ...variables, [CONTESTED]: JSON.stringify(byFile) }
 }
 
-/**
- * Calls `onChange` when `path` or an overriding file such as `.env.local` changes. Returns a function that stops
- * watching.
- */
 export function watchEnvFile(path: string, onChange: () => void): () => void {
   const listener = (now: { ctimeMs: number }, before: { ctimeMs: number }): void => {
     if (now.ctimeMs !== before.ctimeMs) onChange()
@@ -55,7 +52,6 @@ export function watchEnvFile(path: string, onChange: () => void): () => void {
   return () => files.forEach((file) => unwatchFile(file, listener))
 }
 
-/** Returns the files that conventionally override `path`, such as `.env.local` and `.env.development`. */
 function layersOf(path: string): string[] {
   const { NODE_ENV, APP_ENV } = { ...variablesIn(path, () => {}), ...process.env }
   const modes = ['development', 'dev', NODE_ENV, APP_ENV].filter(Boolean)
@@ -63,7 +59,7 @@ function layersOf(path: string): string[] {
   return Array.from(endings, (ending) => `${path}.${ending}`)
 }
 
-/** Parses an env file. Ignores a missing or unreadable file, which may belong to another tool. */
+/** Parses an env file. Treats a missing or unreadable file as empty, because the file may belong to another tool. */
 function variablesIn(path: string, warn: (message: string) => void): Record<string, string> {
   try {
     // Skip folders, because `.env` is often a Python virtual environment.

@@ -8,15 +8,15 @@ import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /**
- * The name of the environment variable that lists, by file, the `.env` variables overridden in files such as
- * `.env.local`.
+ * The name of an environment variable. Its value lists the `.env` variables that a file such as `.env.local` overrides,
+ * grouped by file.
  */
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
- * Unsets the variables listed in `CONTESTED` when this process reads an env file that sets them, because env loaders
- * never replace a set variable. A microtask then restores the variables that are still unset. Meanwhile the old values
- * are on the prototype of `process.env`, where ordinary reads see them but loaders do not.
+ * Unsets a variable listed in `CONTESTED` when this process reads an env file that sets the variable, because env
+ * loaders never replace an existing value. A microtask then restores the variable if no loader has set it. Meanwhile
+ * the old value is on the prototype of `process.env`, where ordinary reads see it but loaders do not.
  */
 export function yieldToEnvLoaders(): void {
   const { env } = process

@@ -56,7 +56,7 @@ const FAULT_EVENTS: Readonly<Record<Fault, string>> = {
 export class Fleet {
   readonly slots: Slot[] = []
   readonly timeline: Timeline = new Timeline()
-  /** While true, no requests are routed to the nodes, so that shards are first allocated when all nodes are up. */
+  /** While true, the proxy holds calls and app requests, so that they allocate no shards before all nodes are up. */
   isDeploying = true
   readonly debugging: Debugging | undefined
   readonly #source: string
@@ -202,7 +202,10 @@ export class Fleet {
     this.debugging?.stop()
   }
 
-  /** Delays the node's links. A delay needs no downing, so it does not end an `isolate --hold` partition. */
+  /**
+   * Delays the node's links. Unlike other faults, a delay does not end an `isolate --hold` partition, because a slow
+   * node need not be downed.
+   */
   #slow(delayMs: number, slot: Slot): string {
     slot.delayMs = delayMs
     this.#applyLinkFaults()
@@ -286,9 +289,6 @@ export class Fleet {
     await this.#released
   }
 
-  /**
-   * Returns the named node. Without a name, returns the last node whose state suits the fault, or else the last node.
-   */
   #find(fault: AnyFault, name: string | undefined): Slot {
     if (name !== undefined) return this.named(name)
     const state = fault === 'resume' ? 'paused' : fault === 'restart' ? 'down' : 'up'
@@ -493,7 +493,6 @@ function heal(slot: Slot): void {
   slot.delayMs = undefined
 }
 
-/** Parses the delay of the `slow` fault. A number without a unit means milliseconds. */
 function delayMsOf(delay: Duration | undefined): number {
   const text = String(delay)
   const ms = parseDuration(/^[\d.]+$/.test(text) ? `${text}ms` : text)

@@ -138,7 +138,8 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
   const server: Server = createServer({ requestTimeout: 60_000 }, (request, response) => {
     if (isGatewayPath(request)) return void ownRoutes(request, response)
     delete request.headers.trailer
-    // Wait for the socket: Node.js 20 never closes a queued pipelined response whose client disconnects.
+    // Wait until a pipelined response has its socket, because Node.js 20 never closes a queued response whose client
+    // disconnects.
     const picked = response.socket === null ? once(response, 'socket').then(() => pick()) : pick()
     picked
       // Skip a disconnected client, or the proxy would leak a connection to the node.

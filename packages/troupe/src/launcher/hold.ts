@@ -3,8 +3,9 @@ import type { NodeReport } from '../client/node-reports.ts'
 import type { Child } from './child.ts'
 
 /**
- * Suspends or resumes downing and fencing on `nodes`. First waits up to `SETTLE_MS` for them to reach each other.
- * Otherwise suspending could prolong an earlier fault, and resuming could down a node whose partition has just healed.
+ * Suspends or resumes downing and fencing on `nodes`. First waits up to `SETTLE_MS` until the nodes can reach each
+ * other. Without that wait, suspending could prolong an earlier fault, and resuming could down a node whose partition
+ * has just healed.
  */
 export async function setSuspended(nodes: readonly Child[], isSuspended: boolean): Promise<void> {
   const deadline = performance.now() + SETTLE_MS

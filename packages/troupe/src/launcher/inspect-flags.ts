@@ -1,4 +1,6 @@
-/** Handles Node.js's `--inspect` flags, which reach the launcher although it runs no app code. */
+/**
+ * Handles Node.js's `--inspect` flags. Users pass these flags to the launcher, but app code runs in the node processes.
+ */
 
 /** Checks whether this process has an `--inspect` flag, even if the inspector could not open its port. */
 export function hasInspectFlag(): boolean {

@@ -4,7 +4,10 @@ import { isPostgres } from '../store/store-setting.ts'
 import { TroupeError } from '../errors.ts'
 import type { LaunchOptions } from './types.ts'
 
-/** Returns a local cluster's store as an absolute folder or complete URL, independent of environment variables. */
+/**
+ * Returns a local cluster's store as an absolute folder or complete URL, so that environment variables cannot change
+ * its location.
+ */
 export function storeOf({ store, data }: LaunchOptions): string {
   if (store !== undefined && data !== undefined) throw invalid('set either store or data, not both')
   if (data?.includes('://'))

@@ -17,8 +17,8 @@ export interface LaunchOptions {
   /** A PostgreSQL URL or a folder, in place of `data`. Only one cluster can use the store at a time. */
   readonly store?: string
   /**
-   * A `.env` file for the nodes, which need not exist. The real environment takes precedence. Variables that a file
-   * such as `.env.local` overrides are not passed to the nodes if the app may load env files itself. Default: none.
+   * A `.env` file for the nodes. The file need not exist, and the real environment takes precedence. If the app may
+   * load env files itself, the nodes do not get any variable that a file such as `.env.local` overrides. Default: none.
    */
   readonly envFile?: string
   /**
@@ -42,7 +42,7 @@ export interface LaunchOptions {
 export type LaunchEvent =
   /** Emitted when the cluster is ready for calls: after the start, and after each reload. */
   | { readonly event: 'ready'; readonly url: string; readonly nodes: readonly LocalNode[] }
-  /** One line of a node's output, or a launcher warning, for which `node` is `launcher`. */
+  /** One line of a node's output, or a launcher warning. For a warning, `node` is `launcher`. */
   | { readonly event: 'log'; readonly node: string; readonly line: string }
   /** A node started or stopped, or a fault was injected or healed. */
   | { readonly event: 'node'; readonly node: string; readonly message: string }

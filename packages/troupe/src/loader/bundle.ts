@@ -84,8 +84,8 @@ async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
     }).catch((error: Partial<BuildFailure>) => error)
     return errors.some(({ text }) => text.startsWith('Top-level await'))
   }
-  // `SKIP_DYNAMIC_IMPORTS` costs a round trip per import, so use it only to confirm a top-level await that the first
-  // build found.
+  // `SKIP_DYNAMIC_IMPORTS` costs a round trip to esbuild per import, so use it only to confirm a top-level await that
+  // the first build found.
   return paths.length > 0 && (await isFound([])) && isFound([SKIP_DYNAMIC_IMPORTS])
 }
 
@@ -142,8 +142,8 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
     const isAlias = !isInstalled(found) && packageOf(dirname(found)) === packageOf(resolveDir)
     if (!own && (isAlias || isTypeScript(found) || found.endsWith('.json'))) return undefined
     const [url, isRequired] = [pathToFileURL(found).href, kind.startsWith('require')]
-    // Keep the package name if it resolves to the same file from the entry's folder, because monitoring agents hook
-    // packages by name.
+    // Import the package by name, because monitoring agents hook packages by name. Use its path if the name resolves
+    // differently from the entry's folder.
     const atEntry = await bundler.resolve(path, { kind, resolveDir: folder, pluginData: true })
     if (atEntry.path !== found) return { path: isRequired ? found : url, external: true }
     packages[isRequired ? 'requires' : 'imports'][path] = url

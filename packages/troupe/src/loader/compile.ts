@@ -214,7 +214,7 @@ function finish(
     prologue = body.includes('__troupeRequire')
       ? `export {}; var __troupeRequire = ${REQUIRE_FOR}(import.meta.filename);`
       : 'export {};'
-    // Define `require` for code that calls it through `eval` to hide the call from bundlers.
+    // Some code calls `require` through `eval`, to hide the call from bundlers. Define `require` for such code.
     if (/\beval\(/.test(body) && !DECLARES_REQUIRE.test(body))
       prologue += ` var require = ${REQUIRE_FOR}(import.meta.filename);`
   } else {
@@ -244,7 +244,7 @@ function finish(
 
 /**
  * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, returns true unless the
- * importer is a native ES module or imports a package.
+ * importing file is a native ES module or `specifier` names a package.
  */
 function unwrapsDefault(path: string, specifier: string): boolean {
   if (/\.m[jt]s$/.test(path)) return false

@@ -56,8 +56,8 @@ export function hoistDeclarations(code: string): Edit[] {
 
 /**
  * Finds top-level declarations and closing braces, which the compiler leaves unindented. To exclude matches inside
- * template literals and comments, marks each match with an `import()`, and keeps the matches whose mark the lexer
- * finds.
+ * template literals and comments, inserts an `import()` before each match, and keeps the match only if the lexer finds
+ * that import.
  */
 function topLevel(code: string): RegExpExecArray[] {
   const pattern = /^(?:(const|let|class) (\S+)|\}$)/gm

@@ -29,9 +29,9 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
 }
 
 /**
- * Reads the files, except installed JavaScript, that the source code `statements` loads transitively from `folder`, and
- * checks their imports. The result includes `statements` itself under the key `ROOT`. Fills `stamps` even if the scan
- * fails.
+ * Follows the imports of the source code `statements` transitively, starting in `folder`. Reads and checks each file,
+ * except JavaScript in installed packages. The result includes `statements` under the key `ROOT`. Fills `stamps` even
+ * if the scan fails.
  */
 export async function scan(
   statements: string,
@@ -178,7 +178,7 @@ function externalizePackages(bundler: PluginBuild, linked: readonly string[]): v
     const isPackage =
       (isInstalled(found) || isLinked) && !isTypeScript(found) && !found.endsWith('.json')
     if (!isPackage && ownEntry(path) === undefined) return undefined
-    // Encode the specifier in the path, because esbuild's metafile omits it for external imports.
+    // Encode the specifier in the path, because esbuild's metafile omits the specifiers of external imports.
     return { path: JSON.stringify([path, pathToFileURL(found).href]), external: true }
   })
   bundler.onResolve({ filter: /^\.?\.?\/.*\.node$/ }, () => ({ external: true }))

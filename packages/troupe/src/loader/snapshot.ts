@@ -62,7 +62,6 @@ export function isInstalled(path: string): boolean {
   return /[\\/]node_modules[\\/]/.test(path)
 }
 
-/** Returns the nearest folder with a package.json, or the file system root. */
 export function packageOf(folder: string): string {
   const isTop = folder === dirname(folder) || existsSync(join(folder, 'package.json'))
   return isTop ? folder : packageOf(dirname(folder))

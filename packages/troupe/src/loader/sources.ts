@@ -69,10 +69,6 @@ export class Sources {
     if (!this.#files.has(path) && !this.#requires.has(path)) this.#requires.set(path, {})
   }
 
-  /**
-   * Resolves a specifier that Node.js failed to resolve, compiling its target if needed. Rethrows `error` if nothing is
-   * found.
-   */
   search(specifier: string, parent: string | undefined, kind: Kind, error: unknown): string {
     const table = this.#tableOf(parent, kind)
     if (table === undefined || Object.hasOwn(table, specifier)) throw error
@@ -188,8 +184,9 @@ export function pathOf(url: string | undefined): string {
 }
 
 /**
- * Returns false if other module hooks resolved a specifier to a different file (`url`) than the compiler did (`found`),
- * such as a second copy of Troupe. The other hooks resolve first, because monitoring agents hook packages by name.
+ * Compares two resolutions of a specifier: `found` from the compiler, and `url` from other module hooks. Returns false
+ * if `url` is a different file, such as a second copy of Troupe. The other hooks run first, because monitoring agents
+ * hook packages by name.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)

@@ -68,7 +68,6 @@ export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorG
   return [{ ...group, ...(cell && { actor: inspect(cell, node.name) }) }]
 }
 
-/** Combines the nodes' `actorGroups` results. Throws UNKNOWN_ENTITY if no node knows `name`. */
 export function actorsReport(nodes: readonly NodeAnswer[], { name, id }: ActorQuery): ActorsReport {
   const all = nodes.flatMap(({ answer = [] }) => answer as ActorGroup[])
   const problems = nodes.filter(({ answer }) => answer === undefined).map(problemOf)

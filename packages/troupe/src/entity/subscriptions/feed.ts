@@ -10,10 +10,7 @@ import {
 } from '../../record/feed-protocol.ts'
 import { RecentEntries } from './recent-entries.ts'
 
-/**
- * The entity's side of a feed, the channel for one node's subscriptions to that entity. Tracks sent and pending
- * updates. Pure.
- */
+/** The entity's side of a feed. A feed carries all of one node's subscriptions to one entity. Pure. */
 export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | 'args'>> {
   readonly id: number
   readonly replyTo: FeedRequest['replyTo']
@@ -23,7 +20,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
   #sent = 0
   #acked = 0
   /**
-   * The number of the last non-empty update, whose acknowledgment must arrive before the next non-empty update is sent.
+   * The sequence number of the last non-empty update. The next non-empty update waits for this update's acknowledgment.
    */
   #awaited = 0
   #owesReply = false
@@ -89,7 +86,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     stream.recentEnd = end
   }
 
-  /** Builds the next update, if one is due. Without `source`, it carries no results or entries. */
+  /** Builds the next update, if one is due. Without `source`, the update has no query results or stream entries. */
   update(
     source: Source<Member> | undefined,
   ): (Partial<News> & { number: number; seen: number }) | undefined {
@@ -132,7 +129,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     const queries = new Set<string>()
     let [count, isFull] = [0, false]
     for (const member of this.#stale) {
-      // Even when the update is full, add watchers of queries that it already includes, to avoid sending those results
+      // A full update still accepts watchers whose query result it already contains, to avoid sending that result
       // twice.
       if (isFull && !queries.has(member.name + member.args)) continue
       const outcome = source.evaluate(member)

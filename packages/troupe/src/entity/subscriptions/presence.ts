@@ -4,7 +4,9 @@ import type { User } from '../../api/live-types.ts'
 export class Presence {
   /** Increases whenever `users` changes. */
   version = 0
-  /** By user id, the `User` of each subscription, oldest first. `users` lists each id's oldest entry. */
+  /**
+   * The `User` of each subscription, grouped by user id, oldest first. `users` lists the oldest `User` of each group.
+   */
   readonly #byId = new Map<string, Map<object, User>>()
   #users: readonly User[] | undefined
 

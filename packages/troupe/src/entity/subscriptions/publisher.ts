@@ -42,8 +42,8 @@ export class Publisher {
   #size = 0
   #subscribedBytes = 0
   /**
-   * The entity's size when the memory budget last accepted it. It is not reset on a lost connection, because the
-   * subscribers will reconnect.
+   * The entity's size when it last passed the memory check. Kept when subscribers disconnect, so that they are not
+   * refused on reconnecting.
    */
   #grantedBytes = 0
   readonly #userSizes = new Map<string, number>()
@@ -91,7 +91,7 @@ export class Publisher {
       this.#tell(feed, LOST)
       this.flushSoon()
     }
-    // Retry publishing if the entity had failed or the node had lost its lease.
+    // Retry if subscribers await admission, or if a failure or a lost node lease prevented publishing.
     if (
       this.#joining.size > 0 ||
       this.#published === undefined ||
@@ -102,8 +102,8 @@ export class Publisher {
   }
 
   /**
-   * Rechecks access after each state change, because a later change in the same write could undo a revocation
-   * unnoticed.
+   * Rechecks access after each state change. A check after each write would miss a revocation that a later change in
+   * that write undid.
    */
   changed(entity: StoredEntity): void {
     this.#checked = { state: entity.record.state }
@@ -226,7 +226,10 @@ export class Publisher {
     this.#remove(member, toFailure(new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)))
   }
 
-  /** Adds `size` to the subscriptions' memory. Returns false if that exceeds the entity's or the user's limit. */
+  /**
+   * Adds `size` to the memory used by the entity's subscriptions and by the user's. Returns false if either total
+   * exceeds its limit.
+   */
   #count({ user }: Member, size: number): boolean {
     this.#size += size
     let userSize = 0
@@ -360,7 +363,6 @@ export class Publisher {
   }
 }
 
-/** Extracts the stream entries that `rows` add, up to sequence number `last`. */
 function lastEntries(rows: Changes | undefined, stream: string, last: number): string[] {
   const entries: string[] = []
   for (let text; (text = rows?.get(entryPath(stream, last - entries.length)));) entries.push(text)

@@ -14,8 +14,8 @@ import type { Use } from './reader.ts'
 import type { Committed } from '../../record/loaded-record.ts'
 
 /**
- * Checks whether a call is a query. The entity's node decides this, so that a rolling deploy can turn a method into a
- * query.
+ * Checks whether to serve a call as a query. The entity's node decides, not the caller, so that a rolling deploy can
+ * turn a method into a query.
  */
 export function isQuery({ queries }: Definition, call: Call): boolean {
   if (call.user !== undefined && streamOf(call.method) !== undefined) return true

@@ -32,7 +32,9 @@ export interface Evaluation {
   readonly readsWatchers: boolean
 }
 
-/** Runs one entity's queries and access rules. Its methods take the encoded state, or undefined if none is stored. */
+/**
+ * Runs one entity's queries and access rules. Each `state` parameter is encoded, or undefined if no state is stored.
+ */
 export class Reader implements Holder {
   readonly presence: Presence = new Presence()
   readonly #owner: Owner

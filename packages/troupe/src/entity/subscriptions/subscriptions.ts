@@ -60,7 +60,7 @@ export abstract class LocalSubscription implements Subscription, Listener {
     })
   }
 
-  /** Ends the subscription as lost, because its node has stopped. */
+  /** Ends the subscription as lost, because this node has stopped. */
   lose(): void {
     this.#endWith(() => ({ type: 'Lost' }))
   }
@@ -73,8 +73,8 @@ export abstract class LocalSubscription implements Subscription, Listener {
   }
 
   /**
-   * Returns whether the entity has yet to accept the subscription. After the timeout, fails the subscription and
-   * returns false.
+   * Returns whether the entity has yet to accept the subscription. After `CALL_TIMEOUT_MS` without acceptance, fails
+   * the subscription and returns false.
    */
   isStarting(now: number): boolean {
     if (this.#hasStarted) return false

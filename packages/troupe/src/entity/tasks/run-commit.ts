@@ -6,15 +6,15 @@ import { MethodRun } from '../run-method.ts'
 import type { Commit } from './task-attempt.ts'
 import { CommitCause } from '../causes/commit-cause.ts'
 
-/** A commit's outcome. `Ended` means that the attempt was cut short, rather than failed. */
+/** A commit's outcome. `Ended` means that the task attempt was interrupted, which is not a failure. */
 export type Applied =
   | { readonly type: 'Applied'; readonly result: unknown }
   | { readonly type: 'Threw'; readonly error: unknown }
   | { readonly type: 'Ended'; readonly reason: string }
 
 /**
- * Runs a task's commit function. Resolves with a callback that applies the commit's changes, provided that the task
- * attempt is still running.
+ * Runs a task's commit function, and resolves with a callback. The callback applies the commit's changes unless the
+ * task attempt has ended.
  */
 export async function runCommit(commit: Commit): Promise<() => Applied> {
   const { attempt } = commit

@@ -40,7 +40,7 @@ export class TaskAttempt {
   readonly isFinal: boolean
   readonly recording: Recording | undefined
   pending = 0
-  /** How the task's `run` function settled. The outcome is stored once the pending commits have finished. */
+  /** How the task's code settled. This outcome is stored once the pending commits have finished. */
   outcome: 'Returned' | { readonly error: unknown } | undefined
   readonly #supervisor: Supervisor
   readonly #abort = new AbortController()
@@ -169,7 +169,9 @@ export class TaskAttempt {
     } as Task<unknown>
   }
 
-  /** Implements `task.call`. Each call gets a fresh id, because a later attempt may make different calls. */
+  /**
+   * Implements `task.call`. Call ids are not reused across attempts, because a later attempt may make different calls.
+   */
   async #call(
     type: string,
     id: string,

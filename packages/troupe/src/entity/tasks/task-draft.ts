@@ -23,14 +23,13 @@ export class TaskDraft {
     return [...this.changes.values()].some((runs) => [...runs.values()].some(Boolean))
   }
 
-  /** The names of tasks whose stored runs must be read before the commit, or undefined if none. */
   get unread(): readonly string[] | undefined {
     const lanes = this.#entity.record.tasks?.lanes
     const unread = [...this.changes].filter(([name, runs]) => lanes?.get(name)?.runs.mustRead(runs))
     return unread.length > 0 ? unread.map(([name]) => name) : undefined
   }
 
-  /** Starts a run. Returns an error if the transaction has started too many. */
+  /** Starts a run. Returns an error if the transaction has started too many runs. */
   start(name: string, options: TaskOptions, trace: StoredTask['trace']): Error | undefined {
     const key = this.#keyOf(name, options)
     const at = this.#entity.now()

@@ -29,7 +29,7 @@ import type { Lane, Tasks } from '../../record/work/tasks.ts'
 
 export interface TaskHost extends Worker {
   /**
-   * Runs the reminders that were due at `arrivedAt`. Returns false if they took a second or more and the node is
+   * Runs due reminders before a task's commit. Returns false if the reminders took a second or more and the node is
    * leaving.
    */
   runReminders(entity: StoredEntity, arrivedAt: number): Promise<boolean>
@@ -38,8 +38,9 @@ export interface TaskHost extends Worker {
 /**
  * Runs one entity's tasks. Only the tasks' commits go through the entity's mailbox.
  *
- * An attempt is stored before it runs. The attempt ends if its task run is canceled or replaced, or if the
- * `StoredEntity` is discarded. So no commit follows a cancellation or an unconfirmed write.
+ * The start of an attempt is stored before the attempt runs. An attempt ends if its task run is canceled or replaced,
+ * or if the `StoredEntity` is discarded, as after a failed write. So an attempt cannot commit after a cancellation or
+ * an unconfirmed write.
  */
 export class TaskDriver implements Supervisor {
   readonly #actor: TaskHost
@@ -70,7 +71,7 @@ export class TaskDriver implements Supervisor {
     return this.#attempts.size + this.#waits.size + this.#busy.size > 0
   }
 
-  /** Ends attempts that can no longer commit, starts due attempts, and sets a timer for the next due time. */
+  /** Ends attempts that can no longer commit, starts due attempts, and sets a timer for work due soon. */
   plan(entity: StoredEntity): void {
     const { tasks } = entity.record
     if (tasks === undefined || this.#isStopped) return
@@ -364,7 +365,6 @@ export class TaskDriver implements Supervisor {
     this.#conclude(attempt)
   }
 
-  /** Stores the outcome of the task's `run` function, unless commits are still pending. */
   #conclude(attempt: TaskAttempt): void {
     const { outcome, pending, hasEnded } = attempt
     if (hasEnded || outcome === undefined || pending > 0) return
@@ -493,5 +493,8 @@ const COMMIT = { type: 'Commit' } as const
 /** Only work due within this time gets a timer. The value exceeds the task lease, so that lease renewals get timers. */
 const SOON_MS = 20_000
 const RELOAD_MS = 1_000
-/** How long an ended attempt keeps its task slot while its code still runs. */
+/**
+ * How long an ended attempt keeps its task slot while its code still runs. During shutdown, `STOP_GRACE_MS` applies
+ * instead.
+ */
 const GRACE_MS = 5_000

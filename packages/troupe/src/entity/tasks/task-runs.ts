@@ -19,7 +19,7 @@ export class TaskRuns {
     return () => void this.#runs.delete(run)
   }
 
-  /** Resolves when no attempt can commit any more, or after `timeoutMs`. */
+  /** Resolves when all registered attempts have ended, or after `timeoutMs`. */
   whenFinished(timeoutMs: number): Promise<void> {
     return this.#whenNone(({ hasEnded }) => !hasEnded, timeoutMs)
   }

@@ -4,7 +4,7 @@ import type { CheckedTask } from '../../api/task-definition.ts'
 import type { Moment } from '../../record/work/stored-task.ts'
 
 /**
- * Limits a task's concurrent attempts on one node, by count and by state size. Pure.
+ * Limits the number of a task's concurrent attempts on one node, and the total size of their entities' states. Pure.
  *
  * Up to `WAITING_MAX` entities wait in memory for a slot. Further entities get a stored retry time. Retry times are
  * spaced to match the rate at which slots become free.
@@ -79,8 +79,8 @@ export class TaskSlots {
   }
 
   /**
-   * Returns a retry time for an entity that cannot wait in memory for a slot. Process pauses inflate the measured
-   * duration of attempts, so the delay has a cap, which grows with the backlog's age.
+   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is based on the duration of
+   * attempts, which process pauses inflate. So the delay has a cap, which grows while the backlog lasts.
    */
   book({ now, jitter }: Moment): number {
     const gapMs = Math.max(this.#heldMs, now - this.#lastTakenAt) / this.#concurrency

@@ -3,7 +3,9 @@ import { streamOf } from '../../record/feed-protocol.ts'
 import { type Command, kindOf } from '../../record/protocol.ts'
 import { decode } from '../../values.ts'
 
-/** Extracts the calls and sends from a message to an entity, with their timeline link ids. Used by the test harness. */
+/**
+ * Extracts the calls and sends, with their timeline link ids, from a message to an entity. Used by the test harness.
+ */
 export const callsIn: CallsIn = (message) => {
   const call = message as Command | undefined
   if (call?.type !== 'Call' && call?.type !== 'CallAs' && call?.type !== 'Deliver') return []

@@ -13,7 +13,7 @@ export interface Applied {
   readonly isDeleted: boolean
   readonly rows: DataChange | undefined
   readonly reminders: Scheduled | undefined
-  /** The id of the running reminder, whose own removal or rescheduling is not listed as an effect. */
+  /** The id of the running reminder. Its removal and its automatic repeat are not listed as effects. */
   readonly ownReminder: string | undefined
   readonly tasks: ReadonlyMap<string, Scheduled> | undefined
   readonly sends: readonly (Target & { readonly method: string })[] | undefined
@@ -45,8 +45,8 @@ export function bounded(text: string): string {
 }
 
 /**
- * Truncates encoded arguments individually, so that short arguments stay whole. A very long list is truncated as one
- * value.
+ * Truncates encoded arguments individually, so that short arguments stay whole. A list of more than `LISTED_MAX`
+ * arguments is truncated as one value.
  */
 export function boundedArguments(text: string): string {
   if (text.length <= VALUE_LENGTH_MAX) return text
@@ -129,7 +129,6 @@ function* ofArrays(path: string, before: unknown[], after: unknown[]): Generator
     )
 }
 
-/** Returns the members of an encoded object, Map or Set, keyed by accessor, such as `.name` or `.get("a")`. */
 function membersOf(json: unknown): Map<string, unknown> | undefined {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return undefined
   const { value } = json as { readonly value: [unknown, unknown][] }

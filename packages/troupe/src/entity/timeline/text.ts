@@ -32,7 +32,6 @@ export function shown({ args, caller, result, changes, ...entry }: ActorEntry): 
   }
 }
 
-/** Formats one line per entry, plus an indented line per change or effect. Times are relative to `origin`. */
 export function timelineLines(entries: readonly ActorEntry[], origin: number): string[] {
   return entries.map(shown).flatMap((entry) => {
     const { seq, at, node, kind, type, id, name, args, attempt, causedBy } = entry

@@ -20,7 +20,7 @@ export interface Selection {
   /** Includes the messages of behaviors and the writes of replicated data. */
   readonly withActors?: boolean | undefined
   readonly onlyFailures?: boolean | undefined
-  /** Selects all attempts of the root cause of the entry with this `seq`. */
+  /** Traces the entry with this `seq` back to its first cause, and selects all attempts of that cause. */
   readonly rootOf?: number | undefined
   /** Adds the entries that the selected entries caused, and the node events since the first selected entry. */
   readonly withEffects?: boolean | undefined
@@ -200,7 +200,6 @@ export class Timeline {
   }
 }
 
-/** Returns the group in which an entry counts toward `ENTITY_RUNS_MAX`: its entity, or its `flow`. */
 function historyOf({ type, id, flow }: Begun): string {
   return flow === undefined ? qualified(type, id) : FLOW + flow
 }
@@ -246,7 +245,10 @@ function writeCounts(
   return counts
 }
 
-/** Shortens a list with actor messages to `last` entries, by omitting older entries of the most frequent kinds. */
+/**
+ * If `runs` includes actor messages, shortens `runs` to `last` entries by omitting older entries of the most frequent
+ * kinds.
+ */
 function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
   if (runs.length <= last || runs.every(({ begun }) => begun.flow === undefined)) return runs
   const counts = new Map<string, number>()
@@ -332,5 +334,5 @@ export function sizeOf(value: unknown): number {
 const FLOW = '#'
 const FAILURES_KEPT = 100
 const BYTES_MAX = 32 * 1024 * 1024
-/** The most entries per entity, so that a busy entity cannot displace the entries of all others. */
+/** The most entries per entity or message flow, so that a busy entity cannot displace all other entries. */
 const ENTITY_RUNS_MAX = 1_000

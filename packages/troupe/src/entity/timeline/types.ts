@@ -1,6 +1,6 @@
 /**
- * One attempt of a call, send, reminder or task, or a node event. Values over 2,000 characters become truncated
- * strings.
+ * One timeline entry, such as an attempt of a call, send, reminder or task. Values over 2,000 characters become
+ * truncated strings.
  */
 export interface TimelineEntry {
   /** The entry's number, from 1. */
@@ -42,7 +42,10 @@ export interface TimelineEntry {
    * Descriptions of this entry's sends, reminders, tasks and deletion. A final note reports omitted effects or changes.
    */
   readonly effects: readonly string[]
-  /** The duration, including the store write. Undefined while the entry is running, or if its node stopped first. */
+  /**
+   * The duration, including the store write. Undefined for node events, unfinished entries, and entries whose node
+   * stopped before they finished.
+   */
   readonly durationMs: number | undefined
 }
 

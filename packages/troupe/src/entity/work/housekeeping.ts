@@ -14,15 +14,16 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
       if (history.release(id, entity.now())) entity.record.isUntidy = true
       history.rows.forget(id)
     }
-    // Skip the write if the entity has state and no receipt rows. If the change is lost, a later sweep repeats it.
+    // Skip the write if the entity has state and no receipt rows. If the release is never stored, a later sweep repeats
+    // it.
     if (entity.record.isUntidy && (history.hasRows || entity.record.state === undefined))
       entity.changed()
   }
 }
 
 /**
- * Erases a page of expired receipts. Some receipts are kept for another entity's reminder, send or task. For those, it
- * asks that entity, and calls `release` if the work has finished. `asking` resolves after the last reply.
+ * Erases a page of expired receipts. If a receipt is kept for another entity's reminder, send or task, asks that entity
+ * whether the work has finished, and if so calls `release`. The returned `asking` resolves after the last reply.
  */
 export async function sweepReceipts(
   entity: StoredEntity,

@@ -7,7 +7,6 @@ import type { StoredEntity } from '../stored-entity.ts'
 export class OutboxDriver {
   readonly #deliveries = new Map<AbortController, StoredEntity>()
 
-  /** Starts the due sends. If the entity was discarded, aborts its in-flight sends instead. */
   plan(entity: StoredEntity): void {
     if (entity.failure !== undefined) return this.#abort(entity)
     if (entity.record.sendAt > entity.now()) return

@@ -134,7 +134,8 @@ export class Scheduler {
     entry.notBefore = now + Math.min(REPEAT_MS * entry.wakes, REPEAT_MS_MAX)
     entry.silentSince = isUnanswered ? (entry.silentSince ?? now) : undefined
     if (reason === undefined) entry.failures = 0
-    // Report unanswered wakes only after `SILENCE_MS`, because a moving shard may be waiting for a slow method.
+    // Report unanswered wakes only after `SILENCE_MS`, because wakes wait during a shard handoff, which a slow method
+    // can prolong.
     if (reason === undefined || now - (entry.silentSince ?? -Infinity) < SILENCE_MS) return
     if (!isUnanswered)
       entry.notBefore = now + backoffMs(++entry.failures, system.platform.random.next())
@@ -149,11 +150,10 @@ export class Scheduler {
 interface Scan {
   /** The index entries whose entities were woken. They may still be in the index. */
   readonly entries: ReadonlyMap<string, Entry>
-  /** Apart from `entries`, nothing is due before this time. */
+  /** The due time at which the next scan resumes, unless an earlier entry in `entries` needs another wake. */
   readonly resumeAt: number
 }
 
-/** Returns the earliest due time that the next scan must cover. */
 function startOf({ entries, resumeAt }: Scan, until: number, now: number): number {
   let from = Math.min(resumeAt, until - OVERLAP_MS)
   for (const { dueAt, notBefore } of entries.values())

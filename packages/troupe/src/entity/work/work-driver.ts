@@ -36,7 +36,7 @@ export interface Worker extends Owner {
  * Runs one entity's stored work: reminders, incoming sends and receipt expiry.
  *
  * Work goes through the mailbox, one reminder or batch at a time, so it cannot starve calls. Reminders and sends need a
- * `WorkLimit` permit, except in `runBefore`. Calls proceed while work waits for a permit.
+ * `WorkLimit` permit, except in `runBefore`. Calls usually proceed while work waits for a permit.
  */
 export class WorkDriver {
   readonly #actor: Worker
@@ -47,8 +47,8 @@ export class WorkDriver {
   #granted: WorkLimit | undefined
   #cancelGrantTimer: (() => void) | undefined
   /**
-   * Whether a granted permit expired while the entity was busy with calls. If so, the entity queues first for the next
-   * permit.
+   * Whether a granted permit expired while the entity was busy with calls. If so, the entity next joins the front of
+   * the permit queue.
    */
   #isOwed = false
   #onGrant: (() => void) | undefined
@@ -94,7 +94,7 @@ export class WorkDriver {
     })
   }
 
-  /** Queues receipts for release. If the queue is full, ignores `ids`, which a later sweep releases. */
+  /** Queues receipts for release. If the queue is full, leaves the receipts to a later sweep. */
   release(ids: readonly string[]): void {
     if (this.#releases.length < RELEASES_MAX) this.#releases = this.#releases.concat(ids)
     this.#askForTurn()
@@ -431,8 +431,8 @@ export class WorkDriver {
   }
 
   /**
-   * Returns the type under which `limit` counts this entity. Work suspected of crashing nodes shares one permit across
-   * types.
+   * Returns the type under which `limit` counts this entity. For `suspectLimit` the type is always empty, so that all
+   * work suspected of crashing nodes shares one permit.
    */
   #typeIn(limit: WorkLimit): string {
     return limit === this.#actor.environment.workLimit ? this.#actor.definition.name : ''
@@ -493,6 +493,8 @@ const SOON_MS = 10_000
 /** How long a granted permit stays reserved while the entity's `Work` message waits behind calls. */
 const GRANT_MS = 20
 const BRIEF_MS = 1_000
-/** A reminder that is more overdue than this when its entity loads may have crashed the previous node. */
+/**
+ * If a reminder is overdue by more than this when its entity loads, the reminder may have crashed the previous node.
+ */
 const OVERDUE_MS = 1_000
 const RELEASES_MAX = 10_000
