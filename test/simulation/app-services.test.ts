@@ -102,7 +102,7 @@ it("a service client's call is applied at most once under faults, and every retr
 })
 
 if (!IS_SHORT_RUN)
-  it("the service simulation detects a call applied twice if the results of a client session's calls are not kept", async () => {
+  it("the service simulation detects a call applied twice if the lookup of a client session's earlier calls finds nothing", async () => {
     vi.spyOn(ClientSessions.prototype, 'find').mockReturnValue(undefined)
     await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
   })

@@ -10,7 +10,7 @@ simulation(
   everyTransferCountsOnce(carefulAccount),
 )
 
-it('the bank simulation finds a double-counted transfer within 5 seeds, and shrinks the failure to at most 2 faults and 2 transfers', async () => {
+it('the bank simulation fails if accounts do not deduplicate transfers, and the failure shrinks to at most 2 faults and 2 transfers', async () => {
   const play = everyTransferCountsOnce(carelessAccount)
   const seeds = [1, 2, 3, 4, 5]
   for (const seed of seeds) {

@@ -17,7 +17,7 @@ simulation(
   },
 )
 
-it('the durable bank simulation detects a store that acknowledges writes without storing them', async () => {
+it('the durable bank simulation fails when the store acknowledges some writes without storing them', async () => {
   const store = memoryStore()
   let writes = 0
   const write = (change: Write) =>

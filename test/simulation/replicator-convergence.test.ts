@@ -33,7 +33,7 @@ simulation(
 )
 
 if (!IS_SHORT_RUN)
-  it('the convergence simulation detects a register that keeps the first value to arrive', async () => {
+  it('the convergence simulation fails with a faulty register that keeps the first value to arrive', async () => {
     let failed = 0
     for (let seed = 1; seed <= 5; seed++) {
       const { error } = await runSimulation(seed, WORLD, (world) =>

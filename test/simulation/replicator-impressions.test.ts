@@ -14,11 +14,11 @@ simulation(
   (world) => impressionsLast(world),
 )
 
-it('the impression simulation detects a counter whose merge adds values, so that duplicates count twice', async () => {
+it('the impression simulation fails with a faulty counter whose merge adds the two values', async () => {
   expect(await failuresWith({ counterType: AddingCounter })).toBeGreaterThan(0)
 })
 
-it('the impression simulation detects lost impressions when writes use writeLocal instead of a majority', async () => {
+it('the impression simulation fails when writes use writeLocal instead of a majority', async () => {
   expect(await failuresWith({ consistency: writeLocal })).toBeGreaterThan(0)
 })
 

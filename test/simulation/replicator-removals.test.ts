@@ -36,16 +36,16 @@ simulation(
   removalOutlivesItsMajority,
 )
 
-it('a map removal acknowledged by a majority survives when two of the three nodes that hold it restart at once (seed 649)', async () => {
+it('the map removal simulation passes with regression seed 649 (two of the three nodes that hold a removal restart at once)', async () => {
   expect((await runSimulation(649, WORLD, (world) => removalsLast(world))).error).toBeUndefined()
 })
 
-it("a majority read sees a map removal even if the reader's own replica changes during the read (seed 7657)", async () => {
+it("the map removal simulation passes with regression seed 7657 (the reader's own replica changes during a majority read)", async () => {
   expect((await runSimulation(7657, WORLD, (world) => removalsLast(world))).error).toBeUndefined()
 })
 
 if (!IS_SHORT_RUN)
-  it('the map removal simulation detects a map that keeps no tombstones', async () => {
+  it('the map removal simulation fails with a faulty map that stores no tombstones', async () => {
     expect(await isFoundOut({ mapType: ForgetfulMap })).toBe(true)
   })
 

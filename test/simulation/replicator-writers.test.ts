@@ -14,7 +14,7 @@ simulation(
   (world) => ordersOutliveTheirWriter(world),
 )
 
-it('the simulation of a lost writing node detects missing writes when they use writeLocal instead of a majority', async () => {
+it('the simulation of a lost writing node detects missing data when writes use writeLocal instead of a majority', async () => {
   const options = { consistency: writeLocal }
   const { error } = await runSimulation(1, WORLD, (world) =>
     ordersOutliveTheirWriter(world, options),

@@ -5,7 +5,7 @@ import { CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 
 describe("an app's actors with slow handlers", () => {
-  it('yield to the event loop after at most two messages of 0.5 ms each, and take turns with other busy actors', async () => {
+  it('yield to the event loop after at most two 0.5 ms messages under sustained load', async () => {
     // Only the handlers advance the clock noticeably.
     let nowMs = 0
     let sinceIo = 0

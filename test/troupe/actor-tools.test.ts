@@ -58,12 +58,12 @@ async function started(settings = {}, parts = {}) {
   })
 }
 
-describe('the actor tools (troupe ask, inspect and status)', () => {
+describe('actor diagnostics', () => {
   it.each([
     ['0.10', 'HANDLER_FAILED'],
     ['0.9', 'CALL_TIMED_OUT'],
   ])(
-    "report a handler's exception with an error code that depends on the app (defineApp defaults version: %s, code: %s)",
+    "with defaults: '%s', troupe ask fails with %s when the actor's handler throws",
     async (defaults, code) => {
       await using t = await started({}, { defaults })
       await expect(t.ask('voting', 'Throw')).rejects.toMatchObject({ name: 'TroupeError', code })
@@ -71,7 +71,7 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
     },
   )
 
-  it('warn about an actor that stopped after a failure, and name its node', async () => {
+  it('the status warnings name an actor that stopped after a failure, and the node that ran it', async () => {
     const failing = Behaviors.receive(() => Promise.reject(new Error('bad')))
     const Lost = actor('lost', () =>
       Behaviors.supervise(failing).onFailure(SupervisorStrategy.stop),
@@ -86,7 +86,7 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
     expect(warnings()).toEqual([expect.stringMatching(/^Stopped after a failure on a: lost\./)])
   })
 
-  it('show the activity, mailbox size and timers of a stuck actor, and do not start an actor that is not running', async () => {
+  it('inspect shows the activity, mailbox size and timers of a stuck actor', async () => {
     await using t = await started()
     const id = 'a/ü %41'
     expect(await t.ask(`gauge/${id}`, 'Add')).toBe('1')
@@ -107,12 +107,12 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
     expect(await t.inspect('voting')).toHaveLength(3)
   })
 
-  it('reject inspect("TYPE/ID"), and suggest the two-argument form in the error', async () => {
+  it('inspect("TYPE/ID") fails with an error that suggests the two-argument form', async () => {
     await using t = await started()
     await expect(t.inspect('gauge/a/7')).rejects.toThrow('two arguments: inspect("gauge", "a/7")')
   })
 
-  it("reject the runtime's internal actors as targets, and list the app's actors in the error", async () => {
+  it("troupe ask and inspect reject a runtime-internal actor with an error that lists the app's actors", async () => {
     await using t = await started()
     ShardedDaemonProcess.init(t.nodes[0].system, {
       name: 'jobs',
@@ -135,7 +135,7 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
   })
 
   it(
-    'still reach singletons and sharded actors, which keep their state, after a three-minute partition in which no node is downed',
+    'troupe ask finds the state of singletons and sharded actors intact after a three-minute partition without downing',
     { tags: ['long'] },
     async () => {
       await using t = await started({ sharding: { passivateAfterMs: 3_600_000 } })
@@ -156,7 +156,7 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
 })
 
 describe("keyReport (the comparison of a CRDT key's replicas)", () => {
-  it('reports no agreement if the replicas hold equal values that came from different updates, or if a node does not reply', async () => {
+  it('reports that replicas differ if their values are equal but came from different updates', async () => {
     await using t = await started()
     t.network.partition([t.nodes[2]])
     await t.ask('voting', 'Local', 2)
@@ -173,7 +173,7 @@ describe("keyReport (the comparison of a CRDT key's replicas)", () => {
     await expect(t.key('vote')).rejects.toThrow(/no node has the key "vote"; the keys are: .*votes/)
   })
 
-  it('lets an unused key expire, even if a report on that key is requested repeatedly', async () => {
+  it('does not prevent an unused key from expiring, even if it is called for that key repeatedly', async () => {
     await using t = await started({ replicator: { expireAfterMs: { votes: 20_000 } } })
     await t.ask('voting', 'Majority')
     const look = async () => {
@@ -187,7 +187,7 @@ describe("keyReport (the comparison of a CRDT key's replicas)", () => {
   })
 })
 
-it('actorsReport and keyReport attribute an empty or old-format reply to an earlier release, and keyReport then reports no agreement', async () => {
+it("actorsReport and keyReport attribute a node's empty or old-format reply to an earlier release", async () => {
   const old: NodeAnswer = { name: 'old', state: 'up' }
   const current = { ...old, name: 'new', answer: [{ name: 'gauge', kind: 'sharded' }] }
   const report = actorsReport([old, current], { name: 'gauge', id: '1' })

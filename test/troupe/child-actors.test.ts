@@ -101,7 +101,7 @@ describe('actor inspection', () => {
     },
   )
 
-  it('returns a result that still passes exact-equality assertions that were written for release 0.7', async () => {
+  it('returns a result that passes exact-equality assertions written for release 0.7', async () => {
     await using t = await started(tree([1]))
     const fields = {
       node: expect.any(String),
@@ -168,7 +168,7 @@ describe('the causal trace of a message that spawns a child', () => {
       (sink) =>
         Behaviors.withResource({ open: async () => 1, close: () => {} }, () => reader(sink)),
     ],
-  ])('includes the messages that the child sends from %s', async (_place, child) => {
+  ])('includes the messages that are sent from %s', async (_place, child) => {
     expect((await recorded(child)).flow).toEqual(['Query', 'Read'])
   })
 

@@ -41,13 +41,13 @@ const overdue = (
     })
   })
 
-describe.each(Object.entries(TIMERS))('an actor timer started with %s', (_, start) => {
+describe.each(Object.entries(TIMERS))('an actor timer that is started with %s', (_, start) => {
   it.each([
     ['0.9', -5_000, /^fired$/],
     ['0.9', NaN, /got NaN$/],
     [undefined, -5_000, /got -5000.*Math\.max.*defaults: '0\.9'$/],
   ] as const)(
-    "accepts a negative first delay only with defaults: '0.9', which still rejects NaN (defaults version: %s, delay: %d ms)",
+    "accepts a negative first delay only with defaults: '0.9', and rejects NaN (`defaults` option: %s, delay: %d ms)",
     async (defaults, delayMs, expected) => {
       await using kit = ActorTestKit.create({ defaults })
       const outcomes: string[] = []
@@ -91,7 +91,7 @@ it('each node in testApp uses the `defaults` version of its own release', async 
   expect(fired).toEqual({ a: false, b: true, c: false })
 })
 
-it("under defaults: '0.9', waiting requests fail with NOT_DELIVERED if onRecovered throws in an unsupervised persistent actor", async () => {
+it("with defaults: '0.9', queued requests fail with NOT_DELIVERED if a persistent actor's onRecovered throws", async () => {
   let starts = 0
   const desk = EntityType.create('desk', () =>
     DurableState.behavior<{ type: 'Get'; replyTo: ActorRef<number> }, number>({

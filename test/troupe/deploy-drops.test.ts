@@ -130,7 +130,7 @@ describe("a method that does not change its entity's state", () => {
   )
 })
 
-it('on a node that is not shutting down, a slow read-only client call causes a store write only if the call is a retry', async () => {
+it('a slow read-only client call causes no store write on a running node, unless the call is a retry', async () => {
   let node!: RunningNode
   const report = entity('report', {
     state: 0,
@@ -237,7 +237,7 @@ describe('the report of unfinished actor messages that are dropped when a node l
 })
 
 it.each([1, 3])(
-  "in an app that sets no `defaults`, a child actor that keeps failing to start does not delay its node's departure (%d queued messages)",
+  "a child actor that keeps failing to start does not delay its node's departure (queued messages: %d)",
   async (messages) => {
     const failing = Behaviors.setup<string>(() => {
       throw new Error('the upstream is down')
@@ -262,7 +262,7 @@ it.each([1, 3])(
   },
 )
 
-describe('the dependencies of a node', () => {
+describe("the disposal of a node's dependencies", () => {
   function appWith(defaults: '0.9' | '0.10', events: string[], hanging?: string) {
     const create = (name: string) => () => ({
       async [Symbol.asyncDispose]() {
@@ -284,7 +284,7 @@ describe('the dependencies of a node', () => {
     ['0.10', 'audit', ['audit begins', 'db begins', 'db ends']],
     ['0.9', undefined, ['db begins', 'audit begins', 'db ends', 'audit ends']],
   ] as const)(
-    "are disposed in reverse order under defaults: '0.10', and concurrently under '0.9' (version: %s, hanging disposer: %s, events: %j)",
+    "runs in reverse order with defaults: '0.10', and concurrently with '0.9' (defaults: %s, dependency that hangs: %s, events: %j)",
     async (defaults, hanging, expected) => {
       const events: string[] = []
       await using t = await testApp(appWith(defaults, events, hanging), {
@@ -297,7 +297,7 @@ describe('the dependencies of a node', () => {
     },
   )
 
-  it("are each given 5 seconds for disposal under defaults: '0.10' if their disposers hang, even in an app that has tasks", async () => {
+  it("with defaults: '0.10', each hanging disposer times out after 5 seconds", async () => {
     const job = entity('job', { state: 0, methods: {}, tasks: { work: { run: async () => {} } } })
     const hanging = () => ({ [Symbol.asyncDispose]: () => new Promise<void>(() => {}) })
     const app = defineApp({
@@ -319,7 +319,7 @@ describe('the dependencies of a node', () => {
     })
   })
 
-  it("are disposed in reverse order under defaults: '0.10' when the test stops", async () => {
+  it("runs in reverse order with defaults: '0.10' when the test stops", async () => {
     const events: string[] = []
     const t = await testApp(appWith('0.10', events), { nodes: 2 })
     await t.nodes[1].leave()
@@ -398,7 +398,7 @@ describe('a request with retryTimeouts: false', () => {
   )
 })
 
-it('a cluster that stops with open watches logs no warning', async () => {
+it('a cluster that stops with open watches after prepareForFullShutdown logs no warning', async () => {
   const ride = entity('ride', { state: 0, methods: {}, queries: { get: (self) => self.state } })
   const logs = new CapturedLogs()
   const app = defineApp({ name: 'rides', defaults: '0.10', entities: { ride } })

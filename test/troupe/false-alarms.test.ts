@@ -72,7 +72,7 @@ describe("a test's error list (t.errors) for a reminder that sends a request to 
     ['mute', '0.10', ['ASK_TIMED_OUT']],
     ['throw', '0.10', ['HANDLER_FAILED']],
   ] as const)(
-    "omits a dropped request's timeout under defaults: '0.10', but lists real bugs (actor's bug: %s, defaults version: %s, error codes: %j)",
+    "with defaults: '0.10', omits the timeout of a dropped request unless the actor has a bug (actor's bug: %s, defineApp defaults version: %s, codes in t.errors: %j)",
     async (flaw, defaults, codes) => {
       expect(await errorsAfterDrop(lockers(flaw, defaults))).toEqual(codes)
     },
@@ -109,7 +109,7 @@ describe("a test's error list (t.errors) for a reminder that sends a request to 
     },
   )
 
-  it('omits timeouts during an injected fault, and lists the timeout of an unresponsive actor after the fault is healed', async () => {
+  it("omits an unresponsive actor's timeouts during an injected network delay, and lists them after the delay ends", async () => {
     await using t = await testApp(lockers('mute'), { logger })
     t.network.delay(200)
     await t.client.rental('7').begin()
@@ -148,7 +148,7 @@ describe('an unsupervised persistent actor under injected store faults', () => {
     ['0.10', []],
     ['0.9', ['WRITE_FAILED', 'RECOVERY_FAILED']],
   ] as const)(
-    "adds store failures to t.errors under defaults: '0.9', but not under '0.10' (defaults version: %s, codes in t.errors: %j)",
+    "adds store failures to t.errors with defaults: '0.9', but not '0.10' (defineApp defaults version: %s, codes in t.errors: %j)",
     async (defaults, codes) => {
       isJammed = false
       await using t = await testApp(counters(defaults), { logger, arbiter: false })
@@ -213,7 +213,7 @@ describe('faults() of a simulation', () => {
   })
 })
 
-describe('a mock HTTP server that an actor under testApp calls through a saved reference to the real fetch', () => {
+describe('a mock HTTP server that an actor under testApp calls with the real fetch', () => {
   type Get = (body?: string) => Promise<Response>
   /** Runs `work` in a handler, and returns its result with the virtual time that it took. */
   async function inActor(
@@ -266,7 +266,7 @@ describe('a mock HTTP server that an actor under testApp calls through a saved r
         },
       )
 
-      it("makes the actor's request time out if a timer in the server delays the response beyond the request's timeout", async () => {
+      it("lets the actor's 100 ms timeout fire first if the server delays its response by 200 ms", async () => {
         expect(await inActor(defaults, slow, readOrDefault)).toEqual(['default', 100])
       })
 
@@ -354,7 +354,7 @@ describe('exploreApp', () => {
   )
 })
 
-it('t.messages({ to }) warns that the message log overflowed only if messages to that recipient were evicted from the log', async () => {
+it('t.messages({ to }) warns about an overflowed message log only if messages to that recipient were evicted', async () => {
   const Box = EntityType.create<string>('box', () => Behaviors.ignore)
   const app = defineApp({ name: 'post', defaults: '0.10', entities: { box: Box } })
   await using t = await testApp(app, { nodes: 1, logger })

@@ -233,13 +233,13 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
     ['a new child for each message', childPerJob],
     ['a message exchange with a child', exchanging],
   ])(
-    "under defaults: '0.9', also finishes the follow-up messages that child actors produce during the stop (%s)",
+    "with defaults: '0.9', also finishes follow-up work that arises during the stop (source of the work: %s)",
     async (_, place) => {
       expect(await run(kind, stop, place, '0.9')).toMatchObject({ done: IDS, warnings: [] })
     },
   )
 
-  it("under defaults: '0.9', completes within 9 seconds even if a child polls endlessly, and logs one warning about the polling", async () => {
+  it("with defaults: '0.9', completes within 9 seconds even if a child polls endlessly", async () => {
     const polling: Place = () =>
       Behaviors.receive((job, context) => {
         if (job.id === 0)
@@ -276,7 +276,7 @@ it('the routees of an actor that is passivating finish their queued messages, ev
   })
 })
 
-it("messages that an actor sends while closing its resource at shutdown are still processed, even if the actor's child is too slow to finish", async () => {
+it('messages that an actor sends while closing its resource at shutdown are still processed', async () => {
   const done: number[] = []
   const Writer = actor('writer', () => awaiting(300)((id) => done.push(id)))
   const Batcher = actor<Job>('batcher', (node) => {

@@ -88,7 +88,7 @@ describe('the HANDLER_FAILED error', () => {
     ['no further attempt is made', 0, 'HANDLER_FAILED', 1],
     ['the retry in flight decides the result', 1_500, 'second', 2],
   ])(
-    'ends the retries of a request, unless a retry is already in flight: %s',
+    "ends a request's retries, unless a retry is already in flight (case: %s)",
     async (_, throwsAfterMs, result, expectedRuns) => {
       let runs = 0
       const Slow = actor<{ type: 'Go'; replyTo: ActorRef<string> }>('slow', () =>
@@ -141,7 +141,7 @@ describe('the HANDLER_FAILED error', () => {
     })
   })
 
-  it('makes a strict test advise returning the failure as a reply if the handler threw a UserError', async () => {
+  it('makes a strict test fail with advice to return the failure as a reply, if the handler threw a UserError', async () => {
     const Shop = actor<Command>('shop', () =>
       Behaviors.receive(() => Promise.reject(new UserError('SOLD_OUT'))),
     )
@@ -171,7 +171,7 @@ describe('the restart of an actor()', () => {
       ['does nothing', () => {}],
       ['sends itself a valid message', ({ self }) => self.tell({ type: 'Noop' })],
     ])(
-      "happens without backoff after each of 200 queued messages that make the handler throw, if the actor's setup %s",
+      "happens without backoff for each of 200 queued failing messages, if the actor's setup %s",
       async (_, setup) => {
         await using t = await startWith(setup, picky, { singleton })
         const at = t.clock.now()
@@ -244,7 +244,7 @@ describe('the restart of an actor()', () => {
     ['two failing tells', 400, (self) => range(2).forEach(() => self.tell(bad()))],
     ['a failing ask', 1_100, (self) => void codeOf(request(self, { type: 'Bad' }))],
   ])(
-    'is rate-limited if, each time the actor starts, its child sends a message that makes the actor throw (%s)',
+    "is rate-limited if the actor's child sends it a failing message at every start (the child sends %s)",
     async (_, startsMax, send) => {
       await using t = await startWith(
         (context) => void context.spawn(child(() => send(context.self))),
@@ -338,7 +338,7 @@ describe('the restart of an actor()', () => {
     ['0.10', 1],
     ['0.9', 8],
   ] as const)(
-    "happens once when eight watched children fail together, but once per child under defaults: '0.9' (defaults version: %s, restarts: %d)",
+    "with defaults: '0.10', happens only once when eight watched children fail together (defineApp defaults version: %s, restarts: %d)",
     async (defaults, restarts) => {
       let starts = 0
       const Feeds = actor<Command>('feeds', () =>
@@ -378,7 +378,7 @@ describe('an actor() that has stopped permanently', () => {
     ['that has stopped itself', '0.10', stopping, 0],
     ['whose routees have stopped themselves', '0.10', Routers.pool(2, stopping), 0],
   ])(
-    'logs the error "actor has stopped after a failure" only if a failure caused the stop (an actor %s, defaults version: %s)',
+    'logs "actor has stopped after a failure" only if a failure caused the stop (an actor %s, defineApp defaults version: %s)',
     async (_, defaults, behavior, lines) => {
       const error = vi.spyOn(logger as { error(fields: object, phrase: string): void }, 'error')
       const Lost = actor('lost', () => behavior)
@@ -435,7 +435,7 @@ describe('an entity() handle used as a value', () => {
     ['0.10', 0, 'paid', 1],
     ['0.9', 1, 'NOT_SERIALIZABLE', 1],
   ] as const)(
-    "is rejected in a remote message but delivered in a local one (defaults version: %s, sender's node index: %d, result: %s, entries in t.errors: %d)",
+    "is rejected in a message to another node, but not on the same node (defineApp defaults version: %s, sender's node index: %d, result: %s, entries in t.errors: %d)",
     async (defaults, from, result, errors) => {
       await using t = await start({ ...parts, defaults }, { nodes: 2, strict: 'all' })
       const node = t.nodes[from]

@@ -237,7 +237,7 @@ describe('the main entry point of the troupe package', () => {
     ['0.9', ['id', 'typeName', 'shard', 'epoch', 'passivate']],
     ['0.10', ['id', 'typeName', 'shard', 'epoch', 'passivate', 'data']],
   ] as const)(
-    "makes `data` an enumerable field of the EntityType context under defaults: '0.10', not '0.9' (defaults version: %s, fields: %j)",
+    "provides an EntityType whose context has an enumerable `data` field only with defaults: '0.10' (defineApp defaults version: %s, fields: %j)",
     async (defaults, fields) => {
       const Page = EntityType.create<{ type: 'Fields'; replyTo: ActorRef<string[]> }>(
         'page',

@@ -118,7 +118,7 @@ async function reordered(kind: string, defaults: '0.9' | undefined): Promise<str
 describe.each(['local', 'sharded', 'singleton', 'stored', 'pipelined'])(
   'message ordering at a %s actor',
   (kind) => {
-    it("is preserved across tells, message adapters, ask replies and Terminated, from local and remote senders, under defaults: '0.9'", async () => {
+    it("with defaults: '0.9', is preserved across tells, message adapters, ask replies and Terminated", async () => {
       expect(await reordered(kind, '0.9')).toEqual([])
     })
 

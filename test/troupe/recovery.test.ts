@@ -66,7 +66,7 @@ it.each([
   ['a sharded actor', (node: Node) => refOf(node, sharded, 'a')],
   ['a persistent actor', (node: Node) => refOf(node, stored, 'a')],
 ])(
-  'an actor does not handle a retry that duplicates an earlier attempt, or a request whose startWithinMs has passed: %s',
+  'an actor skips duplicate retries and requests whose startWithinMs has passed (actor kind: %s)',
   async (_, refOn) => {
     const { t } = await start()
     for (const ref of t.nodes.map((node) => refOn(node))) {
@@ -145,7 +145,7 @@ it.each([
   [0, 'Check its network'],
   [2_000, 'Its own timers are late'],
 ])(
-  'a cut-off node logs advice to check the network, or, if the node kept pausing, that its own timers are late (pause: %i ms, advice: %s)',
+  "a cut-off node's log message blames the network, unless the node's own process kept pausing (pause: %i ms, advice: %s)",
   async (turnMs, advice) => {
     const lines: string[] = []
     const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
@@ -238,7 +238,7 @@ describe.each([3, 5])('a majority read on %i nodes', (nodes) => {
   )
 })
 
-it("an ask's timeout error mentions the node's expired lease if the target is a sharded actor or singleton, but not if it is a local actor", async () => {
+it("an ask's timeout error mentions the expired node lease for a sharded actor or singleton, but not for a local actor", async () => {
   await using t = await testApp(app, { arbiter: true, logger: pino({ level: 'silent' }) })
   const [a] = t.nodes
   const blamesLease = async () => {

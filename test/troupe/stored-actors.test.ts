@@ -77,7 +77,7 @@ it('inspect shows the state of DurableState and EventSourced actors, including a
   expect(await t.inspect('office')).toMatchObject([{ isStored: true, state: '{ cents: 5 }' }])
 })
 
-it('inspect works while the store is unreachable, and reports isStored as undefined only while a load or write is pending', async () => {
+it('while the store is unreachable, inspect reports isStored as undefined for actors with a pending load or write', async () => {
   await using t = await testApp(app, { nodes: 1 })
   const { ignoreRef: replyTo } = t.nodes[0].system
   await request(t.client.purse('stored'), { type: 'Add' })

@@ -17,7 +17,7 @@ describe('the cluster arbiter in tests', () => {
     [{ settings: { cluster: { seeds: [] } } }, {}, false],
     [{ settings: { cluster: { seeds: [] } } }, { arbiter: true }, true],
   ])(
-    'is on by default under testApp if the app sets `defaults`, unless downing, failure detection or seeds are configured (app: %j, options: %j, on: %s)',
+    'is on by default under testApp if the app sets `defaults` and no other membership settings (app: %j, testApp options: %j, arbiter on: %s)',
     async (app, options, isOn) => {
       await using t = await testApp(defineApp({ ...base, ...app }), { nodes: 1, ...options })
       expect(t.nodes[0].cluster.settings.arbiter !== undefined).toBe(isOn)
@@ -32,7 +32,7 @@ describe('the cluster arbiter in tests', () => {
     [{ settings: () => ({ downing }) }, false],
     [{ seedNodes: async () => ['a:2551'] }, false],
   ])(
-    'is on by default in a TestCluster with `defaults`, unless downing or seed nodes are set (options: %o, on: %s)',
+    'is on by default in a TestCluster with `defaults`, unless downing or seed nodes are set (options: %o, arbiter on: %s)',
     async (options, isOn) => {
       await using t = await TestCluster.start({ nodes: 2, defaults: '0.9', ...options })
       expect(t.nodes[1].cluster.settings.arbiter !== undefined).toBe(isOn)
@@ -40,7 +40,7 @@ describe('the cluster arbiter in tests', () => {
   )
 })
 
-describe('the disposeDeps option of testApp', () => {
+describe('the disposeDeps option of the test harness', () => {
   const openPool = () => ({
     ends: 0,
     async [Symbol.asyncDispose]() {

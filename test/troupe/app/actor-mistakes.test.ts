@@ -52,7 +52,7 @@ beforeEach(() => {
   return () => spy.mockRestore()
 })
 
-describe('the test harness (testApp and simulateApp)', () => {
+describe('the test harness', () => {
   it("prints an actor's exception once per actor type, but not for a supervised actor or a child that its parent watches", async () => {
     await using t = await testApp(app, { nodes: 1, strict: true })
     for (const id of ['1', '2']) {
@@ -81,7 +81,7 @@ describe('the test harness (testApp and simulateApp)', () => {
     ['a function', () => 1],
     ['a 5 MB string', 'x'.repeat(5e6)],
   ])(
-    'reports an unserializable message to a sharded actor or singleton even on the same node: a message that contains %s',
+    'reports that a message to a sharded actor or singleton on the same node cannot be serialized if it contains %s',
     async (_, extra) => {
       await using t = await testApp(app, { nodes: 1, strict: 'all' })
       const [a] = t.nodes

@@ -96,7 +96,7 @@ describe('the app runtime', () => {
     expect(await timeOfFailures(() => {})).toBeGreaterThan(6_000)
   })
 
-  it("rejects a request with MAILBOX_FULL beyond an actor's mailboxCapacity, and warns when a shutdown drops queued messages", async () => {
+  it("rejects a request with MAILBOX_FULL when an actor's mailboxCapacity is reached", async () => {
     const hanging = Behaviors.receive<Command>(() => new Promise(() => {}))
     const Slow = actor('slow', () => hanging, { mailboxCapacity: 2 })
     const logs = new CapturedLogs()
@@ -127,7 +127,7 @@ describe('the app runtime', () => {
     expect(replies.sort()).toEqual(['a1', 'a2', 'a3', 'x1', 'x1', 'x1'])
   })
 
-  it("stops per-node actors in reverse order, after sharded actors and singletons have stopped but before the app's dependencies are disposed", async () => {
+  it('on shutdown, stops sharded actors and singletons, then per-node actors in reverse order, and then disposes the dependencies', async () => {
     const events: string[] = []
     const Closes = GCounterKey.create('closes')
     const closing = (name: string, afterMs: number, last = () => {}) =>
@@ -167,7 +167,7 @@ describe('the app runtime', () => {
     expect(t.nodes[1].data.read(Closes)?.value).toBe(1)
   })
 
-  it('starts a newly added singleton when only some nodes run the new release, and hands it over promptly in a rollback', async () => {
+  it('starts a newly added singleton when only some nodes run the new release', async () => {
     const before = { ...app, actors: [] }
     await using t = await testApp(before)
     const replies: string[] = []
@@ -187,7 +187,7 @@ describe('the app runtime', () => {
     expect(t.clock.now() - leftAt).toBeLessThan(10_000)
   })
 
-  it('does not start a singleton on a younger node while an older node is in a slow setup() that will start the same singleton', async () => {
+  it("does not start a singleton on a second node while the oldest member's slow setup() is about to start that singleton", async () => {
     const byHand = defineApp({
       name: 'shop',
       entities: {},
@@ -250,7 +250,7 @@ describe('refOf', () => {
     expect(await reply).toEqual(['b1', 'a1', 'x1', 1])
   })
 
-  it('returns refs that keep working after a deploy replaces the definitions that they were created from', async () => {
+  it("returns refs that keep working after a deploy replaces the app's actor definitions", async () => {
     await using t = await testApp(app, { nodes: 2 })
     const [a] = t.nodes
     const [local, sharded, handle] = [
@@ -307,7 +307,7 @@ describe('refOf', () => {
     expect(ids).toEqual(['x', 'x'])
   })
 
-  it('reaches actors from an entity method or task, but throws an error that suggests self.call if a method targets an entity()', async () => {
+  it('reaches a singleton from an entity method or task, but tells a method to use self.call for an entity() type', async () => {
     const sender = entity('sender', {
       state: '',
       methods: {

@@ -42,7 +42,7 @@ function loseZone(t: Harness) {
 
 describe('writes and readiness during a partition', () => {
   it(
-    'with an arbiter, a cut-off node fails majority reads and writes, but confirms writes that need fewer replicas',
+    'with an arbiter, a node that is cut off from a peer and the store fails majority reads and writes, but confirms writeLocal',
     { tags: 'long' },
     async () => {
       const lines: string[] = []
@@ -101,7 +101,7 @@ describe('writes and readiness during a partition', () => {
     [{}, 200],
     [{ readyWhenCutOff: false }, 503],
   ])(
-    'a cut-off node is ready until its node lease ends, and then readyWhenCutOff decides (app settings: %j, HTTP status: %i)',
+    'readyWhenCutOff decides whether a cut-off node is ready after its node lease ends (app settings: %j, HTTP status: %i)',
     async (given, status) => {
       await using t = await testApp(appWith(given), { arbiter: true })
       const probe = async () => {
@@ -135,7 +135,7 @@ describe('writes and readiness during a partition', () => {
   })
 })
 
-describe('testApp with arbiter: true', () => {
+describe('the test harness with arbiter: true', () => {
   it('fences all nodes during a store outage, but still confirms majority writes to non-durable keys', async () => {
     await using t = await testApp(app, { arbiter: true })
     const before = uidsOf(t)
@@ -161,7 +161,7 @@ describe('testApp with arbiter: true', () => {
     },
   )
 
-  it('recovers the durable keys of a crashed node when another node starts in its place', async () => {
+  it('recovers the durable keys of a crashed node when a replacement node starts', async () => {
     await using t = await testApp(app, { arbiter: true, nodes: 4 })
     await t.nodes[3]!.leave()
     t.network.partition(['c'])
@@ -226,7 +226,7 @@ describe('testApp with arbiter: true', () => {
   })
 
   it(
-    'simulateApp and exploreApp also accept the arbiter option, and simulateApp then cuts nodes off from the store',
+    'simulateApp cuts nodes off from the store, and exploreApp runs the app with an arbiter',
     { tags: 'long' },
     async () => {
       const cutOff = vi.spyOn(TestStore.prototype, 'cutOff')
@@ -267,7 +267,7 @@ describe('testApp with arbiter: true', () => {
   )
 
   it(
-    'clears the timeouts of pending store requests when the app is stopped in a real-time test (real: true)',
+    'clears the timeouts of pending store requests when a real-time test (real: true) stops the app',
     { tags: 'long' },
     async () => {
       const t = await testApp(app, { arbiter: true, real: true, nodes: 1 })

@@ -92,7 +92,7 @@ describe("an end user's repeated call", () => {
     'failAfterTopUp',
     'hangAfterTopUp',
   ] as const)(
-    'with the same call id five minutes later, does not rerun the method or nested call that read self.callId (method: %s)',
+    'does not rerun code that read self.callId, if the same call id arrives five minutes later (method: %s)',
     async (method) => {
       await using s = await start()
       await s.callAsUser(method)
@@ -155,7 +155,7 @@ describe('a call with an idempotency key that fails after its nested call has ch
     [false, 2, 0],
     [undefined, 2, 1],
   ])(
-    'runs again when it is repeated, unless keepsFailures is true (keepsFailures: %s, runs of the method: %i, warning logged: %i)',
+    'runs again when repeated, unless keepsFailures is true (keepsFailures: %s, runs of the method: %i, logs a warning about the option: %i)',
     async (keepsFailures, runs, warnings) => {
       await using s = await start(keepsFailures === undefined ? {} : { keepsFailures })
       const call = () =>

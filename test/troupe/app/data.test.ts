@@ -103,7 +103,7 @@ describe('the leftover rows of a deleted entity or trimmed stream', () => {
   })
 
   it(
-    'are erased after a restart even if the entity is not called, while the rows of the recreated entity are kept',
+    'are erased after a restart without a call to the entity, and the rows of the recreated entity remain',
     { tags: 'long' },
     async () => {
       let delayMs = 0
@@ -187,7 +187,7 @@ it('a call is retried when a collection read fails in the store, even if the met
   await t.clock.advance('1s')
 })
 
-it('calls that add collection or stream rows wait until every cluster member is known to support rows, but other calls proceed', async () => {
+it('calls that write to a collection or stream wait until every cluster member is known to support row storage', async () => {
   const { logger, phrases } = complaints()
   const { store, contentOf } = watchedStore()
   await using t = await testApp(app, { store, logger, nodes: 1 })
@@ -200,7 +200,7 @@ it('calls that add collection or stream rows wait until every cluster member is 
   expect([await waiting, phrases]).toEqual([1, []])
 })
 
-it('an app fails to start on a store without row support, and the error names the collections and streams that need rows', async () => {
+it("an app fails to start on a store without row support, and the error names the app's collections and streams", async () => {
   const store = { ...watchedStore().store, rows: undefined } as never
   await expect(testApp(app, { store, nodes: 1 })).rejects.toMatchObject({
     code: 'START_FAILED',

@@ -24,7 +24,7 @@ it('defineApp returns a copy with entities: {} if entities is omitted, and other
   expect(defineApp(bare)).toBe(bare)
 })
 
-it('defineApp rejects an entities option that is undefined, misspelled, or omitted although the type argument requires it', () => {
+it('defineApp throws if the entities option is explicitly undefined or misspelled', () => {
   expect(() => defineApp({ name: 'shop', entities: undefined as never })).toThrow('expected an app')
   // @ts-expect-error The option is misspelled.
   expect(() => defineApp({ name: 'shop', entites: { counter } })).toThrow('entites')

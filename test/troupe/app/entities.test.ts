@@ -169,7 +169,7 @@ describe('an entity call', () => {
   )
 
   it(
-    'causes no store write if it changes nothing, and shares one write with concurrent calls',
+    'causes no store write if it changes nothing, and is otherwise written in a batch with concurrent calls',
     { tags: 'long' },
     async () => {
       const { store, writes } = ownStore()
@@ -259,7 +259,7 @@ describe('an entity call', () => {
   })
 
   it(
-    'may run for 12 seconds, but fails with METHOD_TIMED_OUT and changes nothing if it exceeds methodTimeout',
+    'fails with METHOD_TIMED_OUT and changes nothing if it exceeds methodTimeout',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -345,7 +345,7 @@ describe('an idempotency key', () => {
   })
 
   it(
-    'leaves almost all later writes of the entity small, and still deduplicates after receipts are compacted and the node restarts',
+    'still deduplicates a call after 1,500 later calls, 45 minutes and a restart',
     { tags: 'long' },
     async () => {
       const { store, writes } = ownStore()
@@ -400,7 +400,7 @@ describe('calls and sends between entities', () => {
   )
 
   it(
-    'queued sends arrive in order once a failing target recovers, and meanwhile sends to other targets are delivered',
+    'queued sends arrive in order once a failing target recovers, and do not block sends to other targets',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -536,7 +536,7 @@ describe('an app', () => {
     },
   )
 
-  it('creates its dependencies on each node unless the test overrides them, and disposes them when the node leaves', async () => {
+  it("creates its dependencies on each node, and disposes a node's dependencies when that node leaves", async () => {
     const events: string[] = []
     const user = entity('user', {
       state: {},

@@ -80,7 +80,7 @@ const booksOf = async (t: Awaited<ReturnType<typeof shopApp>>) => ({
 })
 
 it.each(['shop', 'agent'] as const)(
-  'a task that retries a failed call with an idempotency key gets the stored failure for a day, and then the call runs again (entity: %s)',
+  "a task's call with an idempotency key gets the stored failure on retries for a day, and then runs again (called entity type: %s)",
   { tags: 'long' },
   async (name) => {
     await using t = await shopApp()
@@ -93,7 +93,7 @@ it.each(['shop', 'agent'] as const)(
 )
 
 it.each(['shop', 'agent'] as const)(
-  'a failed call with an idempotency key that is retried every minute runs again once, after its stored failure expires (entity: %s)',
+  'a failed call with an idempotency key runs only once more when retries continue after its stored failure expires (called entity type: %s)',
   async (name) => {
     await using t = await shopApp()
     const buy = () =>

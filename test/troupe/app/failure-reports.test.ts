@@ -25,7 +25,7 @@ const logger = {
 }
 
 describe('the failure report of testApp', () => {
-  it('lists each passivated actor with the reason for its passivation, but not an actor that stopped by throwing', async () => {
+  it('lists passivated actors with the reason for each passivation, but not an actor that stopped by throwing', async () => {
     await using t = await testApp(app, { nodes: 1, logger, sharding: { passivateAfterMs: 2_000 } })
     await request(t.client.room('idle'), { type: 'Join' })
     await request(t.client.room('closed'), { type: 'Close' })

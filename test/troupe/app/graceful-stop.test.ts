@@ -69,7 +69,7 @@ describe('a node that leaves the cluster', () => {
     ["the shard coordinator's node", 0],
     ['another node', 1],
   ] as const)(
-    'finishes a slow method that starts just before the remaining queued calls move to another node (leaving node: %s)',
+    'finishes a slow method that starts during the leave, and hands the next queued call to another node (leaving node: %s)',
     { tags: 'long' },
     async (_, index) => {
       await using app = await jobs()
@@ -112,7 +112,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'starts no new call in a shard that is waiting for a slow method, and the new calls run in order after the handoff',
+    'defers new calls to a shard that is waiting for a slow method until after the handoff',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -134,7 +134,7 @@ describe('a node that leaves the cluster', () => {
     },
   )
 
-  it('still runs the nested calls of a slow method, including those that reach its own shard directly or via another node', async () => {
+  it("still runs a slow method's nested calls, including calls back into that method's own shard", async () => {
     await using app = await jobs({ sharding: { shards: 3 } })
     const [slow, neighbour] = app.idsOn(1)
     const [remote] = app.idsOn(2)
@@ -178,7 +178,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'runs two nested calls to the same entity one after the other, so that neither call has to wait for a retry',
+    'runs two concurrent nested calls to the same entity without a retry delay',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -199,7 +199,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'runs a queued nested call itself instead of handing it off, so that the call does not have to wait for a retry',
+    'runs a queued nested call locally, without the retry delay that a handoff would cause',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -221,7 +221,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    "finishes a method that starts during the shutdown, including the method's nested calls, if no other node remains",
+    "as the only node, finishes a method that starts during the shutdown, including that method's nested calls",
     { tags: 'long' },
     async () => {
       await using app = await jobs({ nodes: 1 })

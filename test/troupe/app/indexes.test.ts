@@ -48,7 +48,7 @@ async function storeWith(count: number, app: typeof plain = plain, store = memor
 
 describe('a new index', () => {
   it(
-    'is backfilled despite a leader crash and concurrent changes, and the backfill keeps fewer than 200 of 1,200 entities in memory at once',
+    'is backfilled completely despite a leader crash and concurrent changes',
     { tags: 'long' },
     async () => {
       const store = await storeWith(1_200)
@@ -81,43 +81,39 @@ describe('a new index', () => {
     },
   )
 
-  it(
-    'is incomplete until every member declares it, and becomes incomplete again when a member without the index changes an entity',
-    { tags: 'long' },
-    async () => {
-      const app = { ...plain }
-      await using t = await testApp(app, { store: await storeWith(3), nodes: 2 })
-      const deploy = async (i: 0 | 1, release: object) => {
-        Object.assign(app, release)
-        await t.nodes[i].leave()
-        await t.nodes[i].restart()
-        await t.clock.advance('5s')
-      }
-      const find = () => ids(t.nodes[0].client.item.find('byPrice'))
-      await deploy(0, indexed)
-      const { address } = t.nodes[1].cluster.self
-      await expect(find()).rejects.toMatchObject(
-        incomplete(`still starting or on another release: ${address}. Wait, or finish the deploy`),
-      )
-      await deploy(1, indexed)
-      expect(await find()).toEqual(['0', '1', '2'])
+  it('stays incomplete until every member declares it', { tags: 'long' }, async () => {
+    const app = { ...plain }
+    await using t = await testApp(app, { store: await storeWith(3), nodes: 2 })
+    const deploy = async (i: 0 | 1, release: object) => {
+      Object.assign(app, release)
+      await t.nodes[i].leave()
+      await t.nodes[i].restart()
+      await t.clock.advance('5s')
+    }
+    const find = () => ids(t.nodes[0].client.item.find('byPrice'))
+    await deploy(0, indexed)
+    const { address } = t.nodes[1].cluster.self
+    await expect(find()).rejects.toMatchObject(
+      incomplete(`still starting or on another release: ${address}. Wait, or finish the deploy`),
+    )
+    await deploy(1, indexed)
+    expect(await find()).toEqual(['0', '1', '2'])
 
-      await deploy(1, plain)
-      expect(await find()).toEqual(['0', '1', '2'])
-      await t.clock.advance('1m')
-      await Promise.all(range(20).map((i) => t.client.item(`${i}`).set(-i)))
-      await expect(find()).rejects.toMatchObject({ code: 'INDEX_INCOMPLETE' })
-      await deploy(1, indexed)
-      expect(await find()).toEqual(range(20).map(String).toReversed())
-    },
-  )
+    await deploy(1, plain)
+    expect(await find()).toEqual(['0', '1', '2'])
+    await t.clock.advance('1m')
+    await Promise.all(range(20).map((i) => t.client.item(`${i}`).set(-i)))
+    await expect(find()).rejects.toMatchObject({ code: 'INDEX_INCOMPLETE' })
+    await deploy(1, indexed)
+    expect(await find()).toEqual(range(20).map(String).toReversed())
+  })
 
   it.each([
     [undefined, /is undefined.*under defaults$/],
     [NaN, /is NaN.*under defaults$/],
     [null, /or a Date$/],
   ])(
-    "rejects an invalid key part with INVALID_KEY, and suggests the entity's `defaults` option for undefined or NaN, but not null (part: %s)",
+    'rejects an invalid key part with INVALID_KEY, and suggests the `defaults` option only for undefined or NaN (key part: %s)',
     async (part, message) => {
       await using t = await testApp(indexed, { nodes: 1 })
       await expect(t.client.item('a').set(part as number)).rejects.toMatchObject({
@@ -127,7 +123,7 @@ describe('a new index', () => {
     },
   )
 
-  it("stores an indexed field's default value in the entity's state, so that state and index still agree after the default changes", async () => {
+  it('stores the default value of an indexed field, so that state and index still agree after the default changes', async () => {
     const store = await storeWith(1)
     for (const size of [99, 1]) {
       const item = entity('item', {
@@ -183,7 +179,7 @@ describe('a new index', () => {
   )
 })
 
-it("an index backfill does not count an entity as indexed if the entity's node does not declare the index or the store refuses the write", async () => {
+it("an index backfill reports a problem if an entity's node does not declare the index or the store refuses the write", async () => {
   const store = await storeWith(1)
   const other = appOf(entity('item', { ...base, indexes: { other: byPrice } }))
   {
@@ -226,7 +222,7 @@ describe('find() on an entity type with a migrate function', () => {
   })
 })
 
-it("an entity's index entries remain when an operator drops its reminder, and are erased when the entity is purged", async () => {
+it("dropping an entity's reminder leaves its index entry in place, but purging an entity erases the entry", async () => {
   const store = await storeWith(2, indexed)
   await using t = await testApp(indexed, { store, nodes: 1 })
   const node = nodes[0] as RunningNode
@@ -281,7 +277,7 @@ it('find() rejects an unknown index, an invalid key or an invalid option with a 
   await expect(all(find('byPrice'))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
 })
 
-it('list() fails with STORE_UNAVAILABLE while the store is down, and with CIRCUIT_OPEN after repeated failures, as in release 0.2.0', async () => {
+it('0.2.0 compatibility: while the store is down, list() fails with STORE_UNAVAILABLE at first and later with CIRCUIT_OPEN', async () => {
   await using t = await testApp(
     defineApp({ name: 'shop', entities: { item: entity('item', base) } }),
   )

@@ -26,7 +26,7 @@ it('an entity can have 100,000 tags, and a call that exceeds the limit fails and
 })
 
 it(
-  "calls that exceed an entity's limit of 64 MiB of queued arguments wait at the caller, and each is then applied once",
+  "calls beyond an entity's limit of 64 MiB of queued arguments are delayed, and each is then applied once",
   { tags: 'long' },
   async () => {
     let open = () => {}

@@ -63,7 +63,7 @@ it('a node logs only ten errors when a method throws in 50 calls from an end use
   expect(phrases).toEqual(range(10).map(() => 'method threw an unexpected error for a user'))
 })
 
-it("an entity refuses a user's further watches beyond the per-user limit, but accepts the watches of other users", async () => {
+it("an entity refuses a watch beyond the per-user limit, but still accepts another user's watch", async () => {
   await using t = await testApp(app)
   const watch = (id: string) =>
     open(t.client.room.watch('r', { as: { id } }).echo('x'.repeat(16_000)))

@@ -113,7 +113,7 @@ async function start(options: TestAppOptions = {}, settings = {}) {
 }
 
 describe('a WebSocket session', () => {
-  it("rejects calls with TOO_MANY_REQUESTS when its user's queued calls take too large a share of the waitingBytesMax limit", async () => {
+  it("rejects calls with TOO_MANY_REQUESTS when one user's queued calls take too large a share of waitingBytesMax", async () => {
     await using node = await start({}, { waitingBytesMax: 1_000_000 })
     const ann = node.connect('ann')
     await node.advance(1)
@@ -196,7 +196,7 @@ describe('a WebSocket session', () => {
   })
 
   it(
-    'asks the client for a new token after five minutes, and closes unless the new token identifies the same caller',
+    'asks the client for a new token after five minutes, and closes unless that token identifies the same caller',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -292,7 +292,7 @@ describe('a WebSocket session', () => {
     expect([fast.closed, other.isPaused]).toEqual([undefined, false])
   })
 
-  it("shares one rate limit with the same user's other connections, and calls with very many argument values exhaust that limit", async () => {
+  it("is throttled after the same user's other connections have exhausted their shared rate limit", async () => {
     await using s = await start()
     const peers = range(5).map(() => s.connect('ann'))
     await s.advance(1)
@@ -345,7 +345,7 @@ describe('a WebSocket session', () => {
     },
   )
 
-  it('is refused if its user already has 100 connections, and a node with too many connections closes the oldest unauthenticated session', async () => {
+  it('is refused if its user already has 100 connections to the node', async () => {
     await using s = await start()
     const peers = [...range(101).map(() => s.connect('ann')), s.connect('bob')]
     await s.advance(1)

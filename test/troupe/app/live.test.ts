@@ -161,7 +161,7 @@ describe('an end user (the `as` option)', () => {
     expect(phrases).toEqual(['access rule failed, so the caller was refused'])
   })
 
-  it('does not share idempotency keys with other callers, and cannot get a stored result after losing access to the entity', async () => {
+  it('has idempotency keys that are separate from those of other callers', async () => {
     await using t = await testApp(app)
     for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
     const post = (as?: typeof ann) => t.client.room('r', { as, idempotencyKey: 'k' }).post('hi')
@@ -171,7 +171,7 @@ describe('an end user (the `as` option)', () => {
   })
 
   it.each([undefined, 'k'])(
-    "gets the stored result when retrying a call that revoked that user's own access (idempotency key: %s)",
+    "gets the stored result when retrying a call that revoked the user's own access (idempotency key: %s)",
     async (idempotencyKey) => {
       await using t = await testApp(app, { nodes: 1 })
       for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
@@ -229,7 +229,7 @@ describe('a watch', () => {
   })
 
   it(
-    'evaluates its query once for all watchers unless the query depends on the caller, and not at all while nothing changes',
+    'shares one evaluation of a caller-independent query with all other watchers after a change',
     { tags: 'long' },
     async () => {
       const { store, counts } = watchedStore()
@@ -300,7 +300,7 @@ describe('a stream reader with follow: true', () => {
     },
   )
 
-  it('fails with FORBIDDEN and gets no later entry once its access is revoked, even if the access is restored immediately', async () => {
+  it('fails with FORBIDDEN once its access is revoked, even if the access is restored immediately', async () => {
     await using t = await testApp(app)
     const { owner } = await nodesOf(t)
     const handle = owner.client.room('r')

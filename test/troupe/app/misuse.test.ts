@@ -58,7 +58,7 @@ it.each([
   ['Get', 'ab', []],
   ['ChangeAndWrite', 'ab', []],
 ])(
-  "testApp reports DurableState misuse under strict: 'warnings', not under 'all' (command: %s, one-letter entity ids: %s, expected warnings: %s)",
+  "testApp with strict: 'warnings' reports misuse of DurableState, but not correct use (command: %s, one-letter entity ids: %s, expected warnings: %s)",
   async (type, ids, warnings) => {
     for (const strict of ['all', 'warnings'] as const) {
       expect(printed).toEqual([])
@@ -127,7 +127,7 @@ it('a call under an asynchronous access rule fails with FORBIDDEN, and testApp p
 const Labels = GSetKey.create<string>('labels')
 
 it.each(['the end', 'an update', 'a tick'])(
-  'testApp prints a warning when a CRDT is mutated outside data.update (detected at: %s)',
+  'testApp prints a warning when a CRDT is mutated outside data.update (first check after the mutation: %s)',
   async (by) => {
     const t = await testApp(app, { nodes: 1 })
     const { data } = t.nodes[0]

@@ -77,7 +77,7 @@ async function flood(method: Method, options: { shedsNestedCalls?: boolean }) {
 }
 
 it.each(['place', 'catches'] as const)(
-  'with shedsNestedCalls, an overloaded app keeps replying, and a method changes nothing if its nested call is shed (method: %s)',
+  'with shedsNestedCalls, a method changes nothing if its nested call is shed under overload (method: %s)',
   { tags: 'long' },
   async (method) => {
     const { replies, placed, reserved, paid, warnings } = await flood(method, {
@@ -90,7 +90,7 @@ it.each(['place', 'catches'] as const)(
 )
 
 it.each(['paysFirst', 'readsCallId'] as const)(
-  'shedsNestedCalls does not shed a nested call if the calling method has already changed another entity or read self.callId: %s',
+  'shedsNestedCalls does not shed a nested call once the calling method has changed another entity or read self.callId (method: %s)',
   { tags: 'long' },
   async (method) => {
     expect(await flood(method, { shedsNestedCalls: true })).toMatchObject({
@@ -101,7 +101,7 @@ it.each(['paysFirst', 'readsCallId'] as const)(
 )
 
 it.each(['paysMeanwhile', 'doesNotWait'] as const)(
-  'a nested call that was shed under overload still runs later if the calling method did not await it or made a concurrent call: %s',
+  'a shed nested call still runs later if the calling method did not await it or made a concurrent call (method: %s)',
   { tags: 'long' },
   async (method) => {
     const { placed, reserved, paid } = await flood(method, { shedsNestedCalls: true })

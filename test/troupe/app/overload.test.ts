@@ -124,7 +124,7 @@ describe("a node's entity memory management", () => {
     ['until those entities have stopped', true, 1],
     ['for at most one second', false, 1_000],
   ])(
-    'delays loading an entity while evicted entities that are still stopping use too much memory: %s',
+    'when evicted entities that are still stopping use too much memory, delays loading another entity %s',
     async (_, stop, ms) => {
       const { store, counts } = watchedStore()
       await using app = await start({}, { store })
@@ -143,7 +143,7 @@ describe("a node's entity memory management", () => {
   )
 
   it(
-    'counts the receipts of idempotency keys toward memoryBytesMax, and still deduplicates those keys after passivation',
+    'counts the receipts of idempotency keys toward memoryBytesMax',
     { tags: 'long' },
     async () => {
       await using app = await start({ memoryBytesMax: 40_000 })
@@ -177,7 +177,7 @@ describe("a node's entity memory management", () => {
     expect(app.node.budget.subscribedBytes).toBe(0)
   })
 
-  it('passivates entities that have no state within seconds, even when memory is available', async () => {
+  it('passivates entities without stored state within seconds, even when memory is available', async () => {
     await using app = await start()
     await app.t.client.stock('stored').fill(1)
     for (const i of range(10)) await app.t.client.stock(`unknown-${i}`).length()
@@ -190,7 +190,7 @@ describe("a node's entity memory management", () => {
 
 describe("a node's memory budget for queued calls (waitingBytesMax)", () => {
   it(
-    'refuses external requests to the busiest entity first, and other external requests once it is full, but admits internal calls',
+    'refuses external requests to the busiest entity first, and to other entities once the budget is full',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000 })
@@ -229,7 +229,7 @@ describe("a node's memory budget for queued calls (waitingBytesMax)", () => {
   })
 
   it(
-    'refuses an external request when internal calls have filled the budget, even if another node forwarded the request',
+    'refuses an external request that another node forwarded when internal calls have filled the budget',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000 }, { nodes: 2 })
@@ -282,7 +282,7 @@ describe("a node's memory budget for queued calls (waitingBytesMax)", () => {
   })
 })
 
-describe('load shedding by queueing time', () => {
+describe('load shedding', () => {
   let others = 0
 
   /** Three times what the entity can serve, for ten seconds. */
@@ -323,7 +323,7 @@ describe('load shedding by queueing time', () => {
     },
   )
 
-  it('removes the OVERLOADED code from an error thrown by a method, because that code would tell the caller that the method did not run', async () => {
+  it('removes the OVERLOADED code from an error that a method throws, so that the call does not appear to have been shed', async () => {
     await using app = await start()
 
     await expect(app.t.client.stock('a').relay()).rejects.toSatisfy(
@@ -524,7 +524,7 @@ describe('the settings option of defineApp', () => {
     )
   })
 
-  it('also applies under testApp, except that test options take precedence and deployment settings such as host are ignored', async () => {
+  it('applies under testApp, but options passed to testApp take precedence', async () => {
     const cluster = { host: '192.0.2.1', minMembers: 5, roles: ['shop'] }
     await using app = await start(
       { cluster, sharding: { passivateAfterMs: 1_000, shards: 700 } },
@@ -561,7 +561,7 @@ describe("a node's use of the store", () => {
   }
 
   it(
-    'reads at most 24 entity records to count 15 failing reminders among 100 healthy ones for a metrics scrape',
+    'reads at most 24 entity records for a metrics scrape with 15 failing and 100 healthy reminders',
     { tags: 'long' },
     async () => {
       await using app = await spied()
@@ -577,7 +577,7 @@ describe("a node's use of the store", () => {
     },
   )
 
-  it('continues each poll for due reminders where the last poll ended, but still finds a reminder written with a past due time', async () => {
+  it('polls for due reminders incrementally, but still finds a reminder that was written with a past due time', async () => {
     await using app = await spied()
     const { t, store } = app
     await t.client.timer('model').set('ring', 3_600_000)

@@ -85,9 +85,9 @@ async function withBoards() {
 afterEach(() => void vi.restoreAllMocks())
 
 describe.each([{}, { version: 2, indexVersion: 1 }])(
-  'a release that adds `defaults` to an entity type (options: %o)',
+  'a release that adds `defaults` to an entity type (other options of the entity type: %o)',
   (options) => {
-    it('applies the defaults to stored states and rows that are read, and writes nothing for a query, a find or a stream read', async () => {
+    it('applies the defaults when stored states and rows are read, without rewriting the stored state', async () => {
       await using t = await withBoards()
       const { board } = await t.deploy(second(options))
       const before = await t.stored('a')
@@ -108,7 +108,7 @@ describe.each([{}, { version: 2, indexVersion: 1 }])(
       expect(await board('new').members()).toEqual([])
     })
 
-    it('stores the state with the new fields when a method first assigns self.state, and writes nothing on an identical assignment', async () => {
+    it('stores the new fields when a method first assigns self.state', async () => {
       await using t = await withBoards()
       const { board } = await t.deploy(second(options))
       await board('a').assign()
@@ -122,7 +122,7 @@ describe.each([{}, { version: 2, indexVersion: 1 }])(
 )
 
 describe("an entity's field defaults (the defaults and rowDefaults options)", () => {
-  it("preserve a new field's value across a rollback, and apply again after a method deletes the field", async () => {
+  it("do not replace a new field's stored value after a rollback and a second upgrade", async () => {
     await using t = await withBoards()
     const { board, wall } = await t.deploy(second())
     expect([await board('a').join('bob'), await wall('b').join('eve')]).toEqual([2, 2])
@@ -224,12 +224,12 @@ describe("testApp's deploy", () => {
     () => mixes(false),
   )
   it(
-    'runs two releases side by side, keeps the new release after a restart, and rolls back, also under real: true',
+    'runs two releases side by side and rolls back when the test runs in real time (real: true)',
     { tags: 'long', timeout: 120_000 },
     () => mixes(true),
   )
 
-  it('rejects an unknown node or a different app name before it stops any node, and rejects if the new release fails to start', async () => {
+  it('rejects an unknown node or a different app name before it stops any node', async () => {
     await using t = await withBoards()
     await expect(t.deploy(v1, { nodes: ['a', 'x'] })).rejects.toThrow('there is no node x')
     await expect(t.deploy({ ...v1, name: 'other' })).rejects.toThrow('have the same name')
@@ -259,7 +259,7 @@ describe("testApp's deploy", () => {
     [13_000, ['start', 'returned after abort', 'disposed', 'start']],
     [1e9, ['start', 'disposed', 'start']],
   ])(
-    'waits a limited time for a running task, and starts no further task until the old dependencies are disposed (task duration: %d ms)',
+    'waits a limited time for a running task before it disposes the old dependencies (task duration: %d ms)',
     async (ms, expected) => {
       const events: string[] = []
       const job = entity('job', {
@@ -304,7 +304,7 @@ describe('a state field added in a later release', () => {
   }
 
   it.each([{}, { version: 2, migrate: (old: object) => old }])(
-    "keeps an assigned value when another release changes the field's default, even if that value equaled the old default (options: %o)",
+    "retains an explicitly assigned value when a further release changes the field's default (entity options: %o)",
     async (options) => {
       const defaultsOf = (value: boolean) => ({ isPublic: value, mail: { isWeekly: value } })
       await using t = await testApp(release({}), { nodes: 1 })
@@ -321,7 +321,7 @@ describe('a state field added in a later release', () => {
     },
   )
 
-  it('causes one warning if migrate returns undefined or NaN for the field, unless the field was already undefined in the stored state', async () => {
+  it('causes one warning per field if migrate returns undefined or NaN for it', async () => {
     const { logger } = complaints()
     const warn = vi.spyOn(logger, 'warn')
     await using t = await testApp(release({}), { nodes: 1, logger })

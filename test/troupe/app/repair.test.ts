@@ -156,7 +156,7 @@ describe.each([
     ['a failed migration', 1, 2, /cannot be read or migrated/],
     ['a newer version', 2, 1, /stored in version 2/],
   ])(
-    'lists and drops the reminders of an entity that cannot be loaded, and keeps its state and tags (cause: %s)',
+    "lists and drops the reminders of an entity that cannot be loaded, and preserves that entity's state and tags (cause: %s)",
     { tags: 'long' },
     async (_why, from, to, reason) => {
       const store = keptStore()
@@ -188,7 +188,7 @@ describe.each([
 })
 
 it(
-  'the repair action List pages through pending reminders without loading entities, despite damaged records and undeclared entity types',
+  'the repair action List pages through pending reminders without loading any entity',
   { tags: 'long' },
   async () => {
     const inner = keptStore()
@@ -276,7 +276,7 @@ it.each([500, 600_000])(
   },
 )
 
-it('the repair action Purge erases an entity and fails its running call, and a duplicate Purge does not erase the recreated entity', async () => {
+it('the repair action Purge erases an entity, and a duplicate Purge does not erase the recreated entity', async () => {
   const { store, inner, contentOf } = watchedStore()
   await using app = await testApp(appOf(), {
     store: withMethods(store, { peek: (id) => inner.peek!(id) }),
@@ -308,7 +308,7 @@ it('the repair action Purge erases an entity and fails its running call, and a d
   expect((await app.inspect('user', 'u')).state).toMatchObject({ name: 'Bob' })
 })
 
-it('the repair action Drop changes nothing, and its error mentions release 0.2.0, while the cluster lacks the EntityRows feature', async () => {
+it('while the cluster lacks the EntityRows feature, the repair action Drop fails with an error that mentions release 0.2.0', async () => {
   await using app = await testApp(appOf(), { cluster: { disabledFeatures: ['EntityRows'] } })
   const { work, change } = toolsOf(app)
   await app.client.user('u').plan('fail', 86_400_000)

@@ -117,7 +117,7 @@ describe('an actor() with a role', () => {
     )
   })
 
-  it('moves to another node with the role, losing no request, if it is a singleton and its node leaves', async () => {
+  it('as a singleton, moves to another node with the role when its node leaves, and loses no request', async () => {
     await using t = await testApp(app, { roles: { api: ['b'], worker: ['a', 'c'] }, arbiter: true })
     const single = refOf(t.nodes[1], Single)
     const first = await request(single, where)
@@ -133,7 +133,7 @@ describe('an actor() with a role', () => {
     expect(t.clock.now() - startedAt).toBeLessThan(8_000)
   })
 
-  it("does not delay its node's departure if it is a singleton and the next-oldest nodes lack the role", async () => {
+  it('as a singleton, lets its node leave within 5 seconds although the next members in join order lack the role', async () => {
     const slow = async () => (await new Promise((done) => setTimeout(done, 100)), Behaviors.same)
     const Busy = actor<'Work'>('busy', () => Behaviors.receive(slow), {
       role: 'worker',
@@ -155,7 +155,7 @@ describe('an actor() with a role', () => {
     expect(t.clock.now() - startedAt).toBeLessThan(5_000)
   })
 
-  it('replies to requests from setup() on older nodes that lack the role, if the actor is a singleton', async () => {
+  it('as a singleton, replies to requests from setup() on nodes that lack the role', async () => {
     const replies: string[] = []
     const asking = defineApp({
       name: 'shop',
@@ -208,7 +208,7 @@ describe('node roles in testApp', () => {
     expect(await request(other.client.sharded('x'), where)).toBe('x')
   })
 
-  it("are added to the roles in the app's settings, and persist across a restart and a deploy", async () => {
+  it("are the union of the test's roles option and the roles in the app's settings", async () => {
     const eu = { ...app, settings: { cluster: { roles: ['eu'] } } }
     await using t = await testApp(eu, { roles: { worker: ['b'] }, nodes: 2 })
     await t.restart()
@@ -270,7 +270,7 @@ describe('a deploy that adds an EntityType with a role', () => {
   })
 
   it(
-    "fails in the wrong node order with an error that names the type's coordinatorRole rather than the type's role",
+    "fails in the wrong node order with an error that names the type's coordinatorRole, if one is set",
     { tags: 'long' },
     async () => {
       await using t = await cluster()
@@ -328,7 +328,7 @@ describe('a required role that no cluster member has', () => {
     await expect(request(t.client.sharded('x'), where)).rejects.toThrow(NO_WORKER)
   })
 
-  it('causes due reminders to stay in the store instead of being buffered as messages, and they run once a node with the role returns', async () => {
+  it('leaves due reminders in the store until a node with the role returns', async () => {
     await using t = await testApp(app, { roles, arbiter: true })
     for (const id of ids) await t.client.printing(id).print()
     for (const node of t.nodes.slice(1)) await node.leave()

@@ -10,7 +10,7 @@ const counter = entity('counter', {
   methods: { add: (self) => `${++self.state}`.padEnd(500) },
 })
 
-it('after a restart and 20 calls, an entity with 1,600 stored idempotency keys handles a call with a new key in one write and no row read', async () => {
+it('a warmed-up entity with 1,600 stored idempotency keys handles a call with a new key in one write and no row read', async () => {
   const { store, counts } = watchedStore()
   const reads = vi.spyOn(store.rows!, 'get')
   await using t = await testApp(defineApp({ name: 'shop', entities: { counter } }), {
@@ -31,7 +31,7 @@ it('after a restart and 20 calls, an entity with 1,600 stored idempotency keys h
   expect(await Promise.all(range(1_600).map(add))).toEqual(first)
 })
 
-it("an entity keeps a client call's receipt in its main record, and at shutdown stores the receipt under the full call id", async () => {
+it("an entity writes no separate row for a client call's receipt, and stores the full call id at shutdown", async () => {
   const { store, contentOf } = watchedStore()
   let node!: RunningNode
   const app = defineApp({

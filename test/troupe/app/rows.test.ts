@@ -51,7 +51,7 @@ const app = defineApp({ name: 'shop', entities: { shop, inbox } })
 const keys = (count: number) => range(count).map(String)
 const NOTHING_LEFT = { revision: 0, format: undefined, others: 0, text: '' }
 
-describe('the store traffic of entity calls', () => {
+describe('the bytes that entity calls read and write', () => {
   it(
     'the average bytes written per call do not grow with the number of pending sends',
     { tags: 'long' },
@@ -67,7 +67,7 @@ describe('the store traffic of entity calls', () => {
   )
 
   it(
-    'a call reads under 300 kB and writes under 2 kB on a newly loaded entity with 9,000 reminders, 9,000 sends and 100 large results',
+    'a call reads under 300 kB and writes under 2 kB on a newly loaded entity with 9,000 reminders and 9,000 sends',
     { tags: 'long' },
     async () => {
       const { store, counts } = watchedStore()
@@ -114,7 +114,7 @@ describe('an entity that is loaded after a restart', () => {
 
 describe('an entity that stores its call results, sends or reminders in separate rows', () => {
   it(
-    'returns 300 large stored results for repeated idempotency keys, without reading all of them when it loads',
+    'loads without reading all of its 300 large stored results, and still returns them for repeated idempotency keys',
     { tags: 'long' },
     async () => {
       const { store, counts } = watchedStore()
@@ -144,7 +144,7 @@ describe('an entity that stores its call results, sends or reminders in separate
   })
 
   it(
-    'delivers its sends once and in order after a restart, and then goes back to storing everything in one record (format 1)',
+    'delivers its pending sends once and in order after a restart, and then returns to a single stored record',
     { tags: 'long' },
     async () => {
       const { store, contentOf } = watchedStore()
@@ -179,7 +179,7 @@ describe('an entity that stores its call results, sends or reminders in separate
   })
 
   it(
-    'counts reminders in unread rows toward the limit of 10,000 reminders, and allows replacing a reminder at that limit',
+    'counts reminders in unread rows toward the limit of 10,000 reminders',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { nodes: 1 })
@@ -201,7 +201,7 @@ describe('store cleanup', () => {
     expect(await inner.load('shop|typo', 0)).toMatchObject({ type: 'Loaded', revision: 0 })
   })
 
-  it("leaves no data of a deleted entity, even if a crash lost the message that tells a send's target to discard the receipt", async () => {
+  it('leaves no data of a deleted sender or its deleted target after 25 hours, despite a restart soon after the send', async () => {
     const { store, contentOf } = watchedStore()
     await using t = await testApp(app, { store, nodes: 1 })
     await t.client.inbox('main').open()
@@ -276,7 +276,7 @@ it.each([
   },
 )
 
-it('a state that was explicitly set to the initial state is kept when a later release changes the initial state', async () => {
+it('an entity that was explicitly assigned its initial state retains that value when a later release changes the initial state', async () => {
   const release = (plan: string) => {
     const customer = entity('customer', {
       state: { plan },
@@ -341,7 +341,7 @@ describe("erasing an entity's expired call results", () => {
     expect(actors()).toBe(before)
   })
 
-  it("logs nothing but the unknown-type warning if the app does not declare the entity's type", async () => {
+  it("logs only one warning, about the unknown type, if the app does not declare the entity's type", async () => {
     const { store } = await storeWithResult()
     const { logger, phrases } = complaints()
     await using t = await testApp(app, { store, nodes: 1, logger })

@@ -183,7 +183,7 @@ it('settled() rejects for a task that has no attempts left, and shows its last e
   await expect(t.settled()).rejects.toThrow(/no attempts left\n.*2 failed attempts.*out of paper/)
 })
 
-it('settled() rejects if a reminder is due while the nodes are stopped and the store is failing, and names both causes', async () => {
+it('settled() names both causes when a due reminder cannot run because no node is running and the store is failing', async () => {
   await using t = await testApp(app, { nodes: 1, logger })
   await t.client.job('a').repeat('note', 60_000)
   await t.settled()

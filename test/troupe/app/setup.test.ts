@@ -74,7 +74,7 @@ describe("an app's setup() that waits for a reminder to run", () => {
     { nodes: 3, delayMs: 15_000, failures: 0 },
     { nodes: 1, delayMs: 500, failures: 2 },
   ])(
-    "completes if setup() has called the reminder's entity, which lets that entity's reminders run during setup: %j",
+    "completes if setup() first calls a method of the reminder's entity: %j",
     async ({ nodes, delayMs, failures }) => {
       hasRates = false
       const store = memoryStore({
@@ -90,7 +90,7 @@ describe("an app's setup() that waits for a reminder to run", () => {
     },
   )
 
-  it("completes if setup() has queried the reminder's entity, which lets that entity's reminders run during setup", async () => {
+  it("completes if setup() first queries the reminder's entity", async () => {
     hasRates = false
     await using t = await testApp(app, { nodes: 1 })
     await t.client.fetcher('a').begin(20_000)

@@ -117,7 +117,7 @@ async function start(subject: Subject, { isRepeated = true, seed = 1 } = {}) {
 }
 
 describe.each(['topic', 'key', 'prefix', 'service'] as const)(
-  "a sharded actor's ref subscribed to a %s",
+  "a sharded actor's ref as a subscriber (subscription type: %s)",
   { tags: 'long' },
   (subject) => {
     it('keeps receiving changes across a passivation and a shard move, and receives none after unsubscribing', async () => {

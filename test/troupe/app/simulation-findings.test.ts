@@ -5,7 +5,7 @@ import { testApp } from 'troupe/test'
 import { TestCluster } from 'troupe/testkit/cluster'
 import { expect, it, onTestFinished } from 'vitest'
 
-it("a deleted entity's record stays in the store while a cluster member lacks row support, and is removed once all members support rows", async () => {
+it("a deleted entity's record is removed from the store only once all cluster members support row storage", async () => {
   const note = entity('note', {
     state: '',
     methods: {
@@ -50,7 +50,7 @@ it('an ask that is aborted immediately leaves no unhandled rejection', async () 
 })
 
 it.each(['remind', 'send'] as const)(
-  'a reminder or send that sometimes throws and sometimes crashes its node is postponed, so it causes at most five crashes in four minutes (%s)',
+  'a reminder or send that keeps throwing or crashing its node causes at most five crashes in four minutes (scheduled by: self.%s)',
   { tags: 'long' },
   async (start) => {
     let [attempts, crashes] = [0, 0]

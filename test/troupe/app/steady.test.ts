@@ -102,7 +102,7 @@ describe('expectSteady over many simulated days', { tags: 'long', timeout: 180_0
     expect(await play(() => 'one')).toEqual(['stored state bytes visit|*'])
   })
 
-  it('passes an app with a bounded list that stops growing after nine days', async () => {
+  it('passes for an app with a bounded list that stops growing after nine days', async () => {
     const check = expectSteady(visits, QUICK, (t, round) => t.client.visit('one').start(round, 18))
 
     expect(await failureOf(check)).toBe('passed')
@@ -131,7 +131,7 @@ describe('expectSteady over many simulated days', { tags: 'long', timeout: 180_0
     },
   )
 
-  it('passes an app whose month-long timers are cleared by deploys, and resolves with metrics measured on a day that has a deploy', async () => {
+  it('passes for an app whose month-long timers are cleared by deploys', async () => {
     const check = withActor((context) => (round) => {
       if (round >= 0) context.timers.startSingleTimer(`t${round}`, -1, 31 * 86_400_000)
     })

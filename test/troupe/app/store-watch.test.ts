@@ -67,7 +67,7 @@ describe('StoreWatch (the detection of a store restored from backup)', () => {
     ['a database', false, 10],
     ['a folder', true, 2],
   ])(
-    'updates its marker record in the store only while other data is being written to the store (store: %s)',
+    'updates its marker record only while the store is being written to (store: %s)',
     async (_, isFolder, writes) => {
       const { clock, database, store } = await watched(isFolder)
       await clock.advance('1m')
@@ -119,7 +119,7 @@ describe('StoreWatch (the detection of a store restored from backup)', () => {
     expect(shared.stopReason).toContain('account|ada was at revision 5, and is now at 3')
   })
 
-  it('holds back other writes while it checks whether an unexpectedly low revision means a restore', async () => {
+  it('delays other writes while it checks whether an unexpectedly low revision means a restore', async () => {
     const data = memoryStore()
     const state = { bytes: new Uint8Array(1), version: 1 }
     let late: Promise<unknown> | undefined

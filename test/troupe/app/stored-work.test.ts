@@ -201,7 +201,7 @@ describe('a node', () => {
     expect(await t.inspect('wallet', 'a')).toMatchObject({ state: 1 })
   })
 
-  it("uses no workConcurrency permit for a reminder while the reminder's entity is busy with calls, and runs that reminder later", async () => {
+  it('does not spend a workConcurrency permit on a reminder whose entity is busy with calls', async () => {
     await using t = await testApp({ ...app, workConcurrency: 1 }, { nodes: 1 })
     const { client } = t.nodes[0]
     await client.job('first').plan('work', 0, ['1000'])
@@ -258,7 +258,7 @@ describe("an app's setup function", () => {
     expect(isClosed).toBe(true)
   })
 
-  it('can wait for the effect of its own send, even if that send is queued behind a send from before the node restarted', async () => {
+  it('can wait for the effect of a send that is queued behind a send from before the restart', async () => {
     let balance: number | undefined
     await using t = await testApp(
       {
@@ -330,7 +330,7 @@ describe('a send (a one-way message between entities)', () => {
   })
 
   it(
-    "waits without logging a failure when the target's mailbox is full, and does not crowd out calls to the target",
+    "waits without logging a failure when the target's mailbox is full",
     { tags: 'long' },
     async () => {
       const { logger, phrases } = complaints()
@@ -361,7 +361,7 @@ it(
 )
 
 it(
-  "a reminder or send that keeps failing for over a day applies its nested calls only once, and the calls' receipts are erased later",
+  'a reminder or send that keeps failing for over a day applies its nested calls only once',
   { tags: 'long' },
   async () => {
     const { store, contentOf } = watchedStore()

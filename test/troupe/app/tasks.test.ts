@@ -110,7 +110,7 @@ describe('a task', () => {
   })
 
   it(
-    'can run for over an hour without being passivated, appearing as due in store polls, or causing a warning',
+    'can run for over an hour without being passivated or restarted',
     { tags: 'long' },
     async () => {
       const { store, inner, counts } = watchedStore()
@@ -134,7 +134,7 @@ describe('a task', () => {
   )
 
   it(
-    'restarts by itself after each node crash, keeps its taskId, and does not use up its attempts',
+    'restarts after each node crash with the same taskId, even with attempts: 1',
     { tags: 'long' },
     async () => {
       await using t = await running({ nodes: 3 }, { attempts: 1 })
@@ -151,7 +151,7 @@ describe('a task', () => {
   )
 
   it(
-    'is logged and listed as failing after its node has crashed three times, and leaves that list once an attempt has run for ten minutes',
+    'is listed as failing after its node has crashed three times, until an attempt has run for ten minutes',
     { tags: 'long' },
     async () => {
       const { logger, phrases } = complaints()
@@ -193,7 +193,7 @@ describe('a task', () => {
     },
   )
 
-  it('is still counted in the stored_work_failing metric after a failure and a restart, even if healthy reminders are due earlier', async () => {
+  it('that has failed is counted in the stored_work_failing metric after a restart', async () => {
     const job = jobOf(() => Promise.reject(new Error('down')), { attempts: 1 })
     await using t = await start(job, { logger: complaints().logger })
     for (const i of range(10)) await t.client.job(`${i}`).expire(600_000)
@@ -204,7 +204,7 @@ describe('a task', () => {
     expect(await toolsOf(t).metrics()).toMatchObject({ stored_work_failing: 1 })
   })
 
-  it('is aborted when its node leaves, and restarts on another node without delaying the leave or using up an attempt', async () => {
+  it('is aborted when its node leaves, and restarts on another node within 8 seconds', async () => {
     await using t = await running({ nodes: 2 }, { attempts: 1 })
     const [owner, before] = [await ownerOf(t), t.clock.now()]
     await owner.leave()
@@ -349,7 +349,7 @@ describe('task.commit', () => {
   )
 
   it(
-    'fails after another node has taken over the entity, and the old node aborts the task no later than its next lease renewal',
+    'fails with CALL_ENDED after another owner has loaded the entity from the store',
     { tags: 'long' },
     async () => {
       for (const act of [(task: Task<number[]>) => task.commit(push(1)), () => sleep(13_000)]) {
@@ -379,7 +379,7 @@ describe('task.commit', () => {
     expect([started.length, await t.client.job('a').get()]).toEqual([2, [0]])
   })
 
-  it("applies unawaited commits in order, and can share one store write with the task's completion", async () => {
+  it('applies unawaited commits in order', async () => {
     const { store, counts } = watchedStore()
     const job = jobOf((task) => range(task.id.length).forEach((n) => void task.commit(push(n))))
     await using t = await start(job, { store })
@@ -410,7 +410,7 @@ describe('task.commit', () => {
   )
 })
 
-it('task.call runs again on each task attempt unless the call has an idempotency key, and fails with CALL_ENDED once the attempt ends', async () => {
+it('task.call runs again on each task attempt unless the call has an idempotency key', async () => {
   const job: ReturnType<typeof jobOf> = jobOf(async (task) => {
     await task.call(job, task.id).push(task.attempt)
     await task.call(job, task.id, { idempotencyKey: task.taskId }).push(0)
@@ -442,35 +442,31 @@ describe('the concurrency option of a task', () => {
     expect(started).toHaveLength(3)
   })
 
-  it(
-    'is not exceeded when 1,000 pending tasks run after a restart, and not all of their entities are loaded at once',
-    { tags: 'long' },
-    async () => {
-      let [isDown, active, mostActive, mostLoaded] = [true, 0, 0, 0]
-      const job = jobOf(
-        async (task) => {
-          if (isDown) await forEver()
-          mostActive = Math.max(mostActive, ++active)
-          await sleep(1_000)
-          await task.commit(push(1))
-          active--
-        },
-        { concurrency: 100 },
-      )
-      await using t = await start(job)
-      await Promise.all(range(1_000).map((id) => t.client.job(`${id}`).start()))
-      isDown = false
-      await t.restart()
-      const { shards, metrics } = nodes.at(-1)!
-      for (let seconds = 0; metrics.tasks < 1_000 && seconds < 340; seconds++) {
-        await t.clock.advance('1s')
-        const loaded = shards.get('job')!.state.entities
-        mostLoaded = Math.max(mostLoaded, loaded)
-      }
-      expect([metrics.tasks, mostActive]).toEqual([1_000, 100])
-      expect(mostLoaded).toBeLessThan(800)
-    },
-  )
+  it('is not exceeded when 1,000 pending tasks run after a restart', { tags: 'long' }, async () => {
+    let [isDown, active, mostActive, mostLoaded] = [true, 0, 0, 0]
+    const job = jobOf(
+      async (task) => {
+        if (isDown) await forEver()
+        mostActive = Math.max(mostActive, ++active)
+        await sleep(1_000)
+        await task.commit(push(1))
+        active--
+      },
+      { concurrency: 100 },
+    )
+    await using t = await start(job)
+    await Promise.all(range(1_000).map((id) => t.client.job(`${id}`).start()))
+    isDown = false
+    await t.restart()
+    const { shards, metrics } = nodes.at(-1)!
+    for (let seconds = 0; metrics.tasks < 1_000 && seconds < 340; seconds++) {
+      await t.clock.advance('1s')
+      const loaded = shards.get('job')!.state.entities
+      mostLoaded = Math.max(mostLoaded, loaded)
+    }
+    expect([metrics.tasks, mostActive]).toEqual([1_000, 100])
+    expect(mostLoaded).toBeLessThan(800)
+  })
 })
 
 it(
@@ -535,7 +531,7 @@ describe("the operator's repair actions for tasks", () => {
     },
   )
 
-  it('list a task as failing while the deployed release does not declare it, and the task resumes under a release that declares it', async () => {
+  it('list a task as failing while the deployed release does not declare that task', async () => {
     const store = withMethods(memoryStore(), { close: async () => {} })
     await (await running({ store })).stop()
     const bare = entity('job', { state: [], methods: {} })
@@ -589,7 +585,7 @@ describe('task validation', () => {
 })
 
 it.each(['run', 'failed'])(
-  "a task's nested call is applied only once across three days of downtime, and the call's receipt is erased later (handler: %s)",
+  "a task's nested call is applied only once across three days of downtime (calling handler: %s)",
   { tags: 'long' },
   async (place) => {
     let isUp = false

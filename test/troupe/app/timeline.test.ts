@@ -257,7 +257,7 @@ describe('the error list of testApp (t.errors)', () => {
     expect(t.errors).toMatchObject([{ code: 'STATE_UNREADABLE' }])
   })
 
-  it('lists a task timeout unless a fault was injected, and lists a thrown value that cannot be converted to a string', async () => {
+  it('lists a task timeout unless a fault was injected', async () => {
     const odd = entity('odd', {
       state: 0,
       methods: { arm: (self) => self.remind('bare', '1s'), begin: (self) => self.start('hang') },

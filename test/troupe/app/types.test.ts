@@ -46,7 +46,7 @@ it('the client infers the method types of entities that call each other', () => 
   defineApp({ name: 'shop', entities: { order }, deps: { mail: () => 5 } })
 })
 
-it('testApp accepts a replacement dependency that matches the type declared by the entities, even if the real dependency has more members', async () => {
+it('testApp accepts a stub dependency that has only the members that the entities declare', async () => {
   const mail = () => Object.assign((_to: string) => {}, { connections: 5 })
   const app = defineApp({ name: 'shop', entities: { order, customer }, deps: { mail } })
   const sent: string[] = []
@@ -152,7 +152,7 @@ it('the types of collections, streams, indexes and tasks are inferred, even betw
   expect(shop.name).toBe('shop')
 })
 
-it('t.nodes.indexOf and t.nodes.includes accept nodes typed as HarnessNode or TestNode, as older test code does', async () => {
+it('t.nodes.indexOf and t.nodes.includes accept nodes typed as HarnessNode or TestNode', async () => {
   await using t = await testApp(defineApp({ name: 'shop', entities: {} }), { nodes: 1 })
   const earlier: TestHarness<object> = t
   const [node, oldest]: [HarnessNode<object>, TestNode<object>] = [t.nodes[0], t.nodes[0]]

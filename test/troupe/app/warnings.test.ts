@@ -92,7 +92,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
   )
 
   it.each(['busy', 'deployed', 'gone'])(
-    'makes a strict test fail even if the node is afterward busy, redeployed or gone (node: %s)',
+    'makes a strict test fail even if the node is afterward busy, redeployed or has left (node state: %s)',
     async (state) => {
       const Sleeper = actor('sleeper', () =>
         Behaviors.receive<'Sleep'>(async (message, { self }) => {
@@ -109,7 +109,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
     },
   )
 
-  it('is not reported if a timer that is still pending when the test ends goes on to save the value with data.update', async () => {
+  it('is not reported if a timer that is pending at the end of the test then saves the value with data.update', async () => {
     const t = await testApp(
       {
         ...app,
@@ -140,7 +140,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
     expect(printed).toEqual([expect.stringMatching(report)])
   })
 
-  it('is logged and counted in the metrics once, after a minute, and only by the node on which the mutation happened', async () => {
+  it('is logged after a minute, only once, and only by the node on which the mutation happened', async () => {
     const lines: string[] = []
     const logger = pino({ level: 'warn' }, { write: (line) => void lines.push(line) })
     await using t = await testApp(app, { strict, logger })
@@ -187,7 +187,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
     expect(printed).toEqual([])
   })
 
-  it('is not reported if the test ends while the method that mutated the value is still running and has yet to save it', async () => {
+  it('is not reported if the test ends while the mutating method is still running', async () => {
     const t = await testApp(app, { strict, nodes: 1 })
     const line = await putTea(t)
     t.client
@@ -221,7 +221,7 @@ describe('an error thrown by a replicated data callback', () => {
     expect(taken(t)).toEqual([expect.stringContaining('no price')])
   })
 
-  it('is not added to t.errors after an injected fault, but is still printed unless it is a timeout', async () => {
+  it('is printed but not added to t.errors after an injected fault, and is ignored if it is a timeout', async () => {
     await using t = await testApp(app, { strict })
     t.network.partition(['a'])
     await failUpdate(t, Object.assign(new Error('late'), { code: 'ASK_TIMED_OUT' }))
@@ -261,7 +261,7 @@ describe.each([1, 3])('a class instance in a message (%i nodes)', (nodes) => {
   })
 })
 
-it("if a periodic timer never fires before its actor is passivated, strict: 'warnings' reports that once, not once per node", async () => {
+it("strict: 'warnings' reports once per cluster that an actor was passivated before its periodic timer ever fired", async () => {
   await using t = await testApp(app, { strict })
   for (const id of 'abcdef') t.client.session(id).tell('LogIn')
   await t.clock.advance('10m')

@@ -55,7 +55,7 @@ async function releasedAfterRestart(before: PersistenceStore, after = before): P
 }
 
 it.each([prefixed, copying])(
-  'reminders survive a restart on a store wrapper that was written without row support: %o',
+  'reminders survive a restart on a store wrapper that was written without row support (wrapper: %o)',
   async (wrap) => {
     expect(await releasedAfterRestart(wrap(memoryStore()))).toBe(100)
   },
@@ -72,7 +72,7 @@ it('reminders that are stored in rows still run if a store wrapper prefixes enti
   expect(await releasedAfterRestart(complete, prefixed(inner))).toBe(100)
 })
 
-it('an app passes no fence group when it loads an entity through a store wrapper that prefixes ids, because other apps would share that group', async () => {
+it("an app passes no fence argument to the store's load() if a store wrapper prefixes entity ids", async () => {
   const inner = memoryStore()
   const groups: unknown[] = []
   const store = withMethods(inner, {
@@ -109,7 +109,7 @@ it.each(['passes on', 'rejects'])(
 )
 
 it.each([1, 3])(
-  'reminders survive a restart on a store wrapper that drops rows, even if the startup check of the store fails %d times',
+  'reminders survive a restart on a store wrapper that omits the `rows` field of writes (failed loads at startup: %d)',
   async (failures) => {
     const inner = copying(memoryStore())
     const store = withMethods(inner, {

@@ -40,7 +40,7 @@ describe('t.openEdge', () => {
     },
   )
 
-  it('returns an edge client that keeps its updates when it is reopened, and reconnects after the server node restarts', async () => {
+  it('returns an edge client that retains its updates when it is reopened with the same storage', async () => {
     await using t = await testApp(app, { nodes: 1 })
     const storage = memoryStorage()
     const before = await t.openEdge({ storage, offline: true })

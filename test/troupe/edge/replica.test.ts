@@ -88,7 +88,7 @@ describe('counter updates made by an edge client', () => {
   )
 
   it(
-    'are counted once when a client reconnects after its replica id was retired, and later updates use a new replica id',
+    'are counted once when the client reconnects after its replica id was retired',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -131,7 +131,7 @@ describe('counter updates made by an edge client', () => {
   )
 
   it(
-    "are counted correctly after the client's storage is restored from a backup, which is reported as STORAGE_ROLLED_BACK",
+    "are counted correctly after the client's storage is restored from a backup",
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -328,7 +328,7 @@ describe('subscriptions of an edge client', () => {
     },
   )
 
-  it('reject a pending whenReached() when it times out, is aborted, or the client is closed', async () => {
+  it('reject a pending whenReached() on a timeout, on an abort, or when the client is closed', async () => {
     await using field = await startField(app)
     const edge = await field.client()
     const wait = (options = {}) =>
@@ -417,7 +417,7 @@ describe('the connection of an edge client', () => {
   )
 
   it(
-    'keeps updates that the server refused, and syncs them once a new token allows them',
+    'retains updates that the server refused, and syncs them once a new token allows them',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)

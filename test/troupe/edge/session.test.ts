@@ -64,8 +64,8 @@ async function rawSession(
   return { seen, send, session }
 }
 
-describe('the server side of the edge protocol', () => {
-  it('expects client frames in the fixed encoding of protocol version 1', () => {
+describe('the edge protocol', () => {
+  it('encodes client frames with the fixed bytes of protocol version 1', () => {
     expect(
       [hello, openWrite(), write(300), openRead].map((each) =>
         Buffer.from(encode(toNode, each)).toString('hex'),
@@ -94,7 +94,7 @@ describe('the server side of the edge protocol', () => {
     ['1008 more than 1000 frames per second', Array(5_001).fill({ type: 'Ping' })],
     ['1008 more than 1200 open keys', Array.from({ length: 1_201 }, (_, i) => openWrite('own', i))],
   ])(
-    'closes the connection on a protocol violation or an exceeded limit: %s',
+    'the server closes the connection on a protocol violation or an exceeded limit: %s',
     async (reason, frames) => {
       await using field = await startField(app)
       const { seen, send } = await rawSession(field)
@@ -103,7 +103,7 @@ describe('the server side of the edge protocol', () => {
     },
   )
 
-  it('closes a connection that sends a request before it is authorized, and closes idle connections', async () => {
+  it('the server closes a connection that is idle or sends a request before it is authorized', async () => {
     await using field = await startField(app)
     const all = [
       await rawSession(field, [hello, openRead]),
@@ -119,7 +119,7 @@ describe('the server side of the edge protocol', () => {
   })
 
   it(
-    "survives fuzzed frames, none of which changes another client's contribution to a counter",
+    "fuzzed frames do not change another client's contribution to a counter",
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -162,7 +162,7 @@ describe('the server side of the edge protocol', () => {
   )
 
   it(
-    'buffers less than 80 kB for a client that does not read, and sends the latest state once the client reads again',
+    'the server buffers less than 80 kB for a client that does not read, and later sends it the latest state',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)

@@ -56,12 +56,12 @@ afterEach(() => {
 describe('the overtake fault of exploreApp', () => {
   const options = { ...one, faults: ['overtake'], messages: { type: 'A' } } as const
 
-  it("holds back a message until one to four messages from another sender have overtaken it, and preserves each sender's order", async () => {
+  it('delays a message until one to four messages from another sender have overtaken it', async () => {
     const results = await resultsOf(app, options, (t) => write(t, 'AB', '12345'))
     expect(results).toEqual(['AB12345', '1AB2345', '12AB345', '123AB45', '1234AB5'])
   })
 
-  it('needs only two faulty runs for a message that one other message can overtake, even if the delay fault is also enabled', async () => {
+  it('adds only one run to those of the delay fault when just one message can overtake another', async () => {
     const both = { ...options, faults: ['delay', 'overtake'] } as const
     expect(await resultsOf(app, both, (t) => write(t, 'A', '1'))).toEqual(['A1', '1A', '1A'])
   })
@@ -84,7 +84,7 @@ describe('the overtake fault of exploreApp', () => {
     await expect(exploreApp(app, { ...all, only: error.id }, scenario)).rejects.toThrow(race)
   })
 
-  it('is reported as a delay if no other message arrived while it held a message back', async () => {
+  it('is reported as a delay if no other message overtook the delayed message', async () => {
     const exploring = exploreApp(app, { ...options, delayMs: 5_000 }, async (t) => {
       expect(await write(t, 'A')).toBe('A')
     })
@@ -114,7 +114,7 @@ describe('the lag faults of exploreApp', { tags: 'long' }, () => {
     return `${type} ${notes} ${early} ${later} ${values()}`
   }
 
-  it('hold back CRDT replication either to all nodes for delayMs (lag) or briefly to one node (lag-one)', async () => {
+  it('delay CRDT replication either to all nodes for delayMs (lag) or briefly to one node (lag-one)', async () => {
     expect(await resultsOf(app, { faults: ['lag', 'lag-one'], delayMs: 3_000 }, hit)).toEqual([
       'UpdateSuccess A 111 111 111',
       'UpdateTimeout A 100 100 111',
@@ -123,7 +123,7 @@ describe('the lag faults of exploreApp', { tags: 'long' }, () => {
     ])
   })
 
-  it('produce a failure report that names the replicated write that was held back', async () => {
+  it('produce a failure report that names the delayed replicated write', async () => {
     const exploring = exploreApp(app, { faults: ['lag'] }, async (t) => {
       expect(await hit(t)).toContain('UpdateSuccess')
     })
@@ -183,7 +183,7 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
     )
   })
 
-  it('produce a failure report that attributes the interrupted store write to the reminder that caused it, not to an earlier query', async () => {
+  it('produce a failure report that names the reminder that caused the interrupted store write', async () => {
     const alarm = entity('alarm', {
       state: { rings: 0 },
       methods: { set: (self) => self.remind('ring', '1s') },

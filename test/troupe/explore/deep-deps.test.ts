@@ -32,7 +32,7 @@ async function warningsOf(
   return warn.mock.calls.map(([message]) => message)
 }
 
-describe("exploreApp's warnings about dependency calls that its random runs cannot delay", () => {
+describe("exploreApp's warnings about dependency calls that its random runs did not delay", () => {
   it('name each affected dependency once, even if exploreApp was able to delay other calls to that dependency', async () => {
     const warnings = await warningsOf(
       {
@@ -117,7 +117,7 @@ describe("exploreApp's warnings about dependency calls that its random runs cann
     ['an object that holds a client', { pool: createClient() }],
     ['a template tag function', Object.assign(() => {}, { unsafe() {} })],
   ])(
-    'name a database that is used through a chain of two other dependencies, but not a database that only supplies configuration (database: %s)',
+    'name a database that the app uses only indirectly, through two other dependencies (database: %s)',
     async (_, driver) => {
       const warnings = await warningsOf(
         {
@@ -176,7 +176,7 @@ describe("exploreApp's warnings about dependency calls that its random runs cann
 
 describe('the deepDeps option of exploreApp', () => {
   it.each(['factory', 'method'])(
-    "makes exploreApp blame its dependency proxies if a dependency's %s fails with the proxies even when no delay is injected",
+    "makes exploreApp report that its proxies cause the failure if a dependency's %s fails only when proxied",
     async (place) => {
       const client = createClient()
       const orders = ({ deps: { db } }: Deps) => {

@@ -59,7 +59,7 @@ describe('exploreApp', () => {
     ['delay', true],
     ['lose', false],
   ] as const)(
-    'notes in the failure report of a `delay` fault, but not of a `lose` fault, that retries were held back too (fault: %s)',
+    'notes in the failure report that retries were delayed too, but only for a `delay` fault (fault: %s)',
     async (fault, isHeld) => {
       const error = await exploreApp(
         app,

@@ -75,7 +75,7 @@ describe('t.always (an invariant in a test)', () => {
     await expect(t.stop()).rejects.toThrow("t.always('no reply') failed after the last step")
   })
 
-  it('throws if its check is asynchronous or it has no name', async () => {
+  it('throws if the check is asynchronous or the name argument is missing', async () => {
     await using t = await testApp(app, one)
     expect(() => t.always((() => true) as never, undefined as never)).toThrow("t.always('a name'")
     t.always('later', async () => true)

@@ -4,14 +4,14 @@ import { protocolTwins } from './protocol-twins.ts'
 import { storageTwins } from './storage-twins.ts'
 
 describe.each([...storageTwins, ...protocolTwins])(
-  'exploreApp on an app with a seeded bug ($bug)',
+  'exploreApp on a sample app (seeded bug: $bug)',
   (twins) => {
-    it('finds the bug', async () => {
+    it('finds the bug in the faulty version', async () => {
       const { app, scenario } = twins.create(false)
       await expect(exploreApp(app, {}, scenario)).rejects.toThrow(twins.foundBy)
     })
 
-    it('passes the corrected app', async () => {
+    it('passes the corrected version', async () => {
       const { app, scenario } = twins.create(true)
       expect((await exploreApp(app, {}, scenario)).runs).toBeGreaterThan(1)
     })
