@@ -19,8 +19,8 @@ export interface ActorInspection {
   /** Whether a persistent actor has stored state. Undefined while unknown. */
   readonly isStored?: boolean | undefined
   /**
-   * The tree of descendants, oldest first, limited breadth-first to 100 actors and 10 levels. Absent from nodes on
-   * release 0.7 or earlier. In `t.inspect` results, `children` and `childCount` are not enumerable.
+   * The tree of descendants, oldest first, limited breadth-first to 100 actors and 10 levels. Nodes on release 0.7 or
+   * earlier omit it. In `t.inspect` results, `children` and `childCount` are not enumerable.
    */
   readonly children?: readonly InspectedChild[]
   /** The number of direct children, including those omitted from `children`. */

@@ -78,7 +78,7 @@ export function boundsOf({ prefix: parts, from, to, reverse, limit, after }: Fin
   const prefix = encodeParts(parts, 'the prefix of find')
   const bound = (part: unknown, name: string): string =>
     encodeParts([...(parts as unknown[]), part], `the prefix of find followed by ${name}`)
-  // With an upper bound `to`, skip entries equal to the prefix, because they have no next element to compare.
+  // If `to` is set, skip index entries equal to the prefix, because they have no further element to compare with `to`.
   const lowest = to === undefined ? prefix : `${prefix}01`
   return {
     prefix,

@@ -28,7 +28,6 @@ export interface EntityCall {
   readonly options?: CallOptions | undefined
 }
 
-/** A request for one page of a stream or of `find` results. */
 export type PageRequest = StreamRequest | FindRequest
 
 export interface Transport {
@@ -106,8 +105,8 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
       return read(request, { ...limits, onRetry: (error) => (outage = error) }).catch(
         (error: unknown) => {
           if (!signal?.aborted) throw error
-          // An abort normally ends the iteration quietly. Throw if the signal timed out during an outage, or the stream
-          // would look empty.
+          // An abort normally ends the iteration quietly. But if the signal timed out during an outage, throw, so that
+          // the stream does not look empty.
           if (outage && (signal.reason as Error | null)?.name === 'TimeoutError') throw outage
           return { entries: [] }
         },

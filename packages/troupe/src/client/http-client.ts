@@ -47,7 +47,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     this.#headers = token ? { authorization: `Bearer ${token}` } : {}
   }
 
-  /** Sends a call, retrying under one call id until its timeout while the gateway is unavailable. */
+  /** Sends a call. While the gateway is unavailable, retries under the same call id until the call's timeout. */
   readonly call: Transport['call'] = (call) =>
     this.callIds.run(call.id, (callId) => this.#attempts(call, callId))
 

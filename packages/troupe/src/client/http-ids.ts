@@ -27,8 +27,8 @@ export function pathWithId(before: readonly string[], id: string, ...after: stri
 }
 
 /**
- * Reads the entity id from a request's path or `?id=`. Throws BAD_REQUEST if they conflict, or if the path has `@id`
- * without `?id=`. For release 0.2.0 clients (`knowsPlaceholder` false), `@id` is an ordinary id.
+ * Reads the entity id from a request's path or `?id=`. Throws BAD_REQUEST if the two conflict. A path with `@id` but no
+ * `?id=` also throws, unless `knowsPlaceholder` is false, as for release 0.2.0 clients.
  */
 export function idOf(
   request: {

@@ -3,9 +3,10 @@
  * began.
  */
 export interface Identity {
-  /** The token's sequence number. */
   readonly order: number
-  /** The token: empty after a sign-out, undefined if not yet known or fetched asynchronously. */
+  /**
+   * The token. Empty after a sign-out. Undefined if the token is not known yet, or if the token source is asynchronous.
+   */
   token: string | undefined
   /** The user's id, once a node has confirmed it. Empty for a service. */
   user: string | undefined
@@ -16,7 +17,7 @@ export type TokenSource = string | undefined | (() => unknown)
 /** Notices when the token of a client changes. Runs in browsers too. */
 export class Identities {
   latest: Identity = { order: 0, token: undefined, user: undefined }
-  /** Whether the token source is a synchronous function, cheap enough to call before each request. */
+  /** Whether to call the token source before each request. False for a fixed token or an asynchronous function. */
   isWatched: boolean
   readonly #source: TokenSource
   /** A token fetch already in progress, whose result the next hello frame uses. */
@@ -29,7 +30,7 @@ export class Identities {
     this.isWatched = typeof source === 'function'
   }
 
-  /** Returns the identity for a new request. A token source that throws counts as signed out. */
+  /** Returns the identity for a new request. If the token source throws, the user counts as signed out. */
   current(): Identity {
     if (!this.isWatched) return this.latest
     try {

@@ -1,8 +1,8 @@
 import type { WorkItem, WorkPage } from './repair-reports.ts'
 
 /**
- * The entities already seen while listing stored reminders, sends and tasks. Prevents duplicates, because each retry
- * moves an entity later in the store's due-time index. Pure; runs in browsers too.
+ * The entities already seen while listing stored reminders, sends and tasks. An entity could otherwise be listed twice,
+ * because each retry moves it later in the store's due-time index. Pure; runs in browsers too.
  */
 export class Listed {
   readonly #ids = new Set<string>()
@@ -12,8 +12,8 @@ export class Listed {
   }
 
   /**
-   * Records a page's entities, up to `ENTITIES_MAX` in total. Entities listed first are likeliest to reappear, because
-   * their work is running.
+   * Records a page's entities, up to `ENTITIES_MAX` in total. The first entities are the likeliest to be listed again,
+   * because their work is due first.
    */
   add({ work, unreadable }: WorkPage): void {
     for (const { type, id } of [...work, ...unreadable])

@@ -33,7 +33,6 @@ export interface FollowRequest extends Target {
 export type SubscribeRequest = WatchRequest | FollowRequest
 
 export type LiveEvent =
-  /** The encoded result of a query. */
   | { readonly type: 'Value'; readonly value: string }
   /** Encoded `[at, entry]` pairs following sequence number `after`. An empty list only reports the resume position. */
   | {

@@ -49,8 +49,9 @@ export type ToNode =
   /** Acknowledges received frames of this total length. */
   | { readonly t: 'got'; readonly length: number }
   /**
-   * Asks the node which user a token belongs to. If that is the connection's user and `isNewer` is set, the token
-   * supplies `self.caller` for later requests, unless a check with a higher `ref` already did.
+   * Asks the node which user a token belongs to. If the token is for the connection's user and `isNewer` is set, the
+   * node adopts it for `self.caller` of later requests. An adopted token is never replaced by a check with a lower
+   * `ref`.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }
@@ -81,10 +82,7 @@ export type ToClient =
       /** The maximum number of open calls. `characters` limits their arguments' total length. */
       readonly calls: number
       readonly characters: number
-      /**
-       * Whether the node accepts `got` frames; `checksTokens` is the same for `check` frames. Set only if the client's
-       * hello had `confirms`.
-       */
+      /** Whether the node accepts `got` frames. Set only if the client's hello had `confirms`. */
       readonly confirms?: boolean | undefined
       readonly checksTokens?: boolean | undefined
     }

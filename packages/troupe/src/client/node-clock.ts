@@ -22,7 +22,7 @@ export class NodeClock {
     return this.#offsetMs === -Infinity ? undefined : this.#device.elapsed() + this.#offsetMs
   }
 
-  /** Whether the device has slept or had its clock set since `reset`. */
+  /** Whether the device's two clocks have diverged since `reset`, as after sleep or a clock change. */
   get hasJumped(): boolean {
     return Math.abs(this.#device.now() - this.#device.elapsed() - this.#wallOffsetMs) > JUMP_MS
   }

@@ -52,9 +52,9 @@ export interface NodeReport {
   readonly appVersion?: string
   /** The node's roles, if any. Absent up to release 0.6.1. */
   readonly roles?: readonly string[]
-  /** The required roles that no member has, if any. */
+  /** The required roles that no member has. */
   readonly missingRoles?: readonly string[]
-  /** The actors stopped permanently by a failure, if any. */
+  /** The actors stopped permanently by a failure. */
   readonly stoppedActors?: readonly string[]
   readonly pid: number
   readonly uid: string
@@ -82,7 +82,7 @@ export interface MessageReport extends MethodReport {
 }
 
 export interface LoadReport {
-  /** The fraction of `memoryBytesMax` in use. `waitingUse` is the same for `waitingBytesMax`. */
+  /** The used fraction of `memoryBytesMax`. `waitingUse` is the used fraction of `waitingBytesMax`. */
   readonly memoryUse: number
   readonly waitingUse: number
   /** The number of requests refused or dropped since the node started. */
@@ -144,7 +144,7 @@ export interface IndexReport {
   readonly type: string
   readonly name: string
   readonly isComplete: boolean
-  /** Why the index is incomplete, with the first ids that cannot be indexed. */
+  /** Why the index is incomplete. If entities cannot be indexed, the text names the first few. */
   readonly problem?: string | undefined
 }
 

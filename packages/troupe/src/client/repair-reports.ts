@@ -36,7 +36,7 @@ export interface WorkItem {
   /** Uniquely identifies one reminder occurrence, send or task run. */
   readonly workId: string
   readonly kind: 'reminder' | 'send' | 'task'
-  /** The reminder or task, or the method of the send. */
+  /** The name of the reminder or task, or the method that the send calls. */
   readonly name: string
   /** The key of the reminder or task, or `TYPE/ID` of the send's target. */
   readonly key: string
@@ -44,7 +44,10 @@ export interface WorkItem {
   readonly attempts: number
   /** When the next attempt is due, or when the running attempt started, in epoch milliseconds. */
   readonly dueAt: number
-  /** When a reminder first fell due, a send first failed, or a task began to wait or to fail. */
+  /**
+   * For a reminder, when it first fell due. For a send, its first failure, if any. For a task, when it began waiting or
+   * failing.
+   */
   readonly since: number
   readonly lastError: string | null
   /** A task's status. `failed` means that it has no attempts left and needs an operator. */
@@ -78,8 +81,8 @@ export type RawPage = readonly (readonly [key: string | number, value: RawBytes]
 
 export interface Repaired {
   /**
-   * Whether this request changed anything. False if an earlier request already made the change, or the reminder, send
-   * or task has finished.
+   * Whether this request was applied. False if an earlier request already made the change, or if the reminder, send or
+   * task has finished.
    */
   readonly isApplied: boolean
 }

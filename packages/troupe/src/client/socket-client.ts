@@ -88,7 +88,7 @@ export class SocketClient {
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
-  /** The number of polls per full check for a changed token. The other polls only detect sign-outs. */
+  /** One in this many polls checks for a new token. The other polls detect only sign-outs. */
   #pollStride = 1
   #pollsLeft = 1
   #cancelPoll: (() => void) | undefined
@@ -165,8 +165,8 @@ export class SocketClient {
       timeoutMs,
       signal,
       (call, ref, leftMs, nodeNow) => {
-        // Keep retries close to the first attempt's deadline, because the result stored for deduplication expires even
-        // while the device sleeps.
+        // Keep each retry's deadline close to the first attempt's. The monotonic clock may stop while the device
+        // sleeps, but the result stored for deduplication still expires.
         latestDeadline ??= nodeNow + leftMs + SKEW_MS_MAX
         const deadline = Math.floor(Math.min(nodeNow + leftMs, latestDeadline))
         if (deadline - nodeNow < 1) return undefined
@@ -291,7 +291,6 @@ export class SocketClient {
     })
   }
 
-  /** Checks whether events may be delivered. False if the client closed; throws after a sign-out or user change. */
   #mayShow({ user }: Identity): boolean {
     if (this.#options.signal?.aborted) return false
     if (this.#identities.latest.token === '') throw unauthenticated(SIGNED_OUT)
@@ -299,7 +298,7 @@ export class SocketClient {
     return true
   }
 
-  /** Returns the current token's identity. The next `#flush` asks the node to check a new token. */
+  /** Returns the current token's identity. If the token is new, the next `#flush` asks the node to check it. */
   #identify(): Identity {
     const identity = this.#identities.current()
     this.#actOnToken()
@@ -360,7 +359,9 @@ export class SocketClient {
     }
   }
 
-  /** Sends queued calls in order, until the node's limits are reached or a call's token is unchecked. */
+  /**
+   * Sends queued calls in order. Stops at the node's limits, at an unchecked token, or if the node's time is unknown.
+   */
   #sendCalls(limits: Welcome): void {
     if (this.#unsent.size > 0 && this.#clock.hasJumped) this.#askForTime()
     const nodeNow = this.#clock.now
@@ -482,13 +483,14 @@ export class SocketClient {
     this.#clock.heard(welcome.time)
     this.#report('online')
     if (this.#identities.isWatched) this.#poll()
-    // A node on release 0.3.0 cannot check the earlier tokens of pending requests, so trust those tokens only if the
-    // user is unchanged.
+    // A node on release 0.3.0 cannot check tokens. So trust pending requests made with earlier tokens only if the
+    // connection's user is unchanged.
     if (!welcome.checksTokens)
       for (const { identity } of [...this.#calls, ...this.#subscriptions.values()])
         if (identity.order < greeted.order) identity.user ??= isSameUser ? user : ''
     for (const { identity } of this.#calls) this.#needsCheck(identity)
-    // Fail calls begun by another user: call ids are scoped by user, so a retry could be applied twice.
+    // Fail calls begun by another user. Call ids are scoped by user, so retrying as the new user could apply a call
+    // twice.
     this.#endCalls(unauthenticated(OTHER_USER), (each) => (each.user ?? user) !== user)
     for (const [ref, subscription] of this.#subscriptions) this.#sendSubscription(ref, subscription)
     this.#flush()
@@ -500,8 +502,8 @@ export class SocketClient {
     for (identity of this.#checks.keys()) if (identity.order === order) break
     if (identity?.order !== order) throw new Error('no such check is open')
     this.#checks.delete(identity)
-    // If the rejected token was merely a stale one that was refreshed at page load, attribute its requests to the
-    // current user.
+    // If the rejected token was replaced before a node accepted any token, as at page load, treat requests made with it
+    // as the current user's.
     const user = named ?? (this.#identities.wasRefreshedAtLoad(identity) ? this.#user : undefined)
     identity.user = user
     const isLatest = identity === this.#identities.latest
@@ -741,7 +743,10 @@ const APPLIED = '. An earlier attempt may have been applied'
 const SIGNED_OUT = 'userToken has no token any more'
 const OTHER_USER = "the token is now another user's"
 const REFUSED = 'the token is wrong or expired'
-/** How many token fetches may fail before the first connection gives up: about ten seconds with backoff. */
+/**
+ * The number of failed token fetches after which a client that has never connected gives up. This takes about ten
+ * seconds.
+ */
 const TOKEN_ATTEMPTS = 7
 const POLL_MS = 1_000
 const POLL_STRIDE_MAX = 30

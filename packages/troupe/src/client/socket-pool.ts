@@ -7,8 +7,8 @@ type Socket = Pick<SocketClient, 'call' | 'nodes' | 'open'>
  * Spreads a busy service's calls over several sockets, because a load balancer balances connections, not calls. Runs in
  * browsers too.
  *
- * It periodically replaces the oldest extra socket, so that new nodes get a share. A replaced socket finishes its
- * calls, then closes when idle.
+ * The pool periodically replaces its oldest extra socket, so that new nodes receive calls too. A replaced socket
+ * finishes its calls, then closes when idle.
  */
 export class SocketPool {
   readonly #main: Socket
@@ -38,7 +38,7 @@ export class SocketPool {
     }
   }
 
-  /** Picks the next socket round-robin, falling back to the main socket if that one is offline. */
+  /** Picks the next socket round-robin. Uses the main socket instead of an offline extra socket. */
   #next(): Socket {
     if (++this.#turn % SAMPLE_CALLS === 0) this.#renew()
     const extra = this.#extras[this.#turn % (this.#extras.length + 1)]
@@ -64,7 +64,7 @@ export class SocketPool {
   }
 }
 
-/** A client is busy if it makes this many calls within `RENEW_MS`. */
+/** A client is busy if it makes this many calls within `RENEW_MS`. Overlapping calls to one entity count once. */
 const SAMPLE_CALLS = 200
 const RENEW_MS = 10_000
 const SOCKETS_MAX = 8

@@ -9,7 +9,6 @@ import { TroupeError } from '../errors.ts'
 
 export const KEY_BYTES_MAX = 900
 
-/** Encodes an index entry's tuple as a hexadecimal key, or throws INVALID_KEY. */
 export function keyOf(tuple: unknown, subject: string): string {
   if (Array.isArray(tuple) && tuple.length > 0) return `${encodeParts(tuple, subject)}00`
   const given = Array.isArray(tuple) ? 'an empty array' : describe(tuple)

@@ -20,9 +20,9 @@ export type Verdict = 'Slow' | 'Blocked' | 'Stuck'
 /**
  * Creates a detector that decides, from a sample every `intervalMs`, whether one execution blocks the event loop. Pure.
  *
- * A process pause counts as at most two intervals. The execution must also have spent a minimum time (`ownMs`)
- * computing or in a blocking call, rather than waiting for a CPU. That minimum is low enough to detect an endless loop
- * before its node is evicted, even with an eighth of a CPU.
+ * A process pause adds at most two intervals to the blocked time. The execution must also have spent `ownMs` computing
+ * or in a blocking call; waiting for a CPU does not count. `ownMs` is low enough to detect an endless loop before the
+ * node is evicted, even with an eighth of a CPU.
  *
  * The watchdog evaluates this function's source text, so the function must not reference this module.
  */
@@ -43,8 +43,7 @@ export function blockDetector(intervalMs: number): (sample: Sample) => Verdict |
       suspect = { token, blockedMs: 0, ownMs: 0, stage: 0 }
       return undefined
     }
-    // Keep the suspected execution, because unattributed code can run between its callbacks while the event loop stays
-    // blocked.
+    // Do not reset `suspect`: unattributed code can run between its callbacks while the event loop stays blocked.
     if (token === 0 || thread?.state === 'Stopped') return undefined
     const elapsedMs = sample.now - before.now
     const stepMs = Math.min(elapsedMs, 2 * intervalMs)

@@ -10,7 +10,6 @@ export async function prepare(store: string): Promise<void> {
   await (await recordsAt(store)).close()
 }
 
-/** Stores an incident over a separate connection. */
 export async function record(
   store: string,
   label: string,
@@ -25,8 +24,8 @@ export async function record(
 }
 
 /**
- * Opens the store's coordination records. Unlike `recordsOf`, opens a folder store without loading the runtime, because
- * an exiting process may be waiting for the write.
+ * Opens the store's coordination records. Avoids `recordsOf`, whose module loads the runtime, because an exiting
+ * process may be waiting for the write.
  */
 async function recordsAt(store: string): Promise<Records> {
   if (isAbsolute(store)) return new FolderRecords(store)

@@ -22,7 +22,7 @@ export interface Blame {
 
 /** Stops retries from taking down further nodes after application code has blocked or crashed one. */
 export interface CrashGuard {
-  /** Runs application code; the result may be a promise. Returns or throws what `code` does, synchronously. */
+  /** Runs the application's `code` synchronously and returns its result, which may be a promise. Errors propagate. */
   run<T>(execution: Execution, code: () => T): T
   /**
    * Checks before a retry whether an earlier attempt blocked or crashed its node. Rejects if the store is unreadable.

@@ -36,8 +36,8 @@ export class OpenIncidents {
   }
 
   /**
-   * Returns an incident that the node has survived. Returns none while the node is fenced, because it may have been
-   * evicted.
+   * Returns an incident that the node has survived, if any. Returns undefined while the node is fenced, because the
+   * node may have been evicted.
    */
   survived(
     now: number,
@@ -62,7 +62,7 @@ function idOf({ label, cause }: Pick<Incident, 'label' | 'cause'>): string {
 }
 
 const OPEN_MAX = 32
-/** The wait after a blocked event loop, during which the node learns whether it was evicted. */
+/** How long to wait before withdrawing a `Blocked` incident, so that the node can learn whether it was evicted. */
 const AFTER_BLOCK_MS = 1_000
 /** How long a node must keep running after an uncaught exception to count as having survived. */
 const AFTER_EXCEPTION_MS = 10_000

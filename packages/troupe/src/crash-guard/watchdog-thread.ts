@@ -42,7 +42,7 @@ export type ToWatchdog =
 
 export type FromWatchdog =
   | { readonly type: 'Blocked'; readonly incident: Incident }
-  /** An incident's write has finished. Even after a `failure`, it may have been applied. */
+  /** An incident's write has finished. The write may have been applied even if `failure` is set. */
   | {
       readonly type: 'Written'
       readonly incident: Incident
@@ -97,7 +97,7 @@ export function watch(
       const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
       const code = fields[0]?.toUpperCase()
       const state = code === 'R' ? 'Runnable' : code === 'T' ? 'Stopped' : 'Waiting'
-      // User and system time, in hundredths of a second.
+      // Fields 11 and 12 hold user and system time, in hundredths of a second.
       return { state, cpuMs: 10 * (Number(fields[11]) + Number(fields[12])) }
     } catch {
       return undefined

@@ -149,7 +149,7 @@ export function replicaIdOf(secret: string): string {
   return `edge-${btoa(String.fromCharCode(...sha256(utf8ToBytes(secret)).subarray(0, 12)))}`
 }
 
-/** Checks for a type that clients may write. These counters keep each replica's writes separate. */
+/** Checks whether clients may write the key's type. GCounter and PNCounter keep each replica's writes separate. */
 export function isWritable({ type }: AnyKey): boolean {
   return type.typeName === 'GCounter' || type.typeName === 'PNCounter'
 }

@@ -2,14 +2,14 @@
  * Distinguishes an overloaded queue from a burst, or from a long queue that meets its deadlines. Pure. Times are
  * monotonic.
  *
- * The backlog is *standing* when every call started in the last two seconds had to wait, and more calls arrived
- * meanwhile. Without new arrivals, dropping late calls would not help.
+ * The backlog is *standing* when all calls that started in the last two seconds had to wait, and new calls arrived in
+ * that time. Without new calls, dropping late calls would not help.
  *
- * The backlog is *shedding* from the first dropped call until two seconds pass without a drop or refusal. Only then are
- * calls refused by estimated wait. A shedding backlog keeps standing even if the queue empties.
+ * The backlog is *shedding* from the first dropped call until two seconds pass without a drop or refusal. Only a
+ * shedding backlog refuses calls that would wait too long. It remains standing even if the queue empties.
  *
- * The backlog is *growing* when arrivals exceed runs in three periods of at least a second each. A single burst, or a
- * fixed number of callers awaiting replies, does not cause growth.
+ * The backlog is *growing* when more calls arrive than run in three periods of at least a second each. A single burst,
+ * or a fixed number of callers awaiting replies, does not cause growth.
  */
 export class Backlog {
   /** When the current streak of waiting calls began, or Infinity if there is none. */
@@ -23,7 +23,10 @@ export class Backlog {
   #periodStartedAt = 0
   #periodArrivals = 0
   #periodRuns = 0
-  /** Counts periods in which the queue grew. Other periods halve the count, so one lull does not end an overload. */
+  /**
+   * Counts periods in which the queue grew. Any other period only halves the count, so one lull does not end an
+   * overload.
+   */
   #growth = 0
 
   get isGrowing(): boolean {
@@ -73,7 +76,10 @@ export class Backlog {
     return this.isStanding(now) && now - arrivedAt >= WAIT_MS_MIN && continues
   }
 
-  /** While shedding, refuses a new call if waiting behind `calls` others would use most of `leftMs`. */
+  /**
+   * Checks whether to refuse a new call: true if the backlog is shedding and the waiting `calls` would take most of
+   * `leftMs`.
+   */
   refuses(calls: number, leftMs: number, now: number): boolean {
     if (calls === 0 || !this.isShedding(now)) return false
     const waitMs = (calls * this.#runMs) / Math.max(this.#runs, 1)

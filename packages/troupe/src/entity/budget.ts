@@ -16,7 +16,6 @@ export interface Resident extends Holder {
   report(now: number): EntityLoad
 }
 
-/** Why a request was not started. */
 export type ShedReason = 'budget' | 'deadline' | 'hangup'
 
 export interface Resources {
@@ -45,7 +44,7 @@ export class Budget {
   readonly shed: Record<ShedReason, number> = { budget: 0, deadline: 0, hangup: 0 }
   readonly #timers: Timers
   readonly #resources: Resources
-  /** Whether the app set `waitingBytesMax`, which then applies even while the heap has room. */
+  /** Whether the app set `waitingBytesMax`. An explicit limit applies even while the heap has room. */
   readonly #isWaitingCapped: boolean
   #isSweeping = false
   #passivatingBytes = 0
@@ -69,7 +68,7 @@ export class Budget {
 
   /**
    * Decides whether to refuse a request for lack of memory. If `addsToBacklog` is false, the threshold is higher, and
-   * applies only if the heap is nearly exhausted or the app set `waitingBytesMax`.
+   * applies only if the heap is running out or the app set `waitingBytesMax`.
    */
   refuses(addsToBacklog: boolean): boolean {
     if (addsToBacklog) return this.isFull
@@ -160,7 +159,9 @@ export class Budget {
     return this.#passivatingBytes > this.#resources.heapBytes / 32
   }
 
-  /** The used fraction of `waitingBytesMax`. Entity memory far above `memoryBytesMax` is added to the usage. */
+  /**
+   * The used fraction of `waitingBytesMax`. Entity memory beyond `MEMORY_SLACK * memoryBytesMax` also counts as used.
+   */
   get #use(): number {
     const { waiting, memory } = this
     if (waiting.bytes === 0) return 0
@@ -222,7 +223,7 @@ const LOADS_PAUSE_MS = 1_000
 const BACKLOG_MS = 1_000
 const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024
-/** A stateless entity is passivated after one to two idle periods of this length. */
+/** An entity without stored state is passivated after one to two idle periods of this length. */
 const EMPTY_MS = 3_000
-/** How many stored entities, and how many stateless ones, a load report examines. This keeps it fast. */
+/** A load report examines at most this many entities with stored state, and as many without. */
 const REPORTED_MAX = 10_000

@@ -36,7 +36,6 @@ import type { Timers } from '../timers.ts'
 export interface StartedType {
   readonly definition: Definition
   readonly shards: Shards<Command>
-  /** Whether this node has the role required to host the entity type. */
   readonly mayHost: boolean
   /** Returns a problem description while no member has the type's role. */
   readonly roleProblem: () => string | undefined
@@ -50,7 +49,7 @@ interface OpenCall {
   /** The current attempt's message, or undefined between attempts. */
   message: Call | undefined
   resendAt: number
-  /** Whether the entity has been probed for this call since the call was last sent or confirmed. */
+  /** Whether a probe has asked the entity about this call. Reset by a resend, or when the entity confirms the call. */
   isProbed: boolean
   /** Whether the entity replied that it does not have this call. */
   isMissing: boolean
@@ -210,7 +209,7 @@ export class Caller {
       unanswered: 0,
       expiresAt: origin && startedAt + timeoutMs - (request.lostMs ?? 0),
       hasHungUp: origin?.hasHungUp,
-      // The arguments count twice: encoded, and decoded in the caller.
+      // Count the arguments twice, because the caller also holds them unencoded.
       bytes: 2 * args.length + (isForwarded ? REQUEST_BYTES : CALL_BYTES),
     }
     this.#count(open, call.bytes)
@@ -315,8 +314,8 @@ export class Caller {
   /**
    * Resends unanswered calls, because messages can be lost silently.
    *
-   * The entity is normally first asked whether it has the call. A needless resend does not lose the call's queue
-   * position, but it forces the entity to store a receipt. During a handoff, it could also rerun a method that stored
+   * Normally, a probe first asks the entity whether it has the call. A needless resend keeps the call's queue position,
+   * but forces the entity to store a receipt. During a handoff, the resend could also rerun a method that stored
    * nothing.
    */
   async #resend(): Promise<void> {
@@ -377,8 +376,8 @@ export class Caller {
   }
 
   /**
-   * Asks the entity which of the `silent` calls it has, and postpones resending those. Also reports the `abandoned`
-   * calls, whose clients have disconnected.
+   * Asks the entity which of the `silent` calls it has, and postpones resending the calls that it confirms. Also tells
+   * the entity about the `abandoned` calls, whose clients have disconnected.
    */
   #probe(
     ref: EntityRef<Command>,
@@ -517,7 +516,7 @@ export class Caller {
       const message = `this node has stopped, and ${label(request)} may or may not be applied; call through another node`
       throw new TroupeError('NODE_STOPPED', message, { cause })
     }
-    // MAILBOX_FULL guarantees that the call was not applied, which is certain only on a first attempt.
+    // Throw MAILBOX_FULL only on a first attempt, because that code guarantees that the call was not applied.
     if (cause.code === 'MAILBOX_FULL' && !isRetry) {
       const message = `too many calls are waiting for the entity, so ${label(request)} was not applied; retry later, or raise mailboxCapacity`
       throw new TroupeError('MAILBOX_FULL', message, { cause })
@@ -580,9 +579,11 @@ const BATCH_WAIT_MS = 3_600_000
 const HOLDS_TIMEOUT_MS = 5_000
 const RESEND_MS = 3_000
 const PAUSE_MS_MAX = 500
-/** The lead time before a resend at which the entity is asked whether it already has the call. */
+/** How long before a resend the entity is asked whether it already has the call. */
 const PROBE_MS = 1_500
-/** Longer than any interval between probes of an entity, so that a probe is pending throughout a handoff. */
+/**
+ * A probe's timeout. It exceeds the longest interval between probes, so that a probe is pending throughout a handoff.
+ */
 const PROBE_TIMEOUT_MS = 10_000
 const OVERTAKEN_MS = 250
 const PROBED_MAX = 10_000

@@ -116,7 +116,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Resolves when the requests served outside the mailbox have finished. */
   #beside: Promise<unknown> | undefined
   #besideCount = 0
-  /** The total size of the queries waiting for the entity to load or for argument validation. */
+  /** The total size of the unanswered queries, such as those waiting for the entity to load. */
   #queryCharacters = 0
   /** Whether the entity was started only for background work, and so passivates afterward. */
   #isTemporary = true
@@ -166,7 +166,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged into that call. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // Skip the memory estimate for an enqueued call, which prevents eviction and updates the estimate when it ends.
+    // An enqueued call needs no new memory estimate: the entity cannot be evicted until the call ends, and is estimated
+    // again then.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
@@ -295,8 +296,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
       entity.record.sweepAt > entity.now()
     if (this.#driver !== undefined || !isIdle) this.#work.plan(entity)
     if (!this.#isTemporary || this.#besideCount > 0 || this.#driver?.isIdle === false) return
-    // Passivate a woken entity promptly. Otherwise, after an outage, all entities with overdue work would be in memory
-    // at once.
+    // Promptly passivate an entity that was started only for background work. Otherwise, after an outage, all entities
+    // with overdue work would be in memory at once.
     const now = entity.now()
     if (
       entity.failure !== undefined ||
@@ -483,7 +484,6 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.environment.recorder?.watchLoad(this, this.#loading)
   }
 
-  /** Replies with the result of `view`, once the entity's changes are durable. */
   #report(
     replyTo: ActorRef<Reply>,
     view: (entity: StoredEntity) => string | Promise<string>,

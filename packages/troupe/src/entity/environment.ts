@@ -16,7 +16,6 @@ import type { AppMetrics } from './metrics.ts'
 import type { Timers } from '../timers.ts'
 import type { RecordEnvironment } from '../record/loaded-record.ts'
 
-/** What the entities of one node share. */
 export interface Environment extends NodeContext, RecordEnvironment, Pick<Transport, 'page'> {
   readonly persistence: Persistence
   /** Whether the store is trusted to keep new rows (see `trustsRows`). Existing rows are read regardless. */

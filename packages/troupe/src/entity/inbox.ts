@@ -134,7 +134,7 @@ export class Inbox {
 
   close(): void {
     for (let each = this.#oldest; each; each = each.next) {
-      // Mark the call in place, because sharding forwards this same object to the entity's next owner.
+      // Mark the call as interrupted in place, because sharding forwards this same object to the entity's next owner.
       interrupt(each.call)
       this.#total.calls--
       this.#total.bytes -= each.bytes
@@ -163,13 +163,12 @@ export class Inbox {
 
 type CallId = Pick<Call, 'caller' | 'sequence'>
 
-/** A node's totals of waiting calls. */
+/** A node's totals of unfinished calls, both waiting and running. */
 export interface Total {
-  /** The number of unfinished calls at the node's entities. */
   calls: number
   /** The number of unstarted calls that arrived at an empty inbox. */
   firsts: number
-  /** The memory of incoming calls, outgoing calls and reads. */
+  /** The estimated memory of pending requests, such as incoming calls, outgoing calls and store reads. */
   bytes: number
 }
 
@@ -185,5 +184,5 @@ function idOf({ caller, sequence }: CallId): string {
   return `${caller}.${sequence}`
 }
 
-/** A waiting call's memory besides its arguments. */
+/** An unfinished call's memory besides its arguments. */
 const ARRIVAL_BYTES = 1_024

@@ -45,7 +45,7 @@ export interface Inspection extends DataSamples, Partial<ActorInspection> {
 
 /** A scheduled reminder or an undelivered send. */
 export interface PendingWork {
-  /** The reminder, or the method of the send. */
+  /** The reminder's name, or the method that the send calls. */
   readonly name: string
   /** The key of the reminder, or `TYPE/ID` of the send's target. */
   readonly key: string

@@ -47,7 +47,7 @@ export class Mismatches {
       const ids = await store.ids({ after, limit })
       if (ids.length === 0) return
       const first = ids.find((id) => id.includes('|'))
-      // Ids of persistent behaviors have no `TYPE|` prefix to skip past, so read them in pages.
+      // Ids of persistent behaviors have no `TYPE|` prefix, so they cannot be skipped by type. Read them in pages.
       limit = first === undefined ? PAGE : 1
       after = first === undefined ? (ids.at(-1) as string) : unqualified(first).type + AFTER_BAR
       if (first === undefined) continue

@@ -1,4 +1,4 @@
-/** Limits clients' concurrent store reads, round-robin by user. Reads without a user count as one user. Pure. */
+/** Limits clients' concurrent store reads, round-robin by user. All reads that have no user share one turn. Pure. */
 export class ReadQueue {
   waiting = 0
   #free: number

@@ -33,15 +33,15 @@ export function shapeOf({ version, defaults }: Definition): string {
   return digest(JSON.stringify([version, defaults.fields.map(([name]) => name).sort()]))
 }
 
-/** Rewrites the entity. Fails if an index function fails; if `index` is given, only its function counts. */
+/** Rewrites the entity. Fails if the function of `index` fails or, without `index`, if any index function fails. */
 async function write(
   entity: StoredEntity,
   storesMigration: boolean,
   index?: string,
 ): Promise<Reply> {
   const { definition, environment } = entity.owner
-  // Use the crash guard. Each new owner retries indexing, so a blocking index function would otherwise crash every
-  // node.
+  // Use the crash guard. Each node that takes over the entity retries indexing, so a blocking index function could
+  // otherwise crash every node.
   const attemptId = digest([...definition.indexes.values()].join())
   const execution = { entity: entity.storeId, name: 'indexes', attemptId, isRetry: false }
   const blame = await environment.guard.blame(execution)

@@ -16,7 +16,6 @@ export type Settle = () => Run
 /** One attempt of a call, send or reminder, or a task's commit. */
 export class MethodRun implements Execution {
   readonly isRetry: boolean
-  /** The run's timeline entry, set by `start` if the node records a timeline. */
   recording: Recording | undefined
   readonly #entity: StoredEntity
   readonly #cause: Cause

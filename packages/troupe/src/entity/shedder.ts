@@ -22,7 +22,7 @@ export class Shedder {
   /** When the current call started. `#freeAt` is when a call last ended while others were waiting. */
   #startedAt: number | undefined
   #freeAt = 0
-  /** A moving average of run time while other calls wait. */
+  /** A moving average of the run times of calls that ended while other calls were waiting. */
   #runMs = 0
 
   constructor(owner: Owner) {

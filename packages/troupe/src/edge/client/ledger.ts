@@ -41,8 +41,9 @@ export const ledgerCodec: Codec<LedgerRecord> = record({
  * An edge client's own counter totals, during one storage transaction.
  *
  * A secret determines the client's replica id, and updates go to the current secret's slots. Totals are stored locally
- * before they are sent, so the cluster should never hold a higher count. If the storage may be a copy or rolled back,
- * the secret is replaced. Slots of older secrets are still sent, which is safe because the cluster keeps the maximum.
+ * before they are sent, so the cluster should never hold a higher count. If the storage may have been copied or rolled
+ * back, the secret is replaced. Slots of older secrets are still sent, which is safe because the cluster keeps the
+ * maximum.
  */
 export class Ledger {
   readonly #stored: LedgerRecord

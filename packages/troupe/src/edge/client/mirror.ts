@@ -106,8 +106,8 @@ export class Mirror {
   }
 
   /**
-   * Starts a subscription. Remembers this client's confirmed slots, because the value that the node reads from a
-   * majority must include them.
+   * Starts a subscription. Remembers which of this client's slots are confirmed, because the node's majority read must
+   * include those slots.
    */
   open(): void {
     this.#snapshot = undefined

@@ -14,7 +14,6 @@ import type { Edge, EdgeStatus, EdgeWaitOptions, OpenEdgeOptions } from './types
 /** The key of a throttle timer: a fixed name, or a status listener's observer function. */
 type Pause = 'frames' | 'upload' | 'cache' | (() => unknown)
 
-/** Implements `Edge`. After each event, `#advance` sends due messages and notifies observers. */
 export class EdgeReplica implements Edge {
   readonly #saved: SavedState
   readonly #platform: EdgePlatform

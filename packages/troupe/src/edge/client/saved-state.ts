@@ -50,7 +50,8 @@ export class SavedState {
   }
 
   /**
-   * Applies `step` to the ledger and resolves once the ledger is stored. A step that throws does not fail its batch.
+   * Applies `step` to the ledger and resolves once the ledger is stored. If `step` throws, the other steps in its batch
+   * still succeed.
    */
   async change<T>(step: (ledger: Ledger) => T): Promise<T> {
     const { steps, done } = (this.#batch ??= {

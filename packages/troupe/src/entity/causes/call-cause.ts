@@ -147,8 +147,8 @@ function refused(error: unknown): Checked {
 }
 
 /**
- * Rethrows a method's error. Wraps two error codes from nested calls, which would wrongly blame the user's request or
- * expose another entity's schema.
+ * Rethrows a method's error. Wraps INVALID_ARGUMENTS and IDEMPOTENCY_KEY_REUSED errors of nested calls, because they
+ * would wrongly blame the user's request or expose another entity's schema.
  */
 function rethrowNested(error: unknown): never {
   const code = error instanceof TroupeError ? error.code : undefined

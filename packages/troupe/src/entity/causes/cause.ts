@@ -11,7 +11,7 @@ export interface Cause {
   readonly name: string
   /** `self.callId`. The ids of nested calls are derived from it. */
   readonly callId: string
-  /** Identifies the run for the crash guard. */
+  /** The id by which the crash guard recognizes retries of this run. */
   readonly attemptId: string
   /**
    * The reminder, send or task that may repeat this run indefinitely. Receipts of nested calls are kept until that work
@@ -24,7 +24,6 @@ export interface Cause {
   readonly isStoredWork: boolean
   /** Whether the app's `setup` may have caused this run, and so may be waiting for it. */
   readonly isSetup: boolean
-  /** The message reported to observers. */
   readonly message: { readonly trace?: Trace | undefined }
   /** The encoded `self.caller`, if a user made the call. */
   readonly user?: string | undefined
@@ -33,8 +32,8 @@ export interface Cause {
   /** The hash of method and arguments, for a call with an idempotency key. */
   readonly fingerprint?: string | undefined
   /**
-   * When the call's stored failure expired, if the call is rerun afterward. Including this time gives nested calls new
-   * ids.
+   * If the call is rerun after its stored failure expired, the time of that expiry. It is added to the ids of nested
+   * calls, so that they run again too.
    */
   readonly failureEndedAt?: number | undefined
   /** A call's client deadline, and whether the client has disconnected. */
@@ -52,7 +51,8 @@ export function keyedCallId({ storeId }: StoredEntity, key: string): string {
 }
 
 /**
- * Returns when a call's last possible retry ends. Retries can start until `keyUntil`, or `deadline` plus clock skew.
+ * Returns when a call's last possible retry ends. Retries can start until `keyUntil` or `deadline + SKEW_MS`, whichever
+ * is later.
  */
 export function lastRunEndsAt(entity: StoredEntity, deadline: number, keyUntil = 0): number {
   const startsBy = Math.max(keyUntil, deadline + SKEW_MS)

@@ -17,7 +17,6 @@ export class CommitCause implements Cause {
   readonly attemptId: string
   readonly holder: Cause['holder']
   readonly retriedUntil: number
-  /** The message reported to observers: a call named after the task. */
   readonly message: Pick<Call, 'type' | 'method' | 'trace'>
   /** The commit function's result, passed back to the task unencoded. */
   result: unknown

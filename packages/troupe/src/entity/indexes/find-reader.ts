@@ -1,4 +1,3 @@
-/** Serves one page of `find` from the store. */
 import type { IndexHit, IndexStore } from '@troupe/persistence'
 import type { Definition } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
@@ -43,8 +42,8 @@ export async function readFindPage(
       let size = hit.bytes.length
       let state =
         hit.version === definition.version ? definition.defaults.fill(plainStateOf(hit)) : undefined
-      // A state written by a later release is unreadable here. Its index entry is still valid, because `indexVersion`
-      // is the same.
+      // A state written by a later release is unreadable here. Its index entry is still valid, because both releases
+      // have the same `indexVersion`.
       const isTooNew = hit.version > definition.version
       if (state === undefined && !isTooNew) {
         const encoded = await currentState(environment, definition, hit)

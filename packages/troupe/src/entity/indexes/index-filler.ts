@@ -11,9 +11,8 @@ import { Fill } from './fill.ts'
 export interface IndexState {
   readonly type: string
   readonly name: string
-  /** The index's name in the store. */
   readonly index: string
-  /** Why `find` rejects, or undefined if the index is complete. */
+  /** Why the index is not known to be complete. Undefined if it is complete. */
   problem: string | undefined
   /** The number of entities indexed at this node's request. */
   filled: number
@@ -56,7 +55,7 @@ export class IndexFiller {
     }
   }
 
-  /** Announces this node's indexes to the cluster, and polls until the node stops. */
+  /** Announces this node's indexes to the cluster, and polls their status until the node stops. */
   start(): void {
     if (this.indexes.size === 0) return
     const { system, cluster } = this.#environment
@@ -255,8 +254,8 @@ const POLL_MS = 1_000
 const WAIT_MS = 5_000
 const VISIT_MS = 10_000
 /**
- * The timeout for indexing one entity. It outlasts a failover, because timed-out requests stay buffered and would later
- * load too many entities at once.
+ * The timeout for indexing one entity. It must outlast a failover. Otherwise, timed-out requests would accumulate in
+ * sharding's buffer, and later load too many entities at once.
  */
 const FILL_VISIT_MS = 60_000
 const VISITS_MAX = 64

@@ -35,7 +35,7 @@ export async function repairEntity(
   const refusal = loaded && (await setAside(loaded, repair))
   if (refusal !== undefined) return refusal
   const id = qualified(owner.definition.name, owner.id)
-  // Try twice, because the discarded entity's last write may still land first.
+  // Try twice, because the discarded entity's last write may still land before the repair's write.
   for (let attempt = 0; attempt < 2; attempt++) {
     const { generation } = await claim(owner)
     const stored = await persistence.peek(id)
@@ -122,8 +122,7 @@ async function edit(
   const { record, rows, work } = edited
   // Log before the write, because the store may apply it without confirming.
   if (action === 'Drop') logOf(owner).warn({ workId, work }, 'stored work dropped by an operator')
-  // Only a loaded entity can compute exact due times. Make an entity without state due now, so that it loads and
-  // removes itself.
+  // If the entity has no state, make it due now, so that it loads and can remove its own record.
   const dueAt = record.state === undefined ? now : edited.dueAt
   const hasReceipts = (record.hasReceipts ?? record.receiptRows) !== undefined
   const ownTags = tags.filter((tag) => tag !== DUE_TAG)
