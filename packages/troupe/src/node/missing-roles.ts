@@ -35,7 +35,7 @@ export class MissingRoles {
     return role && `no member has the role ${role}; give it to a node`
   }
 
-  /** Logs a role after two consecutive checks find it missing, because nodes start in any order. */
+  /** Logs a missing role only after two consecutive checks, because a node with that role may still be starting. */
   async #logChanges(timers: Timers): Promise<void> {
     const { log, coordinatedShutdown } = this.#cluster.system
     const reported = new Set<string>()

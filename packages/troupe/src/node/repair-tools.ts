@@ -134,8 +134,7 @@ export class RepairTools {
   async #edit(entity: Target, action: 'Retry' | 'Drop', workId: string): Promise<Repaired> {
     const first = await this.#firstSend(entity, workId)
     if (action === 'Retry' && first !== undefined) {
-      // If the send has crashed nodes, its target entity postpones it too, so also send the retry command to the
-      // target.
+      // The target entity also postpones a send that caused node crashes, so send the retry command to the target too.
       const slash = first.key.indexOf('/')
       const target = { type: first.key.slice(0, slash), id: first.key.slice(slash + 1) }
       if (await this.#postpones(target, first.workId))

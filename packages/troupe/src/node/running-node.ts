@@ -92,8 +92,8 @@ export const LINK_SETTINGS: Partial<ClusterSettings> = {
 }
 
 /**
- * Gives a leaving node extra time, so that a method that starts just before the leave timeout can still use the default
- * `methodTimeout`.
+ * Gives a leaving node extra time, so that a method that starts just before the leave timeout still gets the whole
+ * default `methodTimeout`.
  */
 const FINISHING = {
   extraMs: 34_000,
@@ -304,8 +304,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const { share, isBacklog } = caller.loadOf(type, id, now)
     if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
-    // A call to a lightly loaded entity waits behind at most one call per entity, so count only those calls. Queries
-    // bypass the backlog.
+    // A call to a lightly loaded entity waits only for the first queued call of each entity, so count just those calls.
+    // Queries bypass the backlog.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (
       caller.types.get(type)?.definition.queries.has(method) ||
@@ -416,8 +416,8 @@ export class RunningNode implements AppNode, Environment, Transport {
       const owned =
         disposerOf(dep) && ownDep?.({ name, dep: dep as object, factory: create, node: this })
       const { coordinatedShutdown: shutdown } = this.system
-      // With `disposesInReverse`, later dependencies are disposed first, because they may use earlier ones. Each step
-      // has its own timeout.
+      // With `disposesInReverse`, later dependencies are disposed first, because they may use earlier ones. Each
+      // disposer then has its own timeout.
       const step = disposesInReverse ? Object.keys(factories).length - index : 0
       addShutdownStep(
         shutdown,
@@ -428,8 +428,7 @@ export class RunningNode implements AppNode, Environment, Transport {
           const dispose = owned ?? disposerOf(dep)
           if (dispose === undefined) return
           await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
-          // If the app has tasks, the shutdown phase's timeout includes their grace period. Subtract it from the
-          // disposer's limit.
+          // If the app has tasks, `timeoutMs` includes their grace period, which the disposer must not use.
           const limitMs =
             disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
           await disposeWithin(dispose, limitMs, this.timers)

@@ -1,4 +1,4 @@
-// Warns when a process loads a second installation of `troupe`. The Node.js entry points import this file for that side
+// Warns when a process loads a second installation of `troupe`. The main entry points import this file for that side
 // effect.
 
 const COPIES = Symbol.for('troupe.copies')

@@ -136,8 +136,8 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // An app with `entity()` types needs one shared store anyway. Skip comparing the members' store identities, because
-    // importing data changes the identity.
+    // An app with `entity()` types needs one shared store. A fixed identity makes every joining node prove that it uses
+    // this store, even after an import has changed the store's own identity.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store

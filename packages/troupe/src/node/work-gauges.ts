@@ -8,13 +8,13 @@ import { dueEntities, readWork } from './work-reader.ts'
 interface Census {
   due: number
   failing: number
-  /** The oldest due time; Infinity if nothing is due. */
+  /** When the oldest counted item began to wait; Infinity if there is none. */
   since: number
 }
 
 /**
- * Gauges for the number and age of the cluster's stored reminders, sends and tasks. The store is read only while
- * metrics are scraped, and at most 5% of the time.
+ * Gauges for the number and age of the cluster's due or failing reminders, sends and tasks. The store is read only
+ * while metrics are scraped, and at most 5% of the time.
  *
  * Only the first few due or failing entities are read. Each unread entity counts as one item, so large counts are lower
  * bounds.
@@ -78,8 +78,8 @@ export class WorkGauges {
         if (item.attempts > 0) census.failing++
       }
     }
-    // `FAILING_TAG` may be stale, so count unread tagged entities only if the sample contains a failure. A due time of
-    // 0 means unknown, not overdue.
+    // `FAILING_TAG` may be stale, so count tagged entities outside the sample only if the sample contains a failure. A
+    // due time of 0 means unknown, not overdue.
     const failing = census.failing > 0 ? marked.filter((id) => !sample.has(id)) : []
     const overdue = due.filter(({ id, dueAt }) => dueAt > 0 && !sample.has(id)).map(({ id }) => id)
     census.failing += failing.length

@@ -21,8 +21,8 @@ export interface EntityWork {
 export interface StoredWork extends EntityWork, Pick<WorkItems, 'repeating'> {}
 
 /**
- * Lists one page of reminders, sends and tasks, grouped by entity. A page ends after about `PAGE_ITEMS` items or
- * `PAGE_MS`.
+ * Lists one page of reminders, sends and tasks, grouped by entity. A page is limited to `INDEX_PAGE` entities, and
+ * roughly to `PAGE_ITEMS` items and `PAGE_MS` milliseconds.
  */
 export async function listWork(
   environment: Environment,

@@ -14,7 +14,7 @@ export interface Subscriber {
   readonly args: string
   /** The encoded user; undefined for a trusted service. */
   readonly user: string | undefined
-  /** Whether the subscriber's query or access rule may have run before, and crashed its node. */
+  /** Whether the subscriber's query or access rule may have crashed a node in an earlier run. */
   readonly isRetry: boolean
 }
 

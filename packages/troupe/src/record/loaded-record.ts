@@ -42,7 +42,7 @@ export interface Load {
 }
 
 export interface Change {
-  /** The new encoded state; undefined if none remains. */
+  /** The new encoded state; undefined if the entity has no state. */
   readonly state: string | undefined
   /** Returns the decoded `state`. Called only if the tags may have changed. */
   readonly decoded: () => unknown
@@ -88,8 +88,8 @@ export class LoadedRecord {
   #tags: readonly string[] = []
   #indexEntries: readonly Entry[] | undefined
   /**
-   * The state before `migrate`. Writes store this state until `storeMigratedState` is called, so that a rolled-back app
-   * can still read it.
+   * The state before `migrate`. This older state is written to the store until `storeMigratedState` is called, so that
+   * a rolled-back app can still read it.
    */
   #unmigrated: Upgraded['unmigrated']
   #isUpgraded: boolean
@@ -104,7 +104,10 @@ export class LoadedRecord {
   /** The values that `#revision` and `#committed` take once the pending write succeeds. */
   #writingRevision: number
   #committing: Committed
-  /** When to erase the call results from before the entity was deleted, even if the entity has since been recreated. */
+  /**
+   * When to erase the results of calls that ran before the entity was deleted. Applies even if the entity has been
+   * recreated.
+   */
   #scrubAt = 0
   /** The earliest due or expiry time that the last write stored; 0 before the first write. */
   #listedAt = 0
@@ -199,7 +202,7 @@ export class LoadedRecord {
   }
 
   /**
-   * A lower bound on the reminders' due times, ignoring retries. A call that arrived earlier need not wait for a
+   * No reminder is due before this time, ignoring retries. Calls that arrived before this time need not wait for a
    * reminder.
    */
   get freshAt(): number {
@@ -245,7 +248,8 @@ export class LoadedRecord {
     if (tasks) checkRunCounts(isDeleted ? undefined : this.#tasks, tasks, entity)
     // This is the last step that can throw, and the first that changes the record.
     const sendIds = sends && this.outbox.add(sends, { entity, mayUseRows, isSetup, newId })
-    // Keep the old string if the state is unchanged, because queries recognize the state by identity.
+    // Keep the old string if the state is unchanged, because queries compare states, and comparing a string with itself
+    // is fast.
     if (isNewState) this.#state = state
     this.#tags = tags
     this.#indexEntries = entries
@@ -258,7 +262,7 @@ export class LoadedRecord {
     return sendIds
   }
 
-  /** Makes later writes store the migrated state, which older app releases cannot read. */
+  /** Makes later writes store the migrated state, which older app releases may be unable to read. */
   storeMigratedState(): void {
     this.#unmigrated = undefined
     this.#isUpgraded = false

@@ -186,7 +186,7 @@ export type Reply =
        * an end user's `callId`.
        */
       readonly hasNestedChange?: true
-      /** How many sends were applied. Default: 1 for a result, 0 for a failure. */
+      /** How many sends of the batch were applied. Default: 1 for a result, 0 for a failure. */
       readonly delivered?: number
     })
   /** Asks the caller to retry with the same id. */
@@ -226,7 +226,7 @@ export interface Request {
   readonly timeoutMs: number
   /** The waiting client; undefined if the call must never be shed under overload. */
   readonly origin?: Origin | undefined
-  /** The part of `timeoutMs` that had passed before the request reached this node. */
+  /** How much of `timeoutMs` the client will not wait for, such as time already spent in transit. */
   readonly lostMs?: number | undefined
   /** The end user: `text` is its encoding, and `scope` a hash of its id. */
   readonly user?: { readonly text: string; readonly scope: string } | undefined

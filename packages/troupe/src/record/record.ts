@@ -31,19 +31,19 @@ export interface EntityRecord {
   readonly outbox?: readonly StoredSend[] | undefined
   readonly sessions?: readonly StoredSession[] | undefined
   /**
-   * The latest deadline among the dropped caller sessions. An unknown retry whose deadline is no later than this is
-   * refused.
+   * The latest deadline among the dropped caller sessions. A retry with no known reply is refused unless its deadline
+   * is later than this.
    */
   readonly forgotten?: number | undefined
   /**
    * The client sessions, which releases up to 0.3.0 cannot read. If set, `clients.forgotten` holds the true value of
-   * `forgotten`, and the record's own `forgotten` is raised for those releases.
+   * `forgotten`. The record's own `forgotten` is raised, so that those releases refuse retries of these clients' calls.
    */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
   /**
-   * The call id of the reminder or send whose attempt was stored to detect a crash. Nodes on release 0.2.0 drop this
-   * field and `suspects`.
+   * The call id of the running reminder or send, if stored in advance to detect a crash. Nodes on release 0.2.0 drop
+   * this field and `suspects`.
    */
   readonly running?: string | undefined
   readonly suspects?: readonly Suspect[] | undefined
@@ -106,7 +106,7 @@ export interface Suspect {
   readonly callId: string
   readonly crashes: number
   readonly notBefore: number
-  /** The time of the last crash guard report included in `crashes`. */
+  /** When the crash guard last blamed this work. Prevents counting one report twice. */
   readonly blamedAt?: number | undefined
   /** Set if the latest attempt failed without crashing its node. */
   readonly hasSurvived?: true | undefined
@@ -178,7 +178,6 @@ export function rowsOf(letter: string): KeyRange {
   return { from: `${letter}/`, to: `${letter}0` }
 }
 
-/** Returns `id` if it is short printable ASCII that suits a row key, or else a hash of it. */
 export function rowId(id: string): string {
   return /^[ -}]{1,100}$/.test(id) ? id : `~${digest(JSON.stringify(id))}`
 }
@@ -264,7 +263,6 @@ export function dataIn({ bytes }: Encoded): Pick<EntityRecord, 'data'> | undefin
   return data === undefined ? {} : { data: JSON.parse(data) as DataSummary }
 }
 
-/** Runs `read` on stored data, and turns its errors, except STATE_TOO_NEW, into STATE_UNREADABLE. */
 export function readable<T>(id: string, read: () => T): T {
   try {
     return read()

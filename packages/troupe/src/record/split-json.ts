@@ -106,7 +106,6 @@ function nextParts(
   const parts: Part[] = []
   let from = 0
   for (const [i, part] of before.entries()) {
-    // Appended children join the last part, unless it is a nested container.
     const isOpen = i === before.length - 1 && part.inner === undefined
     const run = children.slice(from, isOpen ? undefined : from + part.count)
     if (run.length === 0) break

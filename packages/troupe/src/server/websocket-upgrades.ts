@@ -50,8 +50,8 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
 }
 
 /**
- * Marks `server` as created by the node. Upgrades for other paths than Troupe's go to `app` if `app.wants` them, and
- * are otherwise served as plain requests.
+ * Marks `server` as created by the node. Upgrades outside Troupe's paths go to `app` if `app.wants` them, and are
+ * otherwise served as plain requests.
  */
 export function markOwnServer(server: Server, app: OtherUpgrades): void {
   ownServers.set(server, app)
@@ -65,8 +65,8 @@ export function checkServer(server: Server, name: string): void {
 }
 
 /**
- * Applies the `exclusive` option. Ignores other values, because existing programs pass `serveGateway` options or a
- * `forEach` index as `options`.
+ * Applies the `exclusive` option. Ignores anything else in `options`, because existing programs pass the options of
+ * `serveGateway`, or a `forEach` index.
  */
 export function applyUpgradeOptions(server: Server, options: UpgradeOptions | undefined): void {
   const exclusive = options?.exclusive ?? false
@@ -112,7 +112,8 @@ function routesOn(server: Server): Routes {
   }
   declineUpgrades(server, (request) => upgrades.has(pathOf(request)) || isForApp(request))
   /**
-   * Runs before the `upgrade` listeners of a server that the app created. Returns true to hide the request from them.
+   * Runs before the `upgrade` listeners of a server that the app created. Returns true to hide the request from those
+   * listeners.
    */
   const claim: Upgrade<boolean> = (request, socket, head) => {
     const path = pathOf(request)
@@ -150,7 +151,7 @@ function hideHandshake(request: IncomingMessage, socket: Duplex): void {
 
 /**
  * Makes Node.js serve unwanted upgrades as plain requests, if it supports `shouldUpgradeCallback`. Node.js 26 consumes
- * an upgrade request's body, so `serveWithoutUpgrade` would wait forever there.
+ * an upgrade request's body, so `serveWithoutUpgrade` would wait forever for that body.
  */
 export function declineUpgrades(
   server: Server & { shouldUpgradeCallback?: (request: IncomingMessage) => boolean },

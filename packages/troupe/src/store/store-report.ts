@@ -60,7 +60,6 @@ async function reportServer(log: Logger, database: PostgresDatabase): Promise<nu
   return limit
 }
 
-/** Warns, and returns true, if `nodes` nodes with this node's settings can exceed the database's `limit`. */
 export function reportConnections(
   log: Logger,
   limit: number,

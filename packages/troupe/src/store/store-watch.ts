@@ -8,7 +8,7 @@ import { type Records, ROSTER, type StoredRecord, TIMELINE } from './coordinatio
 
 interface Options {
   /**
-   * Whether the node's arbiter reads the roster through this `StoreWatch`. Otherwise the watch polls the `TIMELINE`
+   * Whether the node's arbiter reads the roster through this `StoreWatch`. If false, the watch polls the `TIMELINE`
    * record.
    */
   readonly isArbiter: boolean
@@ -30,7 +30,9 @@ export class StoreWatch {
   readonly #timers: Timers
   #version = 0
   #trustedUntil = -Infinity
-  /** Counts failed store calls, so that a read can tell whether one failed meanwhile. */
+  /**
+   * Counts failed store calls and unexpectedly low revisions, so that `read` can detect any that occur while it waits.
+   */
   #failures = 0
   /** The pending restore check, which loads and writes wait for. */
   #checking: Promise<void> | undefined
@@ -215,6 +217,9 @@ function uidsOf(record: StoredRecord | undefined): readonly string[] {
 const POLL_MS = 500
 const TRUST_MS = 2 * POLL_MS
 const ADVANCE_MS = 1_000
-/** Replaces `ADVANCE_MS` for a folder store. It is longer, because each write there costs two disk flushes. */
+/**
+ * The minimum interval between version increments in a folder store. It exceeds `ADVANCE_MS`, because each increment
+ * costs two disk flushes.
+ */
 const ADVANCE_FOLDER_MS = 5_000
 const ANNOUNCED_MAX = 500

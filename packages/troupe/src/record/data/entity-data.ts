@@ -32,7 +32,7 @@ export interface Garbage extends KeyRange {
 /**
  * The collections and streams of one entity. Pure.
  *
- * Holds only changes that are not yet durable. Other rows come from `cache` or the store.
+ * Apart from `cache`, memory holds only the row changes that are not yet durable.
  */
 export class EntityData {
   /** The random id that prefixes live row keys. Undefined until the first row, and after the entity's deletion. */
@@ -89,7 +89,7 @@ export class EntityData {
     return changes.has(path) ? (changes.get(path) ?? null) : this.cache.get(path)
   }
 
-  /** Caches a row read from the store. No transaction may have committed since the read. */
+  /** Caches a row read from the store. Call only if no transaction has committed since the read. */
   found(path: string, text: string | null): void {
     this.cache.set(path, text)
   }
@@ -98,7 +98,6 @@ export class EntityData {
     return this.#streams.get(name) ?? EMPTY_STREAM
   }
 
-  /** Applies a transaction's changes. Calls `newEra` for a key prefix if the entity has no rows yet. */
   apply({ rows, bytes, streams }: DataChange, newEra: () => string): void {
     this.era ??= newEra()
     for (const [path, value] of rows) {
@@ -129,8 +128,8 @@ export class EntityData {
   }
 
   /**
-   * Queues `keys`, the first page of the range `garbage`, for erasure. The caller must read that page after the delete
-   * or trim is durable.
+   * Queues `keys` for erasure. They must be the first page of the range `garbage`, read after the deletion or trim
+   * became durable.
    */
   erase(garbage: Garbage, keys: readonly string[], isLastPage: boolean): void {
     // Skip live rows: if the entity was recreated during the read, its new rows can lie within the range.

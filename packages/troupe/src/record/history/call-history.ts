@@ -91,7 +91,7 @@ export class CallHistory {
     return this.#rows?.earliest !== undefined
   }
 
-  /** No receipt expires before this time. */
+  /** No receipt in the log or in rows expires before this time. */
   get earliest(): number {
     return Math.min(this.#log?.earliest ?? Infinity, this.#rows?.earliest ?? Infinity)
   }
@@ -160,7 +160,7 @@ export class CallHistory {
       const message = `${this.#entity} remembers too many call ids and results, so the call was not run; retry later, return smaller results, or use a store with rows`
       // Reply `Retry` rather than a definite failure, because an earlier attempt may still arrive and run.
       if (call.isRetry) return { reply: { type: 'Retry', reason: message }, needsWrite: false }
-      // Mark the failure as volatile (not final), because an in-flight retry may find room.
+      // Mark the failure as volatile (not final), because a concurrent retry may still succeed.
       const failure = toFailure(new TroupeError('TOO_MANY_CALL_IDS', message))
       return { reply: { ...failure, isVolatile: true }, needsWrite: false }
     }
@@ -198,8 +198,9 @@ export class CallHistory {
   }
 
   /**
-   * Returns when the stored failure for this call's key expired, if pending work still keeps its receipt. The receipts
-   * of the failed run's nested calls then also remain, so a new run must use different nested call ids.
+   * Returns the expiry time of the failure stored under this call's key, if any. An expired failure is kept while a
+   * reminder, send or task can retry the call. The receipts of its nested calls are kept too, so a new run needs
+   * different nested call ids.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
     const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
@@ -222,8 +223,9 @@ export class CallHistory {
   }
 
   /**
-   * Erases the log's expired receipts. Returns the receipts that are due for a check, in which their `holder` entity is
-   * asked whether it still needs them. `heldRows` are the ids from `ReceiptRows.sweep`, and must be loaded.
+   * Erases the log's expired receipts. Returns the receipts whose `checkAt` has passed, so that the caller can ask each
+   * `holder` entity whether it still needs them. `heldRows` are the ids from `ReceiptRows.sweep`, and must already be
+   * loaded.
    */
   sweep(heldRows: readonly string[], now: number): Receipt[] {
     const held: Receipt[] = []
@@ -302,13 +304,13 @@ export class CallHistory {
       const message = `this idempotency key was already used on ${this.#entity} with another method or other arguments; use a new key for a new call`
       return refusal('IDEMPOTENCY_KEY_REUSED', message)
     }
-    // Extend the receipt if this attempt can be retried for longer than the first.
+    // Extend the receipt if this attempt can be retried for longer than the first attempt.
     const outlives =
       receipt.holder === undefined &&
       !isKeptFailure(receipt) &&
       kindOf({ key }) !== 'Idempotent' &&
       (key.holder !== undefined || key.until > receipt.until + SKEW_MS)
-    // Postpone the check that could release the receipt, while a duplicate of this attempt can still be accepted.
+    // Postpone `checkAt`, so that the receipt is not released while a duplicate of this attempt can still be accepted.
     const isCheckedEarly =
       (key.checkAt ?? 0) - HOLDER_CHECK_MS + SKEW_MS > (receipt.checkAt ?? Infinity)
     if (outlives) this.#put(receiptOf(key, receipt.value), now)
@@ -345,10 +347,7 @@ export class CallHistory {
     return isLive(receipt, now) ? receipt : undefined
   }
 
-  /**
-   * Updates a receipt in place. A new receipt goes into the log, or into a row if the log is full and rows are
-   * available.
-   */
+  /** Stores a receipt. A new receipt goes into the log, or into a row if the log is full and rows are available. */
   #put(receipt: Receipt, now: number): void {
     const log = this.#log
     const isRow =
@@ -398,18 +397,20 @@ function refusal(code: TroupeErrorCode, message: string): Verdict {
   return { reply: toFailure(new TroupeError(code, message)), needsWrite: false }
 }
 
-/** Returns the id of the receipt row that holds a result that did not fit in its caller's session. */
 function resultId({ caller, sequence }: Call): string {
   return `result:${caller}.${sequence}`
 }
 
-/** The size limit of the receipt log, and separately of the callers' sessions. Beyond it, they overflow into rows. */
+/**
+ * The size limit of the receipt log, and separately of the replies in callers' sessions. Further entries go into rows,
+ * if rows are available.
+ */
 export const INLINE_BYTES_MAX: number = 256 * 1024
 /** Results up to this length stay in their caller's session, and never move to a row. */
 const SESSION_RESULT_LENGTH = 256
 /** The maximum number of receipts in a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000
-/** The longest receipt lifetime in a client session: the default call timeout, plus clock skew. */
+/** The longest lifetime of a receipt in a client session: the default call timeout, plus a margin for clock skew. */
 const CLIENT_SESSION_MS = CALL_TIMEOUT_MS + 4 * SKEW_MS
 /** How long a receipt is kept after its release, because a node with a slow clock may still accept a duplicate send. */
 const RELEASED_MS = CALL_TIMEOUT_MS + 2 * SKEW_MS

@@ -4,8 +4,8 @@ import type { StoredClient, StoredResult } from '../record.ts'
 import type { Receipt } from './receipt.ts'
 
 /**
- * The receipts of clients that number their calls. These receipts are stored in the entity's record until the client
- * acknowledges them, so they need no event or row. Pure.
+ * The receipts of clients that number their calls. These receipts stay in the entity's record until they are
+ * acknowledged or expire, so they need no event or row. Pure.
  */
 export class ClientSessions {
   bytes = 0

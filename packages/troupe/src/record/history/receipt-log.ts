@@ -114,7 +114,6 @@ export class ReceiptLog {
     this.#receipts.set(receipt.id, receipt)
   }
 
-  /** Checks whether the receipt is still needed. Drops it from memory if it has expired. */
   #keep(receipt: Receipt, now: number): boolean {
     const { id } = receipt
     if (this.#receipts.get(id) !== receipt) return false
@@ -137,7 +136,7 @@ export function bytesOf({ id, value }: Receipt): number {
 }
 
 const EVENT_RECEIPTS = 32
-/** A sweep rewrites the whole log if it is at most this large. Otherwise it drops only the oldest expired events. */
+/** A sweep rewrites the whole log up to this size. From a larger log, it drops only the oldest expired events. */
 const REWRITE_BYTES_MAX = 1024 * 1024
 /** Limits the receipts copied per write. The limit lets one write copy a whole log of `REWRITE_BYTES_MAX`. */
 const COPIES_MAX = 30_000

@@ -46,8 +46,9 @@ export class Attempts {
   }
 
   /**
-   * Checks whether to store an attempt before it runs, to detect a crash. Storing the first overdue attempt suffices.
-   * If later work crashes the node, the next owner either finds the stored attempt or runs that later work first.
+   * Checks whether to store an attempt before it runs, to detect a crash. Normally only the first overdue attempt is
+   * stored. If later work crashes the node, the next owner either finds that stored attempt or begins with the later
+   * work.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
     return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))
@@ -69,8 +70,8 @@ export class Attempts {
   }
 
   /**
-   * Records that the attempt ended without a crash. Failed work no longer needs to run alone. It keeps its crash count,
-   * because it may have failed before reaching the code that crashes.
+   * Records that the attempt ended without a crash. Failed work no longer needs to run alone, but keeps its crash
+   * count, because it may have failed before reaching the code that crashes.
    */
   end(callId: string, hasSucceeded: boolean): void {
     this.#running = undefined
@@ -106,7 +107,9 @@ export class Attempts {
 }
 
 export const BACKOFF_MS_MAX = 300_000
-/** The minimum crash count of work that the crash guard has blamed. It postpones the work by about four minutes. */
+/**
+ * The minimum crash count of work that the crash guard has blamed. This count postpones the work by about four minutes.
+ */
 export const BLAMED_CRASHES = 4
 export const PAUSE_MS_MAX: number = 6 * 3_600_000
 /** A crash record is dropped this long after its `notBefore`, because the work was presumably canceled. */

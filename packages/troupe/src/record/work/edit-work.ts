@@ -28,8 +28,8 @@ export interface Edit {
   readonly rows: readonly RowChange[]
   readonly dueAt: number
   /**
-   * The edited reminder, send or task. Undefined if this entity is a send's target, and stored only the crash count of
-   * that send.
+   * The edited reminder, send or task. Undefined if the record holds only a crash count for the work, as a send's
+   * target does.
    */
   readonly work: Reminder | StoredSend | StoredTask | undefined
 }
@@ -86,8 +86,8 @@ interface EditedSends {
 }
 
 /**
- * Edits a send that is stored in the record itself. Sends are delivered in order, so a retry also makes earlier sends
- * to the same target due.
+ * Edits a send that is stored in the record itself. Sends are delivered in order, so a retry makes all sends to the
+ * same target due.
  */
 function editInline(
   { outbox = [] }: EntityRecord,
@@ -126,7 +126,7 @@ function editParcels(
       rows.push({ type: 'Put', key: first.key, bytes: toBytes({ ...first.parcel, dueAt: 0 }) })
       return { send, parts: { sendRows: { ...summary, dueAt: now } } }
     }
-    // The row's retry state belongs to the row's first send, so reset the state if that send is dropped.
+    // A row's retry state belongs to its first send, so dropping that send resets the retry state.
     const left = {
       type,
       id,

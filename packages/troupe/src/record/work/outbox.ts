@@ -113,8 +113,8 @@ export class Outbox {
   }
 
   /**
-   * Whether to write now, to remove delivered sends. Each write repeats all sends stored in the record, so while
-   * batches are in flight, such a write waits until a fifth of the sends are delivered.
+   * Whether a write is needed now to remove delivered sends. Each write rewrites all sends that are stored in the
+   * record itself. So while batches are in flight, removal waits until a fifth of those sends are delivered.
    */
   get needsWrite(): boolean {
     const delivered = this.#deliveredSinceWrite
@@ -378,8 +378,8 @@ interface Queue extends Target {
   series: string | undefined
   lastNumber: number
   /**
-   * The limit on sends in the next batch. Lowered after a target applied only part of a batch, as a slow target or one
-   * on release 0.2.0 does.
+   * The limit on sends in the next batch. Lowered when the target applies only part of a batch, for example because it
+   * is slow or runs release 0.2.0.
    */
   sendsMax: number
   /** Whether the app's `setup` added sends. Not stored. */
@@ -446,7 +446,7 @@ function checkBacklog(count: number, characters: number, entity: string): void {
   )
 }
 
-/** With more than this many sends, the outbox is stored as rows. */
+/** With more than this many sends, the outbox is stored as rows, if rows are available. */
 export const INLINE_SENDS_MAX = 64
 const INLINE_CHARACTERS_MAX = 64 * 1024
 export const SEND_ROWS: KeyRange = rowsOf('s')

@@ -137,7 +137,6 @@ export class Reminders {
     return this.#queues.find(({ unreadAt }) => unreadAt < Infinity)?.page(FULL_PAGE)
   }
 
-  /** Returns one queue's next unread index page, even if nothing in it is due. */
   pageOf(number: QueueNumber): Page | undefined {
     const queue = this.#queues[number]
     return queue.unreadAt < Infinity ? queue.page(FULL_PAGE) : undefined
@@ -171,8 +170,8 @@ export class Reminders {
   }
 
   /**
-   * Loads one index page. `values` are the reminder rows that the page's entries point to. They may have been read at
-   * any time since the entity was loaded.
+   * Loads one index page. `values` are the reminder rows that the page's entries point to. Those rows may have been
+   * read at any time since the entity was loaded.
    */
   read(page: Page, index: readonly Row[], values: readonly (Uint8Array | undefined)[]): void {
     const queue = this.#queues.find((each) => each.number === page.queue)
@@ -253,7 +252,7 @@ export class Reminders {
 export interface Layout {
   readonly rows: KeyRange
   readonly index: KeyRange
-  /** With more than this many entries, all are stored as rows. */
+  /** With more than this many entries, all are stored as rows, if rows are available. */
   readonly inlineMax: number
   readonly queueOf: (entry: Reminder) => QueueNumber
 }

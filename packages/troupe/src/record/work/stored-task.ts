@@ -26,11 +26,11 @@ export interface StoredTask extends Reminder {
   /** The number of consecutive crashes, which a long attempt resets. Read it with `streakOf`. */
   readonly streak?: number | undefined
   /**
-   * A weighted count of the crashes in `streak`. A crash counts 0.25 if the task committed after the attempt's first
-   * seconds, and 1 otherwise.
+   * A weighted count of the crashes in `streak`. A crash counts 0.25 if the task committed at least `OPENING_MS` after
+   * the attempt started, and 1 otherwise.
    */
   readonly suspicion?: number | undefined
-  /** The time of the last crash guard report included in `crashes`. */
+  /** When the crash guard last blamed this run. Prevents counting one report twice. */
   readonly blamedAt?: number | undefined
 }
 
@@ -88,10 +88,11 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
 
 /**
  * Records that the run's node crashed, without using up an attempt. The node was last alive at `aliveAt`. Repeated
- * crashes postpone the run, less so after long attempts. Jitter separates runs that crashed together.
+ * crashes postpone the run, but the delay is shorter after a long attempt. Jitter separates runs that crashed together.
  *
- * The time between starts grows only quadratically, because a run that slowly exhausts memory looks like a healthy run
- * on failing nodes. A crash counts less if the run was committing, because commits usually mean progress.
+ * For long attempts, the time between starts grows only quadratically with the number of crashes, because the cause is
+ * unknown: the run may slowly exhaust memory, or its nodes may fail for other reasons. A crash counts less if the
+ * attempt made commits, because commits usually mean progress.
  */
 export function crashed(
   task: StoredTask,
@@ -191,7 +192,7 @@ const REVISIT_MS = 3_600_000
 const RECOVERED_MS = 60_000
 const BRIEF_MS = 10_000
 const LONG_MS = 600_000
-/** Commits in this opening period of an attempt do not count as progress, because they may only announce its start. */
+/** Commits made this early in an attempt do not count as progress, because they may merely record that it started. */
 const OPENING_MS = 5_000
 const HEALTHY_MS = 3_600_000
 const FAILING_STREAK = 3

@@ -190,7 +190,6 @@ export class Lane {
   }
 }
 
-/** Throws if `changes` would exceed `TASKS_MAX` runs of one task. */
 export function checkRunCounts(
   tasks: Tasks | undefined,
   changes: TaskChanges,

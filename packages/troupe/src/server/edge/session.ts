@@ -230,7 +230,6 @@ export class Session {
     this.#flush()
   }
 
-  /** Sends the pending replies now, and coalesces further changes for `COALESCE_MS`. */
   #flushAndPause(): void {
     this.#cancelPause = undefined
     if (this.#due.size === 0) return

@@ -26,19 +26,19 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   metrics(): Promise<string>
   gather(query: Query): Promise<readonly NodeAnswer[]>
   /**
-   * Injects a fault, under `troupe dev` only. Resolves with the affected node's name, or undefined if all nodes were
-   * healed.
+   * Injects a fault. Only the launcher implements this. Resolves with the affected node's name, or undefined if all
+   * nodes were healed.
    */
   fault?: (
     fault: AnyFault,
     node: string | undefined,
     options: { hold: boolean; delay: Duration | undefined },
   ) => Promise<string | undefined>
-  /** Sends a message to an actor, under `troupe dev` only. For an ask, resolves with the encoded reply. */
+  /** Sends a message to an actor. Only the launcher implements this. For an ask, resolves with the encoded reply. */
   send?(message: ActorMessage, node: string | undefined): Promise<string>
-  /** The call timeline, under `troupe dev` only. */
+  /** The call timeline. Only the launcher has one. */
   readonly timeline?: Timeline
-  /** Fetches the nodes' latest actor messages and store writes into the call timeline. */
+  /** Updates the call timeline with the actor messages and the store writes that the nodes have recorded. */
   readonly collectMessages?: () => Promise<unknown>
   logError(fields: object, phrase: string): void
 }

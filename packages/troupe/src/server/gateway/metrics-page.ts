@@ -56,7 +56,7 @@ export function metricsOf({
 
 /**
  * Reads the default registry of `@prometheus-io/client`, prom-client's successor, if the app has loaded that package.
- * It is found in the module cache, because Troupe does not depend on it.
+ * Looks in the module cache, because Troupe does not depend on the package.
  */
 async function successorMetrics(): Promise<Copy[]> {
   const { cache } = createRequire(import.meta.url)

@@ -28,8 +28,8 @@ export class Downlink {
   /** The waiting events, by subscription ref. They are sent round-robin, one part per turn. */
   readonly #ready = new Map<number, Waiting>()
   /**
-   * The waiting multipart events, oldest first. Only the oldest is also in `#ready`, so that they do not slow each
-   * other.
+   * The waiting multipart events, oldest first. Only the oldest is also in `#ready`, so that large events do not slow
+   * each other.
    */
   readonly #large = new Map<number, Waiting>()
   #unconfirmed = 0
@@ -103,7 +103,6 @@ export class Downlink {
     return this.isConfirmed && frame.length > PART_LENGTH
   }
 
-  /** Writes one part, and returns the next offset. */
   #sendPart(ref: number, frame: string, offset: number): number {
     if (!this.#isLarge(frame)) {
       this.send(frame)

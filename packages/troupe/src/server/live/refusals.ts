@@ -12,8 +12,8 @@ export interface Refusal {
 }
 
 /**
- * Converts an error to what the client may see, or returns undefined if it should be logged instead. `name` is the
- * requested method, query or stream.
+ * Converts an error to what the client may see, or returns undefined if the error should be logged instead. `name` is
+ * the requested method, query or stream.
  */
 export function refusalOf(error: unknown, audience: Audience, name: string): Refusal | undefined {
   if (error instanceof UserError) {

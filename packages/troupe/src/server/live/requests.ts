@@ -22,7 +22,7 @@ export interface Channel {
 
 export interface Limits {
   readonly calls: number
-  /** The maximum total argument length of open calls. */
+  /** The limit on the total characters in the arguments of unanswered calls. */
   readonly characters: number
   readonly subscriptions: number
 }
@@ -31,7 +31,7 @@ type Request<T extends ToNode['t']> = ToNode & { readonly t: T }
 
 interface Open {
   readonly subscription: Subscription
-  /** The argument length counted toward the user's usage. */
+  /** The characters in this subscription's arguments that count toward the user's usage. */
   readonly characters: number
   /** How many more batches of stream entries may be sent before the client requests more. */
   credit: number
@@ -171,8 +171,8 @@ export class Requests {
   }
 
   /**
-   * Delivers one event, and returns false if the subscription has ended. This is a separate method, because the
-   * caller's loop would keep each event in memory until the next arrives.
+   * Delivers one event, and returns false if the subscription has ended. If inlined in the loop of `#deliver`, this
+   * code would keep each event in memory until the next event arrives.
    */
   async #deliverNext(ref: number, open: Open): Promise<boolean> {
     const event = await open.subscription.next()
@@ -205,7 +205,7 @@ export class Requests {
     const characters = args.length > 1_024 ? args.length : 0
     const sessions = this.#sessions
     if (characters > 0 && this.#user !== undefined) {
-      // Refuse the watch once half of the user's argument limit is used, to leave room for calls.
+      // Refuse the watch once the user has used half of the character limit for arguments, to leave room for calls.
       const isOver =
         sessions.use(this.#user.id, {}).characters > (USER_FACTOR / 2) * this.limits.characters
       if (isOver || !sessions.hasRoom)

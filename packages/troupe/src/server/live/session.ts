@@ -51,8 +51,8 @@ export class Session implements Channel, Member {
   /** Bytes received since the last complete frame. */
   #partialBytes = 0
   /**
-   * The bytes of pings and pongs received between a message's fragments. They are limited, because the buffered
-   * fragments keep them in memory.
+   * The bytes of pings and pongs received between a message's fragments. These bytes are limited, because they stay in
+   * memory with the buffered fragments.
    */
   #paddingBytes = 0
   #unsentBytes = 0
@@ -64,7 +64,10 @@ export class Session implements Channel, Member {
     isFull: () => this.#unsentBytes >= UNSENT_BYTES,
     hold: (bytes) => this.#hold(bytes),
   })
-  /** The connection's rate limit. Most frames cost 1, plus 1 per 4 KiB and per 50 JSON values. */
+  /**
+   * The connection's rate limit, from which authenticated services are exempt. Most frames cost 1, plus 1 per 4 KiB and
+   * per 50 JSON values.
+   */
   readonly #allowance: Allowance
   #isPaused = false
   /** While the node is overloaded, the socket is not read before this time. */
@@ -251,8 +254,8 @@ export class Session implements Channel, Member {
     const { ref, token, isNewer } = head
     const check = { until: this.#now + TOKEN_MS }
     this.#checks.add(check)
-    // If `authenticate` throws, close the session only if the token is newer than the current token. An older token may
-    // simply have expired.
+    // If `authenticate` throws for a token older than the connection's token, keep the session open, because the older
+    // token may simply have expired.
     const encoded = await this.#identify(token, isNewer)
     this.#checks.delete(check)
     const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined
@@ -328,7 +331,6 @@ export class Session implements Channel, Member {
     this.downlink.resume()
   }
 
-  /** Charges `cost` to the rate limits. Pauses reading while a limit is exceeded or `#slowedUntil` is set. */
   #spend(cost: number): void {
     let isPaused = this.#slowedUntil > 0
     if (this.#entrance.audience === 'User' || this.#requests === undefined) {
@@ -358,5 +360,5 @@ const UNSENT_BYTES = 1024 * 1024
 /** The estimated memory overhead of an unsent frame, in bytes. */
 const FRAME_OVERHEAD = 200
 const USER_CONNECTIONS_MAX = 100
-/** A connection's rate limit, in tokens per second. */
+/** A connection's rate limit, in cost units per second. A small frame costs about 1. */
 const RATE = 500

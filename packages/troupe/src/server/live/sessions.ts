@@ -19,7 +19,7 @@ export interface Member {
   abort(reason: string): void
 }
 
-/** One user's usage on a node. Calls can outlast their connection. */
+/** The resources that one user occupies on a node. Calls count even after their connection has closed. */
 export interface Usage {
   connections: number
   calls: number
@@ -41,7 +41,8 @@ export class Sessions {
   #bufferedBytes = 0
   #callCharacters = 0
   /**
-   * The limit on buffered bytes. `hasRoom` also uses it as the limit on the argument length of users' open requests.
+   * The limit on buffered bytes. `hasRoom` applies the same limit to the total characters in the arguments of users'
+   * unanswered calls and open watches.
    */
   readonly #bytesMax: number
   #isTicking = false
@@ -93,7 +94,6 @@ export class Sessions {
     void detached(() => this.#tickAll())
   }
 
-  /** Calls the app's `authenticate`, or reuses a pending call for the same token. */
   authenticate(token: string): Promise<unknown> {
     const { node } = this
     const now = node.timers.elapsed()
@@ -129,8 +129,8 @@ export class Sessions {
   }
 
   /**
-   * Whether the node's memory budget is exhausted, and this user holds at least half of it. Arguments count triple,
-   * because a call keeps three copies of them.
+   * Whether the node's memory budget is exhausted, and this user holds at least half of that budget. Arguments count
+   * triple, because a call keeps three copies of them.
    */
   fillsNode({ characters }: Usage): boolean {
     const { budget } = this.node
@@ -185,6 +185,6 @@ const ANONYMOUS_MAX = 5_000
 const BYTES_MIN = 16 * 1024 * 1024
 /** After this long, an `authenticate` call is presumed hung. */
 const CHECK_MS = 60_000
-/** A user's rate limit across connections, in tokens per second. */
+/** A user's rate limit across connections, in cost units per second. A small frame costs about 1. */
 const USER_RATE = 2_000
 const TICK_MS = 1_000

@@ -31,7 +31,6 @@ export class FolderRecords implements Records {
     this.#root = join(this.place, 'coordination')
   }
 
-  /** Creates the store's folder, and rejects if this process cannot write records to it. */
   async check(): Promise<boolean> {
     try {
       await mkdir(this.place, { recursive: true })

@@ -10,10 +10,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { TroupeError } from '../../errors.ts'
 
-/** The kind of lock holder: one launcher, or a group of nodes that share the folder. */
+/** The kind of lock holder: a single launcher or import, or a group of nodes that share the folder. */
 type User = 'launcher' | 'nodes'
 
-/** Locks the folder, and returns the unlock function. Rejects with START_FAILED if the folder is unusable or in use. */
+/**
+ * Locks the folder, and returns the unlock function. Rejects with START_FAILED if the folder is unusable or another
+ * cluster uses it.
+ */
 export async function lockFolder(folder: string, user: User): Promise<() => void> {
   const flag = user === 'launcher' ? '--data' : '--store'
   try {

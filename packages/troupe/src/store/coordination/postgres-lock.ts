@@ -92,8 +92,8 @@ function inUse(place: string, user: string): TroupeError {
 const KEY = 0x74_72_6f_75_70_65
 const TRY_LOCK = `pg_try_advisory_xact_lock(${KEY})`
 /**
- * Selects other nodes' connections that were active in the last 5 s, since a pooler may keep idle connections open.
- * Connections of other database roles always match, because PostgreSQL hides their idle time.
+ * Selects the connections of other nodes. Skips those idle for 5 s, because a pooler may keep them open. Connections of
+ * other database roles are never skipped, because PostgreSQL hides their idle time.
  */
 const OTHER_NODES = `select from pg_stat_activity where datname = current_database()
   and application_name = 'troupe-coordination' and pid <> pg_backend_pid()

@@ -24,7 +24,7 @@ export interface Records {
 export interface StoredRecord {
   readonly version: number
   readonly value: string
-  /** The time since it was written, by the store's clock. */
+  /** The time since the record was written, by the store's clock. */
   readonly ageMs: number
 }
 
