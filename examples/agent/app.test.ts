@@ -37,7 +37,7 @@ it('a client that subscribes to a conversation while the model is responding sti
   expect(text).toBe(scriptedAnswer('Why?'))
 })
 
-it("a conversation restarts the model's response after a crash, and its transcript shows only the latest attempt", async () => {
+it("after a crash, a conversation restarts the model's response without duplicating text in the transcript", async () => {
   const { t, events, answer } = await answering()
   expect(await answer()).toContain('You asked')
   await t.restart()
@@ -57,7 +57,7 @@ it("a conversation's cancel() aborts the model call, and no text is stored after
   expect((await events()).at(-1)).toEqual({ type: 'end', outcome: 'cancelled' })
 })
 
-it('a conversation rejects a prompt with BUSY while it is responding, and passes earlier messages to the model', async () => {
+it('a conversation rejects a prompt with BUSY while the model is responding', async () => {
   const model = vi.fn(scriptedModel)
   const { t, conversation } = await answering(model)
   await expect(conversation.ask('And then?')).rejects.toMatchObject({ code: 'BUSY' })

@@ -30,7 +30,7 @@ it('every node serves the top-ranked ad of an auction', async () => {
   expect(served(t)).toEqual(['tea', 'tea', 'tea'])
 })
 
-it('an auction completes without a campaign whose bid request is lost, and the next auction includes that campaign', async () => {
+it('an auction completes without a campaign whose bid request is lost', async () => {
   await using t = await start()
   const probe = t.createProbe<AuctionResult>()
   const auctioneer = t.client.auctioneer('news')
@@ -63,7 +63,7 @@ it('a delayed Put to the serve index does not bring back the ad of a paused camp
   expect(served(t)).toEqual(['tea', 'tea', 'tea'])
 })
 
-it("both sides of a partition keep serving ads, and a paused campaign's ad is gone from all nodes once the partition heals", async () => {
+it("a node that was isolated during a campaign's pause stops serving that campaign's ad once the partition heals", async () => {
   await using t = await start()
   const { node } = await t.inspect('campaign', 'tea')
   const owner = t.nodes.find(({ name }) => name === node)!
@@ -80,7 +80,7 @@ it("both sides of a partition keep serving ads, and a paused campaign's ad is go
   expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
 })
 
-it('the serve index replies NotConfirmed if a Remove cannot reach a majority of nodes, and Removed if a retry reaches a majority', async () => {
+it('the serve index replies NotConfirmed to a Remove that cannot reach a majority of nodes', async () => {
   await using t = await start()
   const probe = t.createProbe<string>()
   const remove = { type: 'Remove', campaign: 'tea', belowVersion: 2, replyTo: probe.ref } as const
@@ -106,7 +106,7 @@ it("auctions continue after the auctioneer's node has crashed", async () => {
   expect(await (await t.fetch('/ads/news')).json()).toMatchObject({ campaign: 'tea' })
 })
 
-it('after all nodes crash, a campaign keeps its spend and stays paused, and the serve index is refilled', async () => {
+it("a campaign's spend and paused status survive a crash of all nodes", async () => {
   await using t = await start()
   await t.fetch('/ads/news')
   await t.clock.advance('1s')
@@ -143,7 +143,7 @@ it('an ad that no auction renews expires after five minutes', async () => {
   expect(bucketsOf('news').filter((key) => t.nodes[0].data.read(key)?.has('juice'))).toEqual([])
 })
 
-it('the auction app rejects invalid HTTP requests and a negative price, and charges nothing for them', async () => {
+it('the auction app rejects invalid HTTP requests and a negative price', async () => {
   await using t = await start()
   const tea = t.client.campaign('tea')
 
@@ -159,7 +159,7 @@ it('the auction app rejects invalid HTTP requests and a negative price, and char
 })
 
 // exploreApp runs the scenario again for each message: it is overtaken, lost or late, replication lags, or a node crashes.
-it("in each explored run with one injected fault, an ad view is charged at most once, and a paused campaign's ad is removed", async () => {
+it('an ad view is charged at most once in each single-fault run that exploreApp generates', async () => {
   let isChecking = false // the auctions that follow on the timer get no faults
   const others = /blog|coffee|cocoa/ // their messages would only repeat the runs of news and tea
 

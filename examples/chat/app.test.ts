@@ -41,7 +41,7 @@ it('a chat room rejects a blank message', async () => {
   await expect(room('tea', ann).post(' ')).rejects.toMatchObject({ code: 'INVALID_ARGUMENTS' })
 })
 
-it("a chat room's message stream returns the last 50 messages, or earlier messages when the `before` option is set", async () => {
+it("a chat room's message stream pages back through the history with the `last` and `before` options", async () => {
   const { room } = await chat()
   for (let n = 1; n <= 60; n++) await room('tea', ann).post(`message ${n}`)
   async function history(before?: number) {
@@ -55,7 +55,7 @@ it("a chat room's message stream returns the last 50 messages, or earlier messag
   expect(await history(11)).toEqual(['message 1', 'message 10'])
 })
 
-it('a subscriber to a chat room receives each message once and in order, even if all nodes crash between messages', async () => {
+it('a chat room subscriber receives the next message after all nodes crash and restart', async () => {
   const { t, room } = await chat()
   const next = reader(room.stream('tea', 'messages', { ...bob, follow: true }))
   await room('tea', ann).post('before')

@@ -49,7 +49,7 @@ async function shopWithOrder() {
   return { ...service, t, order, mugs }
 }
 
-it("an order is charged once, although the payment service's reply is lost and the webhook arrives twice", async () => {
+it("an order is charged once, although the payment service's reply is lost and the payment is confirmed twice", async () => {
   const { t, order, mugs, charges, refunds } = await shopWithOrder()
   await order.paid('p1')
   await order.paid('p1')
@@ -61,7 +61,7 @@ it("an order is charged once, although the payment service's reply is lost and t
   expect(refunds()).toEqual([])
 })
 
-it('an unpaid order is canceled at its deadline even after all nodes crash, and a late payment is refunded', async () => {
+it('an unpaid order is canceled at its deadline, even after all nodes crash', async () => {
   const { t, order, mugs, refunds } = await shopWithOrder()
   await t.restart()
   await t.clock.advance('15m')

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { sourcesIn } from '../repo/repository.ts'
 import { suites } from './suites.ts'
 
-it('every test file that an acceptance suite names exists', () => {
+it('each test file listed in an acceptance suite exists', () => {
   const tests = sourcesIn(['packages', 'test']).filter(({ path }) => path.endsWith('.test.ts'))
   const named = suites.flatMap((suite) => ('files' in suite ? suite.files : []))
   expect(named.length).toBeGreaterThan(0)

@@ -23,7 +23,7 @@ async function begin(seed: number, overrides: Partial<AdCounterConfig> = {}) {
 }
 
 describe('the ad counter on three nodes', () => {
-  it('counts every ad view exactly once, with online and offline clients, and ends with all replicas in agreement', async () => {
+  it('counts each ad view exactly once, with both online and offline clients', async () => {
     await using t = await begin(7)
 
     const report = await t.report()
@@ -36,7 +36,7 @@ describe('the ad counter on three nodes', () => {
     expect(report.linkMessages).toBeGreaterThan(0)
   })
 
-  it('with 100 ms between requests, shows no ad beyond its view limit while all clients are online, but exceeds a limit when some are offline', async () => {
+  it("at 100 ms between requests, exceeds an ad's view limit only in the round with offline clients", async () => {
     await using t = await begin(8, { pauseMs: 100 })
 
     const { rounds } = await t.report()
@@ -75,7 +75,7 @@ describe('the ad counter on three nodes', () => {
   })
 })
 
-it("the ad counter withdraws an ad when a reconnecting device's views exceed the ad's limit, and the ad stays withdrawn after a restart", async () => {
+it("the ad counter withdraws an ad when a reconnecting device reports more views than the ad's limit", async () => {
   const [round] = roundsOf(defaultConfig)
   await using t = await testApp(app, { arbiter: true, strict: 'warnings' })
   await using device = await t.openEdge()

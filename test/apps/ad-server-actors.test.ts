@@ -15,7 +15,7 @@ import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 const ASK = { timeoutMs: 30_000 }
 
 describe('AuctioneerEntity', () => {
-  it("collects bids from the campaigns, and puts the bids above the floor price into every node's serve index", async () => {
+  it('puts only the bids that reach the floor price into the serve index of all three nodes', async () => {
     const { cluster, node } = await startAds(
       scenarioOf(
         campaignOf('shoes', { maxCpmMicros: 5e6 }),
@@ -68,7 +68,7 @@ describe('CampaignEntity', () => {
 })
 
 describe('ServeIndex', () => {
-  it('accepts a Put on a partitioned node (WriteLocal), but confirms a Remove only with a majority (WriteMajority)', async () => {
+  it('applies a Put locally on an isolated node, but cannot confirm a Remove there without a majority', async () => {
     const { cluster, node } = await startAds(scenarioOf(campaignOf('shoes')), {
       stableAfterMs: 60_000,
     })

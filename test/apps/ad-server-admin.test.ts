@@ -8,7 +8,7 @@ const SHOES = scenarioOf(campaignOf('shoes'))
 const [EVERYWHERE, NOWHERE] = ['shoes-1,shoes-1,shoes-1', '-,-,-']
 
 it(
-  "catalog changes made through any node's admin API are still served after all nodes crash and restart",
+  'catalog changes made through the admin APIs of different nodes survive a crash of all nodes',
   { tags: 'long' },
   async () => {
     const { admin, cluster, shown, wait } = await startAds(SHOES)
@@ -71,7 +71,7 @@ it.each([
   ['/campaigns/shoes', { dailyBudgetMicros: 0 }, { dailyBudgetMicros: 1e6 }],
   ['/campaigns/shoes', { status: 'Paused' }, { status: 'Active' }],
 ])(
-  'the ad server stops serving an ad after an edit makes it ineligible, and resumes when the edit is undone: PATCH %s %j',
+  'the ad server stops serving an ad until an edit that made it ineligible is undone: PATCH %s %j',
   { tags: 'long' },
   async (path, change, undo) => {
     const { admin, shown, wait } = await startAds(SHOES)
@@ -108,11 +108,10 @@ describe('taking down ads through the admin API', () => {
     },
   )
 
-  describe.each([0, 1, 2] as const)('while node %i is partitioned', (lonely) => {
-    it(
-      'a pause sent to the majority side succeeds, and the campaign can be resumed after the partition heals',
-      { tags: 'long' },
-      async () => {
+  describe.each([0, 1, 2] as const)(
+    'while node %i is cut off from the other two nodes',
+    (lonely) => {
+      it('a campaign pause sent to the majority side succeeds', { tags: 'long' }, async () => {
         const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
           stableAfterMs: 20_000,
         })
@@ -125,34 +124,37 @@ describe('taking down ads through the admin API', () => {
         expect((await admin('POST /campaigns/shoes/resume', undefined, lonely)).status).toBe(200)
         await wait(10)
         expect(shown()).toBe(EVERYWHERE)
-      },
-    )
+      })
 
-    it.each([0, 60])(
-      'a pause sent to the minority side returns 503 UNCONFIRMED, and takes effect everywhere when the partition heals %i s later',
-      { tags: 'long' },
-      async (seconds) => {
-        const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
-          stableAfterMs: 20_000,
-        })
-        cluster.network.partition([cluster.nodes[lonely]])
-        const startedAt = cluster.clock.now()
-        expect(await admin('POST /campaigns/shoes/pause', undefined, lonely)).toMatchObject({
-          status: 503,
-          body: { code: 'UNCONFIRMED', error: expect.stringContaining('a majority of the nodes') },
-        })
-        expect(cluster.clock.now() - startedAt).toBeCloseTo(5_800, -2)
-        expect(serve(lonely)).toBeUndefined()
-        await wait(seconds)
-        cluster.network.heal()
-        await wait(30)
-        expect(shown()).toBe(NOWHERE)
-        expect((await admin('GET /nodes')).body).toMatchObject(
-          [0, 1, 2].map(() => ({ pendingTakedowns: 0 })),
-        )
-      },
-    )
-  })
+      it.each([0, 60])(
+        'a campaign pause sent to the isolated node returns 503 UNCONFIRMED, yet takes effect everywhere (partition heals after %i s)',
+        { tags: 'long' },
+        async (seconds) => {
+          const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
+            stableAfterMs: 20_000,
+          })
+          cluster.network.partition([cluster.nodes[lonely]])
+          const startedAt = cluster.clock.now()
+          expect(await admin('POST /campaigns/shoes/pause', undefined, lonely)).toMatchObject({
+            status: 503,
+            body: {
+              code: 'UNCONFIRMED',
+              error: expect.stringContaining('a majority of the nodes'),
+            },
+          })
+          expect(cluster.clock.now() - startedAt).toBeCloseTo(5_800, -2)
+          expect(serve(lonely)).toBeUndefined()
+          await wait(seconds)
+          cluster.network.heal()
+          await wait(30)
+          expect(shown()).toBe(NOWHERE)
+          expect((await admin('GET /nodes')).body).toMatchObject(
+            [0, 1, 2].map(() => ({ pendingTakedowns: 0 })),
+          )
+        },
+      )
+    },
+  )
 
   it(
     'returns 503 UNCONFIRMED while the store is down, and completes when the store is back',
@@ -191,7 +193,7 @@ describe('taking down ads through the admin API', () => {
   })
 })
 
-it("the ad server's HTTP API rejects invalid requests with a 4xx status and the cause, and leaves the catalog unchanged", async () => {
+it("the ad server's HTTP API rejects invalid requests with a 4xx status", async () => {
   const { admin, get } = await startAds(SHOES)
   const before = await admin('GET /catalog')
   for (const [route, body, status, cause] of [
@@ -284,7 +286,7 @@ it(
 )
 
 it(
-  'the ad server counts a click once even if it is repeated on several nodes, and redirects even an expired click',
+  'the ad server counts a click once, even if the click is repeated on several nodes',
   { tags: 'long' },
   async () => {
     const { get, node, serve, wait } = await startAds(SHOES)
@@ -326,7 +328,7 @@ it.each([
   [[2], 0.06],
   [[0, 1, 2], 1.3],
 ] as const)(
-  'the ad server charges for all served ads even if nodes crash soon after serving them (nodes %j, after %d s)',
+  'the ad server charges for all served ads despite a crash soon after serving (crashed node indexes: %j, delay: %d s)',
   { tags: 'long' },
   async (victims, seconds) => {
     const { admin, cluster, shown, wait } = await startAds(SHOES)
@@ -351,7 +353,7 @@ it('the ad server escapes non-ASCII characters in creative ids and landing URLs'
   expect(get(serve().clickUrl).headers['location']).toBe('https://t.example/%C3%BC')
 })
 
-it('an auction for a newly created site succeeds immediately, and reports 0 bidders if the site has no slots', async () => {
+it('an auction for a newly created site without slots succeeds with 0 bidders', async () => {
   const { admin } = await startAds(scenarioOf(campaignOf('shoes', { categories: [] })))
   for (const siteId of ['a', 'b', 'c', 'd']) {
     await admin('POST /sites', { siteId })

@@ -6,7 +6,7 @@ describe('an ad slot with more bidders than the serve index can hold', () => {
   const many = (count: number, fields = {}) =>
     Array.from({ length: count }, (_, i) => campaignOf(`c${i}`, fields))
 
-  it('is filled by a lower bidder while budget pacing throttles all higher bidders', async () => {
+  it('is filled by a lower bidder while budget pacing throttles the higher bidders', async () => {
     const small = many(70, { maxCpmMicros: 5e6, dailyBudgetMicros: 25_000 })
     const large = campaignOf('large', { maxCpmMicros: 4e6, dailyBudgetMicros: 1e11 })
     const { admin, serve, wait } = await startAds(scenarioOf(...small, large), { isPaced: true })

@@ -11,7 +11,7 @@ describe("a campaign's daily budget", () => {
   /** Pays 100 impressions at the floor of a dollar. */
   const poor = campaignOf('shoes', { dailyBudgetMicros: 100_000 })
 
-  it('is spent by three nodes until less than one bid is left, and the nodes then return NoContent with the reason "budget"', async () => {
+  it('is spent by three nodes until less than one bid is left, without overspending', async () => {
     await using ads = await AdCluster.start(scenarioOf(poor))
     await ads.isServed()
     let paidMicros = 3_000
@@ -78,8 +78,8 @@ describe("a campaign's daily budget", () => {
   })
 })
 
-describe("a campaign's budget after wall clocks jump by an hour", () => {
-  it("gets a crashed node's leased amount back only when the leases really expire, not early because of the jump", async () => {
+describe("a crashed node's budget leases", () => {
+  it('are not recovered early when the wall clocks jump forward by an hour', async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     ads.cluster.nodes[2]?.crash()

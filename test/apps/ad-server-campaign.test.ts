@@ -107,7 +107,7 @@ describe('CampaignEntity', () => {
     expect((await client.expectMessageType('LeaseAnswer')).answer).toMatchObject(GRANTED)
   })
 
-  it('ignores lease requests and reports with fractional or NaN numbers, and keeps running', async () => {
+  it('ignores lease requests and spend reports that contain invalid numbers', async () => {
     await using f = new CampaignsUnderTest()
     const campaign = await f.start()
     const node = f.kit.createProbe<LeaseAnswer>()
@@ -135,7 +135,7 @@ describe('CampaignEntity', () => {
   })
 
   it.each<StoreFault>(['FailsBefore', 'FailsAfter'])(
-    'does not reply to a lease request whose write failed, and grants the lease when the request is repeated (store fault: %s)',
+    'grants a repeated lease request after the store write for the first request failed (store fault: %s)',
     async (fault) => {
       await using f = new CampaignsUnderTest()
       const campaign = await f.start()
@@ -201,7 +201,7 @@ describe('CampaignEntity', () => {
     ['the journal is used at once when the node leaves the cluster', 'lost', 3_000],
     ['the journal is used when the day ends', 'midnight', 3_000],
   ])(
-    "charges a lease from the spend journal only when it cannot wait for the node's next spend report: %s",
+    'decides when to charge the spend that a node recorded in the spend journal: %s',
     async (_, event, expectedMicros) => {
       await using f = new CampaignsUnderTest()
       const campaign = await f.start()
@@ -224,7 +224,7 @@ describe('CampaignEntity', () => {
     },
   )
 
-  it('restores the open leases that its previous instance stored, and publishes a record with a higher revision', async () => {
+  it('restores the open leases that its previous instance stored', async () => {
     await using f = new CampaignsUnderTest()
     const first = await f.start(1)
     const client = f.kit.createProbe<LeaseAnswer>()

@@ -32,7 +32,7 @@ async function storeWith(state: object) {
   return store
 }
 
-describe('an ad server node that restarts with a catalog file', () => {
+describe('the import of a catalog file at node startup', () => {
   async function start(file: CatalogData) {
     const ads = await startAds(file)
     const restart = (i: number, copy: CatalogData) =>
@@ -55,7 +55,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   )
 
   it(
-    'applies the edits in a new file, but does not restore removed or paused campaigns until the file is explicitly reloaded',
+    "applies a new file's edits without restoring removed or paused campaigns",
     { tags: 'long' },
     async () => {
       const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
@@ -89,7 +89,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   const paused = { status: 'Paused' }
 
   it(
-    'restores campaigns that were paused or removed only because another node had restarted with a different file',
+    "restores campaigns that another node's startup file had paused or removed",
     { tags: 'long' },
     async () => {
       const { admin, restart, listed } = await start(fileOf('tea back other'))
@@ -101,7 +101,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   )
 
   it(
-    'resumes a campaign that was paused by an earlier file reload on this node, even if another node restarted with the new file first',
+    'resumes a campaign that an earlier file paused, even if another node opened the new file first',
     { tags: 'long' },
     async () => {
       const { restart, reload, listed } = await start(fileOf('tea'))
@@ -112,7 +112,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   )
 
   it.each(['before', 'after'])(
-    'does not resume a campaign that was paused by both an earlier file and the admin API (the API call came %s that file)',
+    'does not resume a campaign that both a file and the admin API paused (API call %s the file)',
     { tags: 'long' },
     async (when) => {
       const { admin, restart, listed } = await start(fileOf('tea'))
@@ -131,7 +131,7 @@ describe('an ad server node that restarts with a catalog file', () => {
     [[], 'tea Active 5'],
     [['unknown'], 'tea Paused 5'],
   ])(
-    "resumes a campaign that is stored as paused in an older release's format, unless a takedown is also stored (takedowns: %j; result: %s)",
+    'resumes a paused campaign stored by an earlier release only if no takedown is stored (takedowns: %j; resulting campaign: %s)',
     async (takedowns, expected) => {
       const catalog = new Uint8Array(gzipSync(JSON.stringify(fileOf('tea', paused))))
       const state = { current: { revision: 1, catalog, takedowns }, imported: catalog }
@@ -161,7 +161,7 @@ describe('an ad server node that restarts with a catalog file', () => {
 })
 
 it(
-  'a catalog of more than 1 MB gzipped is stored in parts, and an edit rewrites only the part that changes',
+  'an edit to a catalog of over 1 MB gzipped rewrites only one stored part',
   { tags: 'long' },
   async () => {
     const pages = Array.from({ length: 2_200 }, () => ({
@@ -193,7 +193,7 @@ it('toParts splits a catalog, and fromParts restores the identical catalog', () 
 })
 
 it(
-  'the catalog keeps all of 30 campaigns that are created concurrently through different nodes',
+  'all 30 campaigns that are created concurrently through different nodes end up in the catalog',
   { tags: 'long' },
   async () => {
     const { admin } = await startAds(fileOf('tea'))
@@ -226,7 +226,7 @@ it(
 )
 
 it(
-  '0.2.0 compatibility: a campaign with a budget of 0 is accepted from a file and from the admin API, and serves no ads',
+  '0.2.0 compatibility: a campaign with a budget of 0 is accepted, and serves no ads',
   { tags: 'long' },
   async () => {
     const stopped = { dailyBudgetMicros: 0 }
@@ -257,7 +257,7 @@ describe('a node that has missed a catalog change during a partition', () => {
   }
 
   it(
-    'returns the change in its first admin read after the partition heals',
+    'returns the change in the first admin API read after the partition heals',
     { tags: 'long' },
     async () => {
       const { cluster, listed } = await start('PATCH /campaigns/tea', { maxCpmMicros: 7e6 })
@@ -267,7 +267,7 @@ describe('a node that has missed a catalog change during a partition', () => {
   )
 
   it.each(['short', 'served'])(
-    'can delete a campaign created during the partition as soon as it heals, by short id or by the served id that includes the advertiser: %s',
+    'can delete a campaign created during the partition as soon as the partition heals (campaign id form: %s)',
     { tags: 'long' },
     async (form) => {
       const { admin, cluster, lonely } = await start('POST /campaigns', campaignOf('new'))
@@ -291,7 +291,7 @@ describe('a node that has missed a catalog change during a partition', () => {
   )
 })
 
-it('the ad server starts with a catalog file that has a relative landing URL and a tiny budget, as release 0.2.0 did', async () => {
+it('0.2.0 compatibility: the ad server accepts a catalog file with a relative landing URL and a budget of 100 micro-dollars', async () => {
   const file = fileOf('tea', { dailyBudgetMicros: 100 })
   Object.assign(file.campaigns[0]?.creatives[0] as object, { landingUrl: '/tea' })
   const { admin } = await startAds(file)
@@ -302,7 +302,7 @@ it('the ad server starts with a catalog file that has a relative landing URL and
 })
 
 it(
-  'the ad server opens a gzipped catalog stored in the format of release 0.2.0, and keeps its relative landing URL and tiny budget',
+  'the ad server opens and edits a gzipped catalog stored in the format of release 0.2.0',
   { tags: 'long' },
   async () => {
     const file = fileOf('tea banned', { dailyBudgetMicros: 100 })
@@ -339,7 +339,7 @@ it(
 )
 
 it(
-  'after a campaign is paused during a store outage, a low bidder fills the slot once all higher bidders run out of budget',
+  'during a store outage, a low bidder fills the slot once the higher bidders are paused or out of budget',
   { tags: 'long' },
   async () => {
     const poor = Array.from({ length: 50 }, (_, i) =>

@@ -49,7 +49,7 @@ async function explore(catalog: CatalogData, act: (t: Ads) => Promise<() => Prom
   expect(runs).toBeGreaterThan(3)
 }
 
-it('in each explored run with one injected fault, all running nodes end up serving the winner of an auction', async () => {
+it("all running nodes eventually serve an auction's winner in each single-fault run of exploreApp", async () => {
   await explore(
     scenarioOf(campaignOf('shoes', { status: 'Paused' })),
 
@@ -69,7 +69,7 @@ it('in each explored run with one injected fault, all running nodes end up servi
   )
 })
 
-it("in each explored run with one injected fault, a campaign's spend plus its leased amount stays within its budget", async () => {
+it("a campaign's spent and leased amounts stay within the budget in each single-fault run of exploreApp", async () => {
   // At $5 for a thousand ads, the budget buys 40.
   const catalog = scenarioOf(campaignOf('shoes', { dailyBudgetMicros: 200_000 }))
   const [site] = catalog.sites
@@ -101,7 +101,7 @@ it("in each explored run with one injected fault, a campaign's spend plus its le
   )
 })
 
-it('in each explored run with one injected fault, a majority of nodes has stopped serving an ad when its takedown is confirmed, and the rest follow', async () => {
+it('a takedown is confirmed only after a majority of nodes stops serving the ad, in each single-fault run of exploreApp', async () => {
   await explore(scenarioOf(campaignOf('shoes')), async (t) => {
     await t.clock.until(() => serve(t).every(Boolean))
     let isConfirmed = false

@@ -4,7 +4,7 @@ import type { Line } from '../../apps/ad-server/src/shared/budget-protocol.ts'
 import { SpendJournal } from '../../apps/ad-server/src/shared/spend-journal.ts'
 import { JOURNAL, LEASE_ID, MIXED, SPEND, startBooks } from '../compat/ad-books.ts'
 
-it("SpendJournal writes a lease's spend per creative and site at once if a member runs an older release that cannot read totals alone", async () => {
+it("SpendJournal itemizes a lease's spend by creative and site as soon as a member runs a release that requires itemized spend", async () => {
   await using t = await startBooks()
   const members = { ...MIXED }
   const journal = new SpendJournal(t.nodes[0].data, members)
@@ -20,7 +20,7 @@ it("SpendJournal writes a lease's spend per creative and site at once if a membe
   expect(await write()).toEqual(SPEND)
 })
 
-it('SpendJournal rewrites only the changed entries of a lease with many line items, and deletes all of them on settlement', async () => {
+it('SpendJournal rewrites only the changed entries of a lease with many line items', async () => {
   await using t = await startBooks()
   const { data } = t.nodes[0]
   const journal = new SpendJournal(data, MIXED)
@@ -58,7 +58,7 @@ it.each([
   ['a member is unreachable', { ...HEALTHY, unreachable: ['new'] }, undefined],
   ["the lease's campaign does not reply", HEALTHY, new Set([LEASE_ID])],
 ])(
-  "SpendJournal normally writes only a lease's total, and also writes its spend per creative and site when %s",
+  "SpendJournal switches from writing a lease's total to itemizing the spend by creative and site when %s",
   async (_, state, unanswered) => {
     await using t = await startBooks()
     const { data } = t.nodes[0]
@@ -91,7 +91,7 @@ it.each([
   },
 )
 
-it("SpendJournal starts writing a lease's spend per creative and site after three unconfirmed writes of the lease's total", async () => {
+it("SpendJournal starts itemizing a lease's spend after three unconfirmed writes of the lease's total", async () => {
   await using t = await startBooks()
   const journal = new SpendJournal(t.nodes[0].data, { ...MIXED, state: HEALTHY })
   journal.forgetSettled(t.clock.now())

@@ -174,7 +174,7 @@ it("an auction does not write a campaign's old price if the bid was lowered whil
   }
 })
 
-it('an auctioneer that throws frees its place in the auction queue, and runs its auction again after its restart', async () => {
+it('an auctioneer that throws runs its auction again after it restarts', async () => {
   await using t = await start([1])
   const failure = vi.spyOn(t.node.directory, 'records').mockImplementationOnce(() => {
     throw new Error('a bug in the auction')
@@ -230,7 +230,7 @@ it('an auctioneer repeats an auction with exponential backoff while a campaign d
 })
 
 it(
-  'ServeIndex removes a paused campaign from all 450 slots that hold it, although that takes more than one batch',
+  'ServeIndex removes a paused campaign from all 450 slots that list the campaign',
   { tags: 'long' },
   async () => {
     await using t = await start([450])
@@ -261,7 +261,7 @@ it('ServeIndex confirms a removal only once it has reached a majority of the nod
 })
 
 it(
-  'ads that one node removed during a brief campaign pause return to the index, even if the auctioneer never saw the pause',
+  "ads removed during a brief campaign pause return to the index, even if the auctioneer's node missed the pause",
   { tags: 'long' },
   async () => {
     await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
@@ -283,7 +283,7 @@ it(
 )
 
 it(
-  'the serve index holds only the candidatesMax highest bids, but a lower bid is served once those campaigns cannot pay',
+  'a bid outside the candidatesMax highest bids is served once the higher bidders cannot pay',
   { tags: 'long' },
   async () => {
     const poor = ['a', 'b'].map((id) =>
@@ -364,7 +364,7 @@ it("the ad server deletes a departed node's creative statistics once they are an
   expect(kept).toEqual(['creative-stats|recent'])
 })
 
-it('index entries with equal ctrStats share one object, while different ctrStats with the same hash stay separate', async () => {
+it('serve index entries with equal ctrStats share one ctrStats object', async () => {
   await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
   await ads.cluster.clock.until(() => [0, 1, 2].every((i) => ads.at(i).flat.size === 3), '60s')
   const [view] = ads.at(0).flat.read('site-0', 'slot-0')

@@ -23,7 +23,7 @@ function indexOf(ads: AdCluster, node: number) {
   return views.map(({ creativeId }) => creativeId).toSorted()
 }
 
-it("an auction completes without a campaign whose bid was lost, and keeps that campaign's existing index entry", async () => {
+it('an auction completes without a campaign whose bid was lost', async () => {
   await using ads = await adServer()
   const { cluster } = ads
   const bidders = cluster.nodes[0].createProbe<number>()

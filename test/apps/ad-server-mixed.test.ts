@@ -21,7 +21,7 @@ const catalog = entity('catalog', {
   },
 })
 
-it('ad server nodes can start, take down a campaign and follow catalog changes while the catalog entity emulates release 0.2.0', async () => {
+it('ad server nodes follow takedowns and catalog changes when the catalog entity emulates release 0.2.0', async () => {
   const mixed = defineApp({ ...app, entities: { ...app.entities, catalog } } as never) as typeof app
   await using t = await testApp(mixed, {
     strict: 'warnings',

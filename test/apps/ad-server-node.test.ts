@@ -29,23 +29,15 @@ const ALL = [0, 1, 2] as const
 const PAUSED = campaignOf('shoes', { status: 'Paused' })
 const SECOND_ONLY = campaignOf('shoes', { creatives: [creativeOf('shoes-2')] })
 
-describe('an ad server with three nodes', () => {
-  it(
-    'serves on every node the ads that one auctioneer has put into the index',
-    { tags: 'long' },
-    async () => {
-      await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
+describe('a three-node ad server', () => {
+  it('serves an auctioned ad on all three nodes', { tags: 'long' }, async () => {
+    await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
 
-      await ads.isServed()
+    await ads.isServed()
 
-      expect(ALL.map((i) => shown(ads.decide(i, 'side')))).toEqual([
-        'shoes-1',
-        'shoes-1',
-        'shoes-1',
-      ])
-      expect(ALL.map((i) => ads.at(i).flat.size)).toEqual([2, 2, 2])
-    },
-  )
+    expect(ALL.map((i) => shown(ads.decide(i, 'side')))).toEqual(['shoes-1', 'shoes-1', 'shoes-1'])
+    expect(ALL.map((i) => ads.at(i).flat.size)).toEqual([2, 2, 2])
+  })
 
   it('has the same replica digest on every node once it is idle', { tags: 'long' }, async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes'), campaignOf('hats')))
@@ -97,7 +89,7 @@ describe('an ad server with three nodes', () => {
   })
 
   it(
-    "shuts down a node that stays partitioned from the others, and none of that node's shutdown tasks fails",
+    'a node that stays partitioned shuts down without a failed shutdown task',
     { tags: 'long' },
     async () => {
       for (const lost of ALL) {
@@ -164,7 +156,7 @@ describe('removing a creative from the serve index', () => {
     for (const i of ALL) for (let n = 0; n < 40; n++) expect(shown(ads.decide(i))).toBe('shoes-2')
   })
 
-  it('the creative is gone from the index on a majority of nodes by the time the Remove request is confirmed', async () => {
+  it('a majority of nodes has removed the creative by the time the Remove request is confirmed', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
     await ads.isServed()
     const [index, { catalog }] = [refOf(ads.at(0), ServeIndex), ads.at(0)]
@@ -276,7 +268,7 @@ describe('a campaign that is taken down', () => {
     )
   })
 
-  it('gets its leased budget back from the nodes when it is paused, and is served again when it is resumed', async () => {
+  it('gets its leased budget back from the nodes when it is paused', async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     ads.load(PAUSED)
@@ -336,7 +328,7 @@ describe('expired serve index entries', () => {
 })
 
 it(
-  "the ad server still reports a click that arrived just before the cluster's last node stopped gracefully",
+  "the ad server's report includes a click that arrived just before the last node stopped gracefully",
   { tags: 'long' },
   async () => {
     const { admin, cluster, get, serve, wait } = await startAds(scenarioOf(campaignOf('shoes')))
@@ -356,7 +348,7 @@ it(
 )
 
 it.each([true, false])(
-  'an ad server node that is cut off from its peers and from the store reports ready only if readyWhenCutOff is true (value: %s)',
+  'readyWhenCutOff decides whether an ad server node without peers or store reports ready (value: %s)',
   { tags: 'long' },
   async (readyWhenCutOff) => {
     const options = { arbiter: true, readyWhenCutOff }

@@ -45,7 +45,7 @@ async function start(catalog = catalogWith(), nodes = 1) {
 }
 
 it(
-  'after a campaign is edited, each node that runs auctions requests one new bid from that campaign, and none from other campaigns',
+  'a campaign edit causes one bid request to that campaign from each node that runs auctions',
   { tags: 'long' },
   async () => {
     await using t = await start(catalogWith(), 3)
@@ -60,7 +60,7 @@ it(
   },
 )
 
-it('an auction caused by a site edit reuses cached bids, but an explicitly requested auction asks every campaign again', async () => {
+it('an auction after a site edit reuses cached bids, unlike an explicitly requested auction', async () => {
   await using t = await start()
   await t.editSite()
   expect(t.shoes()).toMatchObject([{ floorMicros: 1 }])
@@ -111,7 +111,7 @@ it.each([
   },
 )
 
-it("a node requests a new bid as soon as a campaign's catalog entry changes, without waiting for the campaign's replicated record", async () => {
+it("a node requests a new bid when a campaign's catalog entry changes, without waiting for the replicated campaign record", async () => {
   await using t = await start()
   vi.spyOn(t.node.directory, 'observe').mockReturnValue()
   await t.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
@@ -188,31 +188,27 @@ it('a node drops the cached bid of a campaign whose record is removed', async ()
   expect(t.node.offers.size).toBe(1)
 })
 
-it(
-  'an auction has at most 64 bid requests in flight, and ends after about a second if no campaign replies',
-  { tags: 'long' },
-  async () => {
-    await using t = await start(
-      manySites([1], ...Array.from({ length: 200 }, (_, i) => campaignOf(`c${i}`))),
+it('an auction has at most 64 bid requests in flight', { tags: 'long' }, async () => {
+  await using t = await start(
+    manySites([1], ...Array.from({ length: 200 }, (_, i) => campaignOf(`c${i}`))),
+  )
+  for (let i = 0; i < 200; i++)
+    t.cluster.intercept({ type: 'CampaignBidResponse' }).then(
+      (reply) => reply.drop(),
+      () => {},
     )
-    for (let i = 0; i < 200; i++)
-      t.cluster.intercept({ type: 'CampaignBidResponse' }).then(
-        (reply) => reply.drop(),
-        () => {},
-      )
-    const bidders = t.request()
-    await t.cluster.clock.advance('500ms')
-    expect(t.asks()).toBe(64)
-    await bidders.expectMessage(0, '600ms')
-    expect(t.asks()).toBe(128)
-    expect(t.node.flat.size).toBe(50)
+  const bidders = t.request()
+  await t.cluster.clock.advance('500ms')
+  expect(t.asks()).toBe(64)
+  await bidders.expectMessage(0, '600ms')
+  expect(t.asks()).toBe(128)
+  expect(t.node.flat.size).toBe(50)
 
-    await t.cluster.clock.advance('10s')
-    expect(t.asks()).toBe(400)
-  },
-)
+  await t.cluster.clock.advance('10s')
+  expect(t.asks()).toBe(400)
+})
 
-it("if an edited campaign's bid is lost, the current auctions finish without it, and a later retry gets the new price", async () => {
+it("an edited campaign's new price reaches the serve index through a retry if the first bid is lost", async () => {
   await using t = await start()
   const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
   t.node.load(catalogWith({ maxCpmMicros: 8e6 }))
@@ -226,7 +222,7 @@ it("if an edited campaign's bid is lost, the current auctions finish without it,
   for (const i of PAGES.keys()) expect(t.shoes(`site-${i}`)).toMatchObject([{ cpmMicros: 8e6 }])
 })
 
-it('a bid that arrives after its auction has ended is used when the auction is rerun, without another bid request', async () => {
+it('a bid that arrives after the auction has ended is used in the next auction, without another bid request', async () => {
   await using t = await start()
   const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
   t.node.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
@@ -244,7 +240,7 @@ it.each([
   ['category', { categories: ['food', 'sport'] }, { categories: ['sport'] }],
   ['site', { siteAllowlist: PAGES.map((_, i) => `site-${i}`) }, { siteAllowlist: ['site-3'] }],
 ])(
-  "after an edit narrows a campaign's targeting by %s, its ad stays on a site that the campaign still targets",
+  "narrowing a campaign's targeting by %s does not remove the ad from a site that is still targeted",
   async (_, before, after) => {
     await using t = await start(catalogWith(before))
     // A campaign's record reaches the auctions after its entry in the catalog.

@@ -13,7 +13,7 @@ import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 const SHOES = scenarioOf(campaignOf('shoes', { name: 'Shoes' }))
 
 it(
-  "GET /reports returns a campaign's impressions, clicks and spend, even after a restart and the campaign's removal",
+  "GET /reports returns a campaign's impressions, clicks and spend, even after the campaign is deleted",
   { tags: 'long' },
   async () => {
     const { admin, cluster, get, serve, wait } = await startAds(SHOES)
@@ -57,32 +57,28 @@ it(
   },
 )
 
-it(
-  'the report entity counts a repeated batch only once, and totals all lines even if they span several pages',
-  { tags: 'long' },
-  async () => {
-    const { admin, cluster } = await startAds(SHOES)
-    const source = { advertiserId: 'adv', incarnation: 'x', name: undefined }
-    const day = Date.UTC(2026, 0, 1) / 86_400_000
-    const counts = { impressions: 2, clicks: 1, spentMicros: 7 }
-    const lines = Array.from({ length: 1_000 }, (_, i) => ({
-      day,
-      creativeId: `c${i}`,
-      siteId: 's',
-      ...counts,
-    }))
-    for (const number of [1, 1, 2, 1])
-      await cluster.client.report('hats').add(source, { number, lines })
-    expect((await admin('GET /reports')).body.totals).toEqual({
-      impressions: 4_000,
-      clicks: 2_000,
-      spentMicros: 14_000,
-    })
-  },
-)
+it('the report entity counts a repeated batch only once', { tags: 'long' }, async () => {
+  const { admin, cluster } = await startAds(SHOES)
+  const source = { advertiserId: 'adv', incarnation: 'x', name: undefined }
+  const day = Date.UTC(2026, 0, 1) / 86_400_000
+  const counts = { impressions: 2, clicks: 1, spentMicros: 7 }
+  const lines = Array.from({ length: 1_000 }, (_, i) => ({
+    day,
+    creativeId: `c${i}`,
+    siteId: 's',
+    ...counts,
+  }))
+  for (const number of [1, 1, 2, 1])
+    await cluster.client.report('hats').add(source, { number, lines })
+  expect((await admin('GET /reports')).body.totals).toEqual({
+    impressions: 4_000,
+    clicks: 2_000,
+    spentMicros: 14_000,
+  })
+})
 
 it(
-  'GET /reports sums its rows by day, campaign, creative or site according to groupBy, and rejects other values',
+  'GET /reports sums its rows by day, campaign, creative or site according to groupBy',
   { tags: 'long' },
   async () => {
     const { admin, cluster } = await startAds(SHOES)
@@ -140,7 +136,7 @@ it(
 )
 
 it(
-  'readReport rejects a month that has too many rows, but returns the same month when it is grouped by campaign',
+  'readReport rejects a month with too many rows unless the rows are grouped by campaign',
   { tags: 'long' },
   async () => {
     const counts = { impressions: 1, clicks: 0, spentMicros: 3 }
@@ -165,7 +161,7 @@ it(
   },
 )
 
-it('GET /reports includes spend that was stored without an itemized ledger, the way release 0.2.0 stores it', async () => {
+it('GET /reports includes spend stored without an itemized ledger, as in the format of release 0.2.0', async () => {
   const { admin, cluster } = await startAds(SHOES)
   const fresh = freshCampaign('adv|hats', 'x', 9)
   let state: CampaignState = {

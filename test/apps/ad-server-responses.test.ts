@@ -4,7 +4,7 @@ import { httpService } from '../../apps/ad-server/src/http-service.ts'
 import { builtInDrive } from '../../apps/ad-server/src/demo/scenario/built-in.ts'
 import { AdCluster } from './ad-server-cluster.ts'
 
-it("the ad server's HTTP service writes responses immediately, and batches them only under load", async () => {
+it("the ad server's HTTP service batches response writes only under load", async () => {
   const ads = await AdCluster.start(builtInDrive({ slotsPerDay: 1e6 }).scenario, { nodes: 1 })
   ads.cluster.stop()
   const listener = httpService(ads.at(0), undefined as never, 'secret', 'token')

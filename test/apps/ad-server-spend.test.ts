@@ -35,7 +35,7 @@ it.each<[string, (ads: Ads) => Promise<unknown>]>([
       admin('DELETE /campaigns/shoes').then(() => admin('POST /campaigns', shoesOf('new'))),
   ],
 ])(
-  "a campaign's spend for the day still counts toward its budget after its advertiser is changed by %s",
+  "a campaign's earlier spend still counts toward the daily budget after the advertiser is changed by %s",
   async (_, change) => {
     const ads = await startAds(scenarioOf(shoesOf('old')))
     await visit(ads, 20)
@@ -53,7 +53,7 @@ it.each<[string, (ads: Ads) => Promise<unknown>]>([
 )
 
 it(
-  "a campaign's daily budget is still enforced after several advertiser changes and a restart, and is renewed the next day",
+  "a campaign's daily budget is still enforced after three advertiser changes and a restart",
   { tags: 'long' },
   async () => {
     const ads = await startAds(scenarioOf(shoesOf('old')), {
@@ -79,7 +79,7 @@ it.each([
   ['is still active', { status: 'Active', outstandingMicros: 1 }, 0],
   ['has an open lease', { outstandingMicros: 6_000 }, 4],
 ] as const)(
-  "after a campaign moves to a new advertiser, the campaign's spending is restricted while its entity under the old advertiser %s",
+  "a campaign's spending under a new advertiser is restricted while the old advertiser's campaign entity %s",
   async (_, reply, served) => {
     const ads = await startAds(scenarioOf(shoesOf('old')))
     await visit(ads, 20)
@@ -107,7 +107,7 @@ it('budget pacing counts the amount that a campaign spent under its previous adv
   expect(before + (await visit(ads))).toBeLessThanOrEqual(54)
 })
 
-it('the spend reported for a deleted campaign includes what it spent under a previous advertiser, and does not change afterward', async () => {
+it("a deleted campaign's reported spend includes the spend under its previous advertiser", async () => {
   const ads = await startAds(scenarioOf(shoesOf('old')))
   await visit(ads, 5)
   await rename(ads, 'new')
@@ -126,7 +126,7 @@ it("retiredAfter forgets a removed campaign's id after two days, or when the cat
   expect(retiredAfter(retired, empty, listed, 1)).toEqual([])
 })
 
-it('retiredAfter keeps the old ids of 1,000 campaigns through five advertiser changes, but caps its list at 250 kB', () => {
+it('retiredAfter caps the list of former campaign ids at 250 kB', () => {
   const all = (advertiserId: string) =>
     scenarioOf(
       ...Array.from({ length: 1_000 }, (_, i) => campaignOf(`shoes-${i}`, { advertiserId })),
@@ -141,7 +141,7 @@ it('retiredAfter keeps the old ids of 1,000 campaigns through five advertiser ch
   expect(retired.at(-1)?.[0]).toBe('shop-9|shoes-999')
 })
 
-it("GET /spend reports why a campaign's bid, targeting, creatives or budget keep it from being served, and no problem for a served campaign", async () => {
+it("GET /spend explains why a campaign's bid, targeting, creatives or budget prevent serving", async () => {
   const { admin, cluster, node, serve, wait } = await startAds(scenarioOf())
   const shoes = campaignOf('shoes')
   for (const [edit, problem] of [

@@ -26,7 +26,7 @@ async function serveFor({ serve, wait }: Ads, seconds: number) {
 }
 
 it(
-  'the spend journal prunes the tombstones of settled leases, and anti-entropy repair does not bring them back',
+  'the spend journal permanently prunes the tombstones of settled leases',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES, { arbiter: true })
@@ -56,7 +56,7 @@ it(
 )
 
 it(
-  'tombstones of settled leases and of removed index entries are not pruned while any member emulates release 0.6',
+  'tombstones of leases and index entries are not pruned while one member emulates release 0.6',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES)
@@ -111,7 +111,7 @@ it(
 )
 
 it.each([0, 1, 2])(
-  'ads served shortly before midnight are charged to that day, even if the store fails just after the last ad (serving node: %i)',
+  'ads served shortly before midnight are charged to that day, despite a subsequent store outage (serving node: %i)',
   { tags: 'long' },
   async (i) => {
     const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 30_000 })
@@ -131,7 +131,7 @@ it.each([0, 1, 2])(
 )
 
 it(
-  'a campaign sends its impression counts to the report entity in batches, at most about once every ten seconds',
+  'a campaign batches its impression counts, and sends at most four batches for 30 seconds of traffic',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES)
@@ -152,7 +152,7 @@ it(
   },
 )
 
-it('of the replicated keys that the ad server creates while serving and pausing a campaign, only the serve index keys are set to expire', async () => {
+it("the ad server's expireAfterMs setting matches the serve index keys, but not the campaign, takedown or journal keys", async () => {
   const ads = await startAds(SHOES)
   await serveFor(ads, 2)
   await ads.admin('POST /campaigns/shoes/pause')
@@ -190,7 +190,7 @@ it(
   },
 )
 
-it("a deleted campaign's replicated record is dropped the next day, and the campaign is served again if it is recreated", async () => {
+it("a deleted campaign's replicated record is removed once the record is from the previous day", async () => {
   const ads = await startAds(SHOES)
   const { admin, node, wait } = ads
   const records = () => [0, 1, 2].map((i) => node(i).directory.size)

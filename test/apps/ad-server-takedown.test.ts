@@ -19,7 +19,7 @@ function campaignsOf(node: SimulatedNode): Campaigns {
   return { directory, replica }
 }
 
-it('after a campaign moves to another node, its pause overrides a concurrent record from the old node, whose clock was ahead', async () => {
+it("a pause from a campaign's new node overrides a concurrent record from the previous node, whose clock was ahead", async () => {
   await using cluster = await replicatedCluster()
   const [a, b, c] = cluster.nodes
   a.jumpWall(5_000)
@@ -47,7 +47,7 @@ it('after a campaign moves to another node, its pause overrides a concurrent rec
   expect(again.directory.recordOf(SHOES)).toEqual(takedown)
 })
 
-it('CampaignReplica.forgetOutdated keeps only the record published by the node that hosted the campaign most recently', async () => {
+it("CampaignReplica.forgetOutdated retains only the record from the campaign's most recent host node", async () => {
   await using cluster = await replicatedCluster()
   const { replica } = campaignsOf(cluster.nodes[0])
   for (const owner of [1, 2, 3]) replica.publish(recordOf({ owner }))

@@ -36,7 +36,7 @@ const without = (file: string) => {
 }
 
 describe('a folder of recorded traffic to replay', () => {
-  it('has its web log, traffic and ad exchange files read, and each row is either used or refused with a reason', async () => {
+  it('is read with each row either used or refused for a stated reason', async () => {
     const folder = folderWith(GOOD)
     const drive = replayDrive(folder, await readRecordings(folder), { slotsPerDay: 1_000 })
 

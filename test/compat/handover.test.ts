@@ -10,13 +10,13 @@ const { frames, header } = JSON.parse(
   readFileSync(new URL('fixtures/handover-0.6.1.json', import.meta.url), 'utf8'),
 ) as { frames: string[]; header: string }
 
-it("the protocol that hands over a singleton's unhandled messages encodes and decodes the same frames as release 0.6.1", () => {
+it('the singleton handover protocol encodes and decodes the same frames as release 0.6.1', () => {
   const codec = backlogProtocol.codec(string({ maxBytes: 100 }) as never)
   expect(frames.map((frame) => decode(codec, Buffer.from(frame, 'hex')))).toEqual(BACKLOG)
   expect(BACKLOG.map((each) => Buffer.from(encode(codec, each)).toString('hex'))).toEqual(frames)
 })
 
-it('the replicator decodes every field of a durable record header written by release 0.6.1', () => {
+it('the replicator decodes the `ages` field of a durable record header written by release 0.6.1', () => {
   const ages = decodeHeader(Buffer.from(header, 'hex'))?.ages ?? []
   expect(ages.map((age) => factOf(age, 5))).toEqual([COPY])
 })

@@ -210,7 +210,7 @@ async function startWithJournal({
 }
 
 it.each(setsOf('ad-books', { since: '0.4.0' }))(
-  "a lease's latest total, as release %s wrote it to the spend journal, is used only if the lease's node has left the cluster",
+  "SpendJournal uses a lease's latest total, written by release %s, only if the lease's node has left the cluster",
   async (release) => {
     await using t = await startWithJournal(unpack(release, 'ad-books').expected)
     const reader = new SpendJournal(t.nodes[0].data, MIXED)
@@ -220,7 +220,7 @@ it.each(setsOf('ad-books', { since: '0.4.0' }))(
 )
 
 it.each(setsOf('ad-books', { since: '0.7.0' }))(
-  'SpendJournal reads a journal from release %s that holds only lease totals, and uses a total only after its node has left the cluster',
+  'SpendJournal reads a journal from release %s that holds only lease totals',
   async (release) => {
     await using t = await startWithJournal(unpack(release, 'ad-books').expected.upgraded)
     const reader = new SpendJournal(t.nodes[0].data, UPGRADED)
@@ -241,7 +241,7 @@ describe.each(setsOf('spent-ids'))(
       expect(first.type === 'Ages' && first.ages.map((age) => factOf(age, 5))).toEqual(ID_FACTS)
     })
 
-    it("pruning a node's replica id from a stored counter also prunes that node's secondary replica id, and the counter's value is unchanged", () => {
+    it("pruning a node's replica id from a stored counter also prunes that node's secondary replica id", () => {
       const { expected } = unpack(release, 'spent-ids')
       const state = Buffer.from(expected.counter, 'hex')
       expect(state.toString()).toContain('leader+estate')

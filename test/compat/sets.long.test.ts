@@ -39,7 +39,7 @@ it('by default, setsOf selects for each fixture the releases listed in FORMATS p
 })
 
 it.each(fixtures)(
-  'the releases that are tested by default cover the JSON fields and SQL objects that other releases recorded for the fixture %s',
+  'the default releases cover the JSON fields and SQL objects that the other releases recorded (fixture: %s)',
   (fixture) => {
     const selected = setsOf(fixture, { all: false })
     const covered = new Set(selected.flatMap((set) => namesIn(set, fixture)))

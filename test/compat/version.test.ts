@@ -10,7 +10,7 @@ import { COMMITS, isAtLeast } from './releases/releases.ts'
 const manifest = readFileSync(join(root, 'package.json'), 'utf8')
 
 // Otherwise two different tarballs would have the release's version.
-it('the version in package.json is later than the latest release, unless no packed file has changed since that release', () => {
+it('package.json has a later version than the latest release if a packed file has changed since that release', () => {
   const { version } = JSON.parse(manifest)
   const [release, commit] = Object.entries(COMMITS).at(-1)!
   const cure = 'run: npm run set-version -- X.Y.0-dev'
@@ -20,7 +20,7 @@ it('the version in package.json is later than the latest release, unless no pack
   else expect(isAtLeast(release, version.replace(/-dev$/, '')), cure).toBe(false)
 })
 
-it('packedChanges lists changed sources and pages, but not tests or scripts', () => {
+it('packedChanges lists changed documentation and template files, but not tests or scripts', () => {
   const checkout = mkdtempSync(join(tmpdir(), 'troupe-version-'))
   onTestFinished(() => rmSync(checkout, { recursive: true }))
   const git = (command: string) =>

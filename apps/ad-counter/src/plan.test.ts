@@ -17,7 +17,7 @@ describe("the ad counter's request plan", () => {
     expect(new Set(plan.map(({ client }) => client))).toEqual(new Set(options.clients))
   })
 
-  it('starts the offline round with two clients offline; one reconnects midway, and the other after the last request', () => {
+  it('takes two different clients offline at the start of the offline round, and reconnects them at different times', () => {
     const plan = offlinePlan(options)
     const [first, second] = plan
     const back = plan.flatMap((step, at) => (step.type === 'GoOnline' ? [[step.client, at]] : []))
@@ -31,7 +31,7 @@ describe("the ad counter's request plan", () => {
   })
 
   it.each([1, 2, 3])(
-    'reconnects every client that it takes offline, and always leaves one client online (client count: %d)',
+    'leaves at least one client online, and reconnects those that it takes offline (client count: %d)',
     (count) => {
       const clients = options.clients.slice(0, count)
       for (const requests of [0, 1, 2, 10]) {

@@ -64,7 +64,7 @@ const counted = (...counts: number[]): Played => ({
 })
 
 describe("the ad counter's round report", () => {
-  it("totals the ad views that were shown, those that were counted, and those that exceeded an ad's view limit", () => {
+  it("totals the ad views that were shown, counted, and over an ad's view limit", () => {
     expect(roundReport(round, played)).toMatchObject({
       requests: 5,
       shown: 4,
@@ -101,7 +101,7 @@ describe("the ad counter's round report", () => {
     expect(roundAccount(roundReport(round, broken), 2)).toContain('FAILED')
   })
 
-  it("is printed as text with the views per ad, after the run's settings and before the traffic totals", () => {
+  it('is printed as text that lists the shown and counted views of each ad', () => {
     const lines = [
       announcement(defaultConfig),
       roundAccount(roundReport(round, played), 2),

@@ -87,7 +87,7 @@ function conversionsIn(work: () => void): number {
   return count
 }
 
-it('encode does not convert a bigint to text if it cannot fit in the size limit', () => {
+it('encode does not convert a bigint to text if the text would exceed the size limit', () => {
   const refusing = (value: unknown) => () =>
     expect(() => encode(value, 'state', 1_000)).toThrow('exceeds the limit')
 

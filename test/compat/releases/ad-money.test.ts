@@ -121,7 +121,7 @@ function crashesOf(killed: Side, other: Side) {
 
 // The tests mostly wait.
 describe.concurrent(
-  "the ad server's spend when nodes switch between the latest release and the current code",
+  "the ad server's spend across released and current code",
   { timeout: 400_000 },
   () => {
     afterAll(close)
@@ -141,7 +141,7 @@ describe.concurrent(
     })
 
     for (const { killed, other, isIdle, state } of crashesOf('current', 'released'))
-      it(`is recovered by a surviving node on the ${other} code, losing at most about 1.5 s of spend, after a ${killed} node crashes while ${state}`, async ({
+      it(`is recovered (up to 1.5 s may be lost) by a survivor on the ${other} code after a node on the ${killed} code crashes while ${state}`, async ({
         expect,
       }) => {
         const cluster = await openCluster(expect)
@@ -152,7 +152,7 @@ describe.concurrent(
       })
 
     for (const { killed, other, isIdle, state } of crashesOf('released', 'current'))
-      it(`is recovered by a new node on the ${other} code, losing at most about 1.5 s of spend, after all ${killed} nodes crash while ${state}`, async ({
+      it(`is recovered (up to 1.5 s may be lost) by a new node on the ${other} code after all nodes on the ${killed} code crash while ${state}`, async ({
         expect,
       }) => {
         const cluster = await openCluster(expect)

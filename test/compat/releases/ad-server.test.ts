@@ -127,7 +127,7 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
   )
 
   it(
-    'forms a cluster with a node on the current code, and that new node keeps the spend and serves ads after the old node stops',
+    'hands over its spend to a node on the current code in the same cluster when it stops',
     { timeout: 400_000 },
     async () => {
       const store = await newStore('PostgreSQL')

@@ -13,7 +13,7 @@ describe('0.7.0 compatibility: request attempts and startWithinMs', () => {
     ['current', 'released', 'late,repeated,repeated,repeated'],
     ['released', 'current', 'late,repeated,repeated,repeated'],
   ] as const)(
-    'a busy actor skips expired and duplicate requests only if its node and the caller both run the current code (caller: %s; actor: %s; handled: %s)',
+    "an actor skips expired and duplicate requests only if both nodes run the current code (caller's code: %s; actor's code: %s; handled requests: %s)",
     async (from, to, runs) => {
       const variables = { TROUPE_STORE: await newStore('folder'), ...patienceOf('0.7.0') }
       async function start({ project, checkout }: (typeof sides)['current']) {

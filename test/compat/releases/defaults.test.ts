@@ -8,7 +8,7 @@ import { newStore, patienceOf, sidesOf } from './sides.ts'
 describe("a three-node cluster on PostgreSQL that is upgraded from release 0.8.0 to `defaults: '0.9'`", () => {
   const { released, current } = sidesOf('0.8.0')
 
-  it('serves requests during the upgrade and one more rolling deploy, and that deploy loses no message queued in a router pool', async () => {
+  it('loses no message queued in a router pool during the first rolling deploy after the upgrade', async () => {
     const variables = { TROUPE_STORE: await newStore('PostgreSQL'), ...patienceOf('0.8.0') }
     async function start(side: typeof current) {
       copyFileSync(join(import.meta.dirname, 'defaults-app.ts'), join(side.project, 'app.ts'))

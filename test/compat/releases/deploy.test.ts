@@ -37,7 +37,7 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
   const { released, current } = sidesOf(release)
 
   it(
-    'loses no message and handles none twice in a rolling upgrade that is rolled back once and then repeated',
+    'handles each sent message exactly once through a rolling upgrade, a rollback and a second upgrade',
     { timeout: 400_000 },
     async () => {
       const store = await newStore('PostgreSQL')
@@ -92,7 +92,7 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
   )
 
   it.each(['folder', 'PostgreSQL'] as const)(
-    'keeps its data and pending work when it crashes, restarts on the current code, crashes again and is rolled back (store: %s)',
+    'retains its data and pending work through an upgrade and a rollback, each after a crash (store: %s)',
     { timeout: 400_000 },
     async (kind) => {
       const store = await newStore(kind)

@@ -14,7 +14,7 @@ import { newStore, patienceOf, sidesOf } from './sides.ts'
 describe("a three-node cluster on PostgreSQL that is upgraded from release 0.9.0 to `defaults: '0.10'`", () => {
   const { released, current } = sidesOf('0.9.0')
 
-  it('in the first rolling deploy after the upgrade, no request is handled twice, and the logs give the exact number of dropped actor messages', async () => {
+  it('logs the exact number of actor messages dropped in the first rolling deploy after the upgrade', async () => {
     const [store, token] = [await newStore('PostgreSQL'), 'token-of-the-ledger-test']
     const pool = postgresPool(store)
     onTestFinished(() => pool.end())

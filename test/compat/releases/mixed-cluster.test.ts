@@ -10,7 +10,7 @@ describe.each(COMPARED)('a cluster with a node of release %s', (release) => {
     { founder: 'released', joiner: 'current', preset: 'default' },
     { founder: 'current', joiner: 'released', preset: 'local' },
   ] as const)(
-    'a node on the $joiner code joins a node on the $founder code, shares actors and data with it, and takes over when that node leaves',
+    'a node on the $joiner code takes over actors and data when the founding node, on the $founder code, leaves',
     async ({ founder, joiner, preset }) => {
       const first = await startRuntimeNode(sides[founder].project, {
         name: founder,

@@ -123,7 +123,7 @@ describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (relea
   afterAll(() => Promise.all([old?.stop('SIGKILL'), next?.stop('SIGKILL')]))
 
   it.each(ROUTES.filter(({ since = '0.2.0' }) => isAtLeast(release, since)))(
-    'responds to $request with $reply, and still includes the JSON fields and the troupe-* and CORS headers that the release returned',
+    'responds to $request with $reply and the JSON fields that the release returned',
     async (route) => {
       const compare = async () => {
         const [before, now] = await Promise.all([send(old, route), send(next, route)])
@@ -165,18 +165,15 @@ describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (relea
     'inspect clerk a --json',
     'status --json',
     ...(hasRows(release) ? ['work --type clerk --json', 'inspect box a --raw'] : []),
-  ])(
-    '`troupe %s` still prints every field that it printed in the release, with both the released and the current CLI',
-    async (line) => {
-      async function printed({ project, checkout }: Side, { url }: AppNode) {
-        const args = [...line.split(' '), '--url', url, '--token', TOKEN]
-        const { code, output } = await troupe(project, args, {}, checkout).ended
-        expect(code, output).toBe(0)
-        return fieldsOf(JSON.parse(output))
-      }
-      const before = await printed(released, old)
-      expectKept(before, await printed(current, next), 'fields')
-      expectKept(before, await printed(released, next), 'fields for the released command')
-    },
-  )
+  ])('`troupe %s` still prints the fields that it printed in the release', async (line) => {
+    async function printed({ project, checkout }: Side, { url }: AppNode) {
+      const args = [...line.split(' '), '--url', url, '--token', TOKEN]
+      const { code, output } = await troupe(project, args, {}, checkout).ended
+      expect(code, output).toBe(0)
+      return fieldsOf(JSON.parse(output))
+    }
+    const before = await printed(released, old)
+    expectKept(before, await printed(current, next), 'fields')
+    expectKept(before, await printed(released, next), 'fields for the released command')
+  })
 })

@@ -112,7 +112,7 @@ describe.each(Object.values(sidesOf('0.7.0')))(
       },
     )
 
-    it('troupe call follows a 308 redirect, and the app receives the call once, with the original arguments and token', async () => {
+    it('troupe call follows a 308 redirect with the original arguments and token', async () => {
       const calls: unknown[] = []
       const url = await proxy((request, response) => {
         if (!request.url?.startsWith('/moved/'))
@@ -143,7 +143,7 @@ describe.each(Object.values(sidesOf('0.7.0')))(
         .toEqual(success('The replicas agree.'))
     })
 
-    it('launch() with one node runs a script preloaded through NODE_OPTIONS once, and an env file loaded by the app overrides envFile', async () => {
+    it('with launch(), an env file loaded by the app overrides the envFile option', async () => {
       const [port] = await freePorts(1)
       write('.env', 'MAIL=live')
       write('.env.local', 'MAIL=sandbox')
@@ -168,7 +168,7 @@ describe.each(Object.values(sidesOf('0.7.0')))(
       expect(readFileSync(join(folder, 'seen'), 'utf8')).toBe('undefined;')
     })
 
-    it('troupe dev works with an inspector port and NODE_V8_COVERAGE, and writes no compile cache in that case', async () => {
+    it('troupe dev writes no compile cache when it runs with NODE_V8_COVERAGE and an inspector port', async () => {
       const [port] = await freePorts(1)
       const TMPDIR = join(folder, 'tmp')
       mkdirSync(TMPDIR)

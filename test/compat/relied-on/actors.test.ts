@@ -64,7 +64,7 @@ it(
   },
 )
 
-it('a topic delivers each message in order to a subscriber on another node, and one Unsubscribe undoes two Subscribes', async () => {
+it('a topic delivers messages in order to a subscriber on another node', async () => {
   await using t = await TestCluster.start({ nodes: 2 })
   const [a, b] = t.nodes
   const here = a.system.systemActorOf(Topic.create<number>('news'), 'news')

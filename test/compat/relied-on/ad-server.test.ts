@@ -12,7 +12,7 @@ import {
 const SHOES = scenarioOf(campaignOf('shoes'))
 const MIDNIGHT_MS = Date.UTC(2026, 0, 2)
 
-it("a served ad appears in the campaign's spend within two seconds, and its click appears in the report within 11 seconds", async () => {
+it("an ad's spend is reported within two seconds, and its click within 11 seconds", async () => {
   const { admin, get, serve, wait } = await startAds(SHOES)
   get(serve().clickUrl)
 
@@ -34,7 +34,7 @@ it("a served ad appears in the campaign's spend within two seconds, and its clic
   ])
 })
 
-it('a campaign that was removed yesterday keeps its spend history, and is served when it is created again', async () => {
+it('a campaign that was deleted yesterday retains its spend history when it is created again', async () => {
   const { admin, shown, wait } = await startAds(SHOES, { startMs: MIDNIGHT_MS - 10_000 })
   const history = async () => (await admin('GET /campaigns/shoes/spend')).body.history
   const yesterday = [{ date: '2026-01-01', spentMicros: 3_000 }]

@@ -57,7 +57,7 @@ async function cluster(
   return { t, disks, data: (i: number) => DistributedData.get(t.nodes[i]!.system) }
 }
 
-it('an expired ORSet can be restored by merging its saved state, and an element added in the same update is kept too', async () => {
+it('an expired ORSet can be restored by merging its saved state', async () => {
   const Cart = ORSetKey.create<string>('cart')
   const { t, data } = await cluster({ expireAfterMs: { cart: 10_000 } })
   let saved: Uint8Array = new Uint8Array()
@@ -149,7 +149,7 @@ it.each([
   ['the default', undefined],
   ['a custom backoff', SupervisorStrategy.restartWithBackoff({ minMs: 50, maxMs: 500 })],
 ])(
-  'a subscriber that throws on a replicated value during an outage gets that value again soon after the outage (supervision: %s)',
+  'a subscriber that throws on a replicated value receives the value again after recovering (supervision: %s)',
   async (_, strategy) => {
     let [isDown, applied] = [true, '']
     const Pricer = actor<{ value: { value?: string } }>('pricer', ({ data }) => {
@@ -176,7 +176,7 @@ it.each([
 )
 
 it(
-  'a BoundedCounter restored from a backup is not overspent if a node with newer data starts within pruneAfterMs',
+  "restoring one node from a backup does not let a BoundedCounter be overspent when the node's up-to-date peer returns",
   { tags: 'long' },
   async () => {
     const { t, disks, data } = await cluster()

@@ -17,7 +17,7 @@ async function started<M>(behavior: () => Behavior<M>) {
   return { t, ref: refOf(t.nodes[0], type, 'x'), [Symbol.asyncDispose]: () => t.stop() }
 }
 
-it('after a sharded actor throws, its PostStop handler can reply to the stashed requests, which are not redelivered', async () => {
+it('after a sharded actor throws, its PostStop handler can reply to the stashed requests', async () => {
   type Command = { type: 'Get'; replyTo: ActorRef<string> } | { type: 'LoadFailed' }
   await using app = await started(() =>
     Behaviors.setup<Command>((context) => {

@@ -52,7 +52,7 @@ it("code can read an entity's name from App.entities, whether the entry is a pla
   expect(namesOf(defineApp({ name: 'listed', entities }))).toEqual(['counter', 'echo'])
 })
 
-it('a testApp node has only the roles in its settings, even if a role contains a space and a slash', async () => {
+it('a testApp node has only the roles that its `cluster.roles` option lists', async () => {
   let roles: readonly string[] = []
   const app = defineApp({
     name: 'roles',
@@ -77,7 +77,7 @@ it('Parameters<typeof defineApp> and ReturnType<typeof defineApp> work in helper
 })
 
 it.each(['encodeState', 'writeChanges', 'an edge client'])(
-  'merging an old copy of an ORSet after a deploy does not bring back a removed element (copy made by %s)',
+  'merging a stale ORSet state after a deploy does not bring back a removed element (state saved with %s)',
   { tags: 'long' },
   async (source) => {
     const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>('banned')]

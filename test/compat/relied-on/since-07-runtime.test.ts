@@ -64,7 +64,7 @@ async function withSpawned(
 
 describe('0.7.0 compatibility: a request with `attempts` above 1', () => {
   it.each([StatusReply.error('unavailable'), new Error('unavailable')])(
-    "is handled a second time if the first attempt's late reply is an error: %o",
+    'is handled a second time if the first attempt replies with an error after timing out: %o',
     async (failure) => {
       let calls = 0
       await using t = await sharded(worker(() => (++calls === 1 ? failure : 'rate')))
@@ -136,7 +136,7 @@ describe('0.7.0 compatibility: a request with `attempts` above 1', () => {
     expect(await reply).toBe('rate')
   })
 
-  it('takes the same virtual time as in release 0.7.0 when it is followed by a majority write and a majority read', async () => {
+  it('takes the recorded virtual time when it is followed by a majority write and a majority read', async () => {
     const Visits = GCounterKey.create('visits')
     const desk = EntityType.create('desk', () => worker(() => 1))
     await using t = await testApp(defineApp({ name: 'shop', entities: { desk } }), { seed: 7 })
@@ -175,7 +175,7 @@ it('a reply can contain the same remote actor ref twice, and both copies equal t
 })
 
 describe('0.7.0 compatibility: CRDTs', () => {
-  it('an LWWRegister ignores an assignment to `value` in non-strict JavaScript, but throws a TypeError if Object.assign sets `value`', () => {
+  it("an LWWRegister's `value` is read-only: assignment is ignored in non-strict code, and Object.assign throws", () => {
     const register = LWWRegister.create<number>(clock('a'))
     runInThisContext('(register) => register.set(register.value = 2)')(register)
     expect(register.value).toBe(2)
@@ -204,7 +204,7 @@ describe('0.7.0 compatibility: CRDTs', () => {
   })
 })
 
-it("valid CRDT updates print no error, and CRDT usage warnings do not fail a test with `strict: 'all'`", async () => {
+it("mutating a value read from a CRDT does not fail a test with `strict: 'all'`", async () => {
   using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
   const Cart = LWWMapKey.create<string, { count: number }>('cart')
   const t = await testApp(empty, { nodes: 2, strict: 'all' })
@@ -262,7 +262,7 @@ describe('exploreApp with randomRuns', () => {
     expect(result).toEqual({ runs: 2 })
   })
 
-  it('finds a race condition in the run named "random-4", just as release 0.7.0 did', async () => {
+  it('finds a race condition in the same random run ("random-4") as release 0.7.0', async () => {
     const search = exploreApp(
       app,
       { nodes: 1, faults: [], randomRuns: 50 },

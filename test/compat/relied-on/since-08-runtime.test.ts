@@ -45,18 +45,18 @@ describe('an unsupervised sharded actor whose onRecovered throws', () => {
       },
     })
 
-  it('fails only the first request if it throws once, and handles the later requests', async () => {
+  it('fails only the first request if onRecovered throws once', async () => {
     await using t = await sharded(failing(1))
     expect(await t.add(3)).toEqual(['TARGET_TERMINATED', 1, 2])
   })
 
-  it('handles all requests if it throws once and the first queued message is a tell', async () => {
+  it('handles all requests if onRecovered throws once and the first queued message is a tell', async () => {
     await using t = await sharded(failing(1))
     t.ref.tell({ type: 'Wait' })
     expect(await t.add(2)).toEqual([1, 2])
   })
 
-  it('fails each request with TARGET_TERMINATED if it throws at every start', async () => {
+  it('fails each request with TARGET_TERMINATED if onRecovered throws at every start', async () => {
     await using t = await sharded(failing(Infinity))
     expect(await t.add(3)).toEqual(Array(3).fill('TARGET_TERMINATED'))
   })
@@ -75,7 +75,7 @@ describe('a DurableState actor', () => {
     expect(await t.add(1)).toEqual([1])
   })
 
-  it('with pipelining, batches a burst of 200 commands while another command is stashed', async () => {
+  it('with pipelining, persists a burst of 200 commands within a second while another command is stashed', async () => {
     await using t = await sharded(counter({ pipelining: true }))
     t.ref.tell({ type: 'Wait' })
     await t.clock.advance('1s')
@@ -138,7 +138,7 @@ describe('an actor', () => {
     expect(await t.add(3)).toEqual([1, 2, 3])
   })
 
-  it('handles a request only once, even if several attempts of that request queue up behind a slow message', async () => {
+  it('handles a request only once, even if several attempts of the request are queued', async () => {
     let runs = 0
     await using t = await sharded(
       Behaviors.receive(async ({ replyTo }) => {

@@ -60,7 +60,7 @@ describe.each(Object.entries(POLLERS))('a child actor that long-polls %s', (_, p
     })
   const feed = EntityType.create('feed', (entity) => parent(() => entity.passivate()))
 
-  it('does not delay the next start of its parent, a sharded actor, after that parent is passivated', async () => {
+  it('does not delay the next start of its sharded parent after passivation', async () => {
     await using t = await testApp(defineApp({ name: 'news', entities: { feed } }), { nodes: 1 })
     const ref = refOf(t.nodes[0], feed, '1')
     await request(ref, { type: 'Get' })
@@ -71,7 +71,7 @@ describe.each(Object.entries(POLLERS))('a child actor that long-polls %s', (_, p
   })
 
   it.each(['sharded', 'singleton', 'local'])(
-    "does not delay its node's graceful leave (kind of parent: %s)",
+    "does not delay the node's graceful leave (kind of parent: %s)",
     async (kind) => {
       const Listed = actor('listed', () => parent(), { singleton: kind === 'singleton' })
       const app = defineApp({

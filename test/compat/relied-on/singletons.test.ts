@@ -49,7 +49,7 @@ it.each([
   ['the child stops two seconds after a forced stop', 2_000, true],
   ['the child stops after 20 s', 20_000, false],
 ])(
-  "a singleton's PostStop handler can flush its stash during a handover, even if a child is slow to stop: %s",
+  "a singleton's PostStop handler can flush the stash during a handover, even if a child is slow to stop: %s",
   async (_, closeMs, hangs) => {
     const [charged, written]: [number[], number[]] = [[], []]
     await using office = await started(
@@ -96,7 +96,7 @@ it.each([
   },
 )
 
-it('a singleton can flush its stash in Behaviors.stoppedWith during a handover, and its successor gets none of those messages', async () => {
+it('a singleton can flush its stash in Behaviors.stoppedWith during a handover, and no stashed message is handled twice', async () => {
   const [charged, written]: [number[], number[]] = [[], []]
   await using office = await started(() =>
     Behaviors.setup<number | 'Close'>((context) => {
@@ -118,7 +118,7 @@ it('a singleton can flush its stash in Behaviors.stoppedWith during a handover, 
   expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
 })
 
-it('a singleton that polls endlessly with pipeToSelf stops within about half of stopTimeoutMs when its node leaves', async () => {
+it('a singleton that polls endlessly with pipeToSelf stops within eight seconds when its node leaves', async () => {
   let hasStopped = false
   await using office = await started(() =>
     Behaviors.setup<'Batch'>((context) => {
@@ -136,7 +136,7 @@ it('a singleton that polls endlessly with pipeToSelf stops within about half of 
   expect(isInTime).toBe(true)
 })
 
-it('a node buffers 1,000 messages for a singleton while no member has the required role, and further messages become dead letters', async () => {
+it("a node buffers at most 1,000 messages for a singleton while no member has the singleton's role", async () => {
   await using office = await started(() => Behaviors.empty as Behavior<number>, { role: 'clerk' })
   const { counts } = office.t.nodes[1].system.deadLetters
   for (let n = 0; n < 1_500; n++) {
@@ -157,7 +157,7 @@ it('an ask fails with TARGET_TERMINATED when the singleton throws while handling
   expect(code).toBe('TARGET_TERMINATED')
 })
 
-it('a singleton can reject its stashed requests when it gets its stopMessage, and its successor gets none of them', async () => {
+it('a singleton can reply to its stashed requests on its stopMessage, and those requests are not redelivered', async () => {
   type Command = { type: 'Acquire'; replyTo: ActorRef<string> } | { type: 'Stop' }
   let requests = 0
   const lock = () =>

@@ -42,7 +42,7 @@ const app = defineApp({
   actors: [News, Reader],
 })
 
-it('exploreApp\'s run "lose-4" drops the same request as it did in release 0.5.0, even if the app has an idle topic', async () => {
+it('the exploreApp run "lose-4" drops the same request as in release 0.5.0', async () => {
   const faults: Record<ExploredFault, boolean> = {
     lose: true,
     delay: true,

@@ -17,7 +17,7 @@ const logger: Logger = {
   child: () => logger,
 }
 
-it("serveLive leaves an unknown HTTP upgrade request other than h2c to the app's upgrade listener if there is one, and otherwise to its routes", async () => {
+it("serveLive passes an unknown HTTP upgrade request to the app's upgrade listener, or to the routes if there is no listener", async () => {
   const app = defineApp({ name: 'shop', entities: {}, authenticate: () => ({ id: 'ann' }) })
   const cluster = { host: '127.0.0.1', port: 0 }
   const node = await start(app, { store: memoryStore(), cluster, logger })

@@ -100,7 +100,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     ])
   })
 
-  it('rejects the ambiguous amount 50.00 in a small JSON catalog, even if one of its strings contains an asterisk', async () => {
+  it('rejects the ambiguous amount 50.00 in a JSON catalog that has an asterisk in a string', async () => {
     const campaign = '"campaignId": "a*", "maxCpmMicros": 5000000, "dailyBudgetMicros": 50.00'
     expect(await refusalOf(`{ "campaigns": [{ ${campaign} }] }`)).toEqual([
       expect.stringContaining('ads:1: dailyBudgetMicros: 50.00 is ambiguous'),
@@ -113,7 +113,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     ])
   })
 
-  it('rejects a catalog that is small enough to parse but too large to import, and loads a smaller catalog', async () => {
+  it('rejects a catalog that is small enough to parse but too large to import', async () => {
     expect(await refusalOf(creatives(37_400))).toEqual([
       `ads: the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
     ])
@@ -121,7 +121,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     expect(await (await admin('/campaigns/c129/creatives')).text()).toContain('ad-25999')
   })
 
-  it('reloads an unchanged catalog, but rejects a changed catalog if both versions do not fit in the heap', async () => {
+  it('rejects a catalog reload if the old and new versions do not fit in the heap together', async () => {
     const admin = await adminOf(start(json(24_000, page)))
     expect((await admin('/catalog/reload', 'POST')).status).toBe(200)
     writeFileSync(file, json(24_001, page))
@@ -131,7 +131,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 24_000)
   })
 
-  it('restarts with an unchanged catalog, but fails to start if the heap cannot hold both a changed catalog and the stored catalog', async () => {
+  it('fails to start if a changed catalog file and the stored catalog do not fit in the heap together', async () => {
     const store = mkdtempSync(join(folder, 'store-'))
     for (let run = 0; run < 2; run++) {
       const node = start(creatives(19_000), 64, store)
@@ -174,7 +174,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
       json(2_000, (i) => ({ ...page(i), weight: '2', slots: null }), 2),
     ],
   ])(
-    'loads a catalog that is %s, and keeps it loaded when a reload is rejected as too large',
+    'retains the loaded catalog when a reload is rejected as too large (loaded catalog: %s)',
     async (_, text) => {
       const admin = await adminOf(start(text))
       writeFileSync(file, yaml(16_000))

@@ -83,7 +83,7 @@ it.for(['LMDB', 'PostgreSQL'])(
   },
 )
 
-it('the ad server demo persists the sharding keys of campaigns in its data folder, but not the ServeIndex buckets', async () => {
+it('the ad server demo stores campaign sharding data in its data folder, but not the serve index buckets', async () => {
   const folder = scratch()
   const { command, stop } = start([...'--nodes 1 --rate 0 --page-port 0 --data'.split(' '), folder])
   const [url] = await command.says(/http:\S+/)

@@ -62,7 +62,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     expect(await page.locator('.troupe-ad > *').count()).toBe(6)
   })
 
-  it('waits for a slow style sheet before requesting an ad, but only if the script tag has the data-when-shown attribute', async () => {
+  it('with data-when-shown, waits for a slow style sheet before requesting an ad', async () => {
     const { served, filled } = await open(`<link rel="stylesheet" href="/late.css">
       <div class="narrow">${tag('narrow')}</div><div hidden>${tag('plain', '')}</div>${tag('wide')}`)
     await filled(2)
@@ -74,7 +74,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     ['/ads/v1/ad.js', '/v1/images/tea.svg', '/ads/v1', '/v1/images/tea.svg'],
     ['/static/js/ad.js', '/v1/creatives/tea.svg', '/v1', '/v1/creatives/tea.svg'],
   ])(
-    "derives the API base path from the script's own URL (script: %s, ad image: %s, API base: %s)",
+    "chooses the API base path from the script's URL (script: %s, ad image: %s, API base: %s)",
     async (src, assetUrl, base, image) => {
       const { page, paths } = await open(`<p>${tag('side', '', src)}`, assetUrl)
 
@@ -98,7 +98,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     },
   )
 
-  it('recreates and fills its ad container if the page removed the container while it was hidden', async () => {
+  it('recreates and fills an ad container that the page removed while the ad slot was hidden', async () => {
     const { page, served, filled } = await open(`<p id="side" hidden>${tag('side')}`)
     await page.locator('.troupe-ad').evaluate((box) => box.remove())
     await page.evaluate('side.hidden = false')

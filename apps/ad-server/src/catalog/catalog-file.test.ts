@@ -13,7 +13,7 @@ sites:
     slots: [{ slotId: top, width: 300, height: 250 }]
 `
 
-it('parseCatalog converts each YAML scalar to the type of its catalog field, and parses equivalent JSON to the same catalog', () => {
+it('parseCatalog converts YAML scalars to the types of their catalog fields', () => {
   const catalog = parseCatalog('c.yaml', YAML)
   expect(catalog).toMatchObject({
     campaigns: [
@@ -59,12 +59,9 @@ it.each([
   '"Tea, // 5:\u00A0/* a */"',
   'Green\u00A0tea',
   'Tea, // Coffee',
-])(
-  'parseCatalog strips // comments, but leaves a catalog name that contains // or a no-break space unchanged: %s',
-  (name) => {
-    expect(parseCatalog('c', `// Ads\nname: ${name}\n${YAML}`).name).toBe(name.replaceAll('"', ''))
-  },
-)
+])("parseCatalog preserves // and no-break spaces inside the catalog's name: %s", (name) => {
+  expect(parseCatalog('c', `// Ads\nname: ${name}\n${YAML}`).name).toBe(name.replaceAll('"', ''))
+})
 
 it.each([
   [YAML, fenced(YAML.replace('5_000_000', '-1')), /^c.yaml:5: .*maxCpmMicros/],

@@ -26,18 +26,15 @@ describe('mayFitAsYaml', () => {
     ['a single-quoted string', `name: '${WORDS}'`],
     ['an unquoted string', `name: ${'x'.repeat(100_000)}`],
     ['a string of Unicode escapes', `name: "${'\\u00e9'.repeat(16_000)}"`],
-  ])(
-    'returns true, even for a small heap, for 100 kB of YAML that needs little memory to parse: %s',
-    (_, text) => {
-      expect(mayFitAsYaml(text, HEAP_BYTES)).toBe(true)
-    },
-  )
+  ])('returns true for a 22 MB heap and 100 kB of YAML that is cheap to parse: %s', (_, text) => {
+    expect(mayFitAsYaml(text, HEAP_BYTES)).toBe(true)
+  })
 
   it.each([
     ['many small values', `- ${WORDS}`],
     ['a double-quoted string', `name: "${'x'.repeat(100_000)}"`],
   ])(
-    'returns false for a small heap if 100 kB of YAML needs much memory to parse: %s',
+    'returns false for a 22 MB heap and 100 kB of YAML that is expensive to parse: %s',
     (_, text) => {
       expect(mayFitAsYaml(text, HEAP_BYTES)).toBe(false)
       expect(mayFitAsYaml(text, 10 * HEAP_BYTES)).toBe(true)
@@ -57,28 +54,28 @@ describe('mayFitAsJson', () => {
   })
 })
 
-describe('mayFitImported', () => {
+describe('the heap estimate for an imported catalog', () => {
   const heapBytes = 28_000_000
 
-  it('counts the memory of a list once for each reference to it', () => {
+  it('mayFitImported counts the memory of a list once for each reference to the list', () => {
     const pages = Array.from({ length: 100 }, () => ({ url: '/' }))
     const sites = (length: number): object[] => Array.from({ length }, () => ({ pages }))
     expect(mayFitImported(sites(5), 0, heapBytes)).toBe(true)
     expect(mayFitImported(sites(100), 0, heapBytes)).toBe(false)
   })
 
-  it('returns false for a catalog whose strings are too long for the heap', () => {
+  it('mayFitImported returns false if a string is too long for the heap', () => {
     expect(mayFitImported({ url: 'x'.repeat(100_000) }, 0, heapBytes)).toBe(true)
     expect(mayFitImported({ url: 'x'.repeat(300_000) }, 0, heapBytes)).toBe(false)
   })
 
-  it('its size estimate, importBytes, counts an ad slot once, even if both the page and the site list that slot', () => {
+  it('importBytes counts an ad slot once, even if both the page and the site list that slot', () => {
     const slots = Array.from({ length: 100 }, (_, i) => ({ slotId: `s${i}` }))
     expect(importBytes({ pages: [{ slots }], slots })).toBe(importBytes({ pages: [{ slots }] }))
     expect(importBytes({ pages: [null], slots })).toBeGreaterThan(importBytes({ slots }))
   })
 
-  it('returns false for a list that contains itself', () => {
+  it('mayFitImported returns false for a list that contains itself', () => {
     const list: unknown[] = []
     list.push(list)
     expect(mayFitImported(list, 0, heapBytes)).toBe(false)

@@ -156,7 +156,7 @@ function shown(decision: Decision): (string | undefined)[] | string {
 }
 
 it(
-  "NodeServing does not let a new campaign spend a removed campaign's lease, even if the new campaign reuses the same table index",
+  "NodeServing does not let a new campaign that reuses a removed campaign's table index spend the removed campaign's lease",
   { tags: 'long' },
   () => {
     const node = new Fixture(false).show('top', view('a')).pay('adv|a', 100_000)
@@ -242,7 +242,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
   })
 
   describe('campaign takedown', () => {
-    it('stops ads from an older campaign epoch from being served, although they are still in the serve index', () => {
+    it('an ad from an earlier campaign epoch is not served, although it is still in the serve index', () => {
       const node = fixture()
         .show('top', view('a'), view('b'))
         .pay('adv|a', 100_000)
@@ -252,7 +252,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
       for (let i = 0; i < 20; i++) expect(shown(node.decide())).toEqual(['b'])
     })
 
-    it('results in noCandidates when the only campaign is paused', () => {
+    it('a request gets noCandidates when the only campaign is paused', () => {
       const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
       node.directory.observe(record('adv|a', { status: 'Paused', epoch: 2, revision: 2 }))
 
@@ -272,7 +272,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
       expect(shown(node.decide())).toEqual(['rich'])
     })
 
-    it('returns no ad, with the reason "warmup" while the first budget lease is pending, and "budget" once that lease is refused', () => {
+    it('reports why no ad was served: "warmup" while the first lease is pending, "budget" once it is refused', () => {
       const node = fixture().show('top', view('a'))
       expect(shown(node.decide())).toBe('warmup')
 
@@ -282,7 +282,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
       expect(shown(node.decide())).toBe('budget')
     })
 
-    it("charges the floor price if there is no competing bid, and the winner's full bid if an equal bid competes", () => {
+    it('charges the floor price without a competitor, and the full bid against an equal competitor', () => {
       const alone = fixture().show('top', view('a')).pay('adv|a', 100_000).decide()
       const rivals = fixture()
         .show('top', view('a', { cpmMicros: 5_000_000 }), view('b', { cpmMicros: 5_000_000 }))
@@ -361,7 +361,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
     ['paced', { spentMicros: 500_000_000 }],
     ['budget', { isExhausted: true }],
   ])(
-    'does not serve a campaign that is throttled by pacing or out of budget, and its bid does not affect the price (reason: %s)',
+    'does not serve a campaign that is throttled by pacing or out of budget (reported reason: %s)',
     (reason, state) => {
       const node = fixture()
         .show('top', view('a', { cpmMicros: 90_000_000 }))
@@ -380,7 +380,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
     expect(shown(node.decide())).toEqual(['a'])
   })
 
-  it('computes the price from the click counts in the index entry until the node has click counts of its own', () => {
+  it("prices an ad from the index entry's click statistics until the node has statistics of its own", () => {
     const rival = view('b', { ctrStats: { impressions: 999_998, clicks: 9_999 } })
     const node = fixture()
       .show('top', view('a', { floorMicros: 0 }), rival)
@@ -391,7 +391,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
     expect([price(node.decide()), price(node.decide())]).toEqual([2_000, 4_500])
   })
 
-  it("includes what this node has spent since the campaign's last published record when it decides whether to throttle the campaign", () => {
+  it("counts the node's own unreported spend when it decides whether to throttle a campaign", () => {
     const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
     node.directory.observe(record('adv|a', { budgetMicros: 10_000, revision: 2 }))
     // The plan allows 11.6 % of the budget by now, and an ad costs 10 %.

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { Ledger } from './ledger.ts'
 
-it('Ledger puts at most 1,000 lines in a batch, and merges later counts into the lines that wait for the next batch', () => {
+it('Ledger puts at most 1,000 lines in a batch, and the remaining lines in the next batch', () => {
   const ledger = new Ledger({ batch: undefined, lines: [] })
   const line = (site: number, impressions: number, clicks: number) => {
     const counts = { impressions, clicks, spentMicros: 7 * impressions }

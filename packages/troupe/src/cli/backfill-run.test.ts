@@ -8,7 +8,7 @@ const visit = fc.record({
   outcome: fc.constantFrom('ok', 'ok', 'ok', 'ok', 'fails', 'outage', 'interrupt'),
 })
 
-it('BackfillRun skips no entity when it resumes, and visits no entity twice when it resumes after an interrupt', async () => {
+it('BackfillRun skips no entity when it resumes after an interrupt or an outage', async () => {
   const property = fc.asyncProperty(
     fc.array(visit),
     fc.integer({ min: 1, max: 5 }),
@@ -65,21 +65,13 @@ it.each([
     (id: number) => id % 10 === 9,
     { after: '19', failed: 2, stop: undefined },
   ],
-])(
-  'BackfillRun distinguishes an outage, in which all calls time out, from isolated timeouts: %s',
-  async (_, timesOut, expected) => {
-    async function* ids() {
-      for (let id = 0; id < 20; id++) yield await Promise.resolve(String(id))
-    }
-    const call = (id: string) =>
-      timesOut(Number(id))
-        ? Promise.reject(new TroupeError('CALL_TIMED_OUT', ''))
-        : Promise.resolve()
-    const run = new BackfillRun(
-      { ids: ids(), visit: call, failed() {}, progressed() {} },
-      undefined,
-    )
-    await run.run(3)
-    expect(run).toMatchObject(expected)
-  },
-)
+])('BackfillRun handles timed-out calls: %s', async (_, timesOut, expected) => {
+  async function* ids() {
+    for (let id = 0; id < 20; id++) yield await Promise.resolve(String(id))
+  }
+  const call = (id: string) =>
+    timesOut(Number(id)) ? Promise.reject(new TroupeError('CALL_TIMED_OUT', '')) : Promise.resolve()
+  const run = new BackfillRun({ ids: ids(), visit: call, failed() {}, progressed() {} }, undefined)
+  await run.run(3)
+  expect(run).toMatchObject(expected)
+})

@@ -51,7 +51,7 @@ it('init sets up a new project for pnpm when it is run through pnpm', () => {
 })
 
 it.each(['.', 'apps/shop'])(
-  'init prints the pnpm settings to add, and does not edit an existing pnpm-workspace.yaml (project folder: %s)',
+  'init prints the pnpm settings to add instead of editing an existing pnpm-workspace.yaml (project folder: %s)',
   (project) => {
     const text = 'packages: [apps/*]'
     const { root, output, settings } = initAmong({ 'pnpm-workspace.yaml': text }, { project })

@@ -17,7 +17,7 @@ function client() {
   }
 }
 
-it("CallIds acknowledges an entity's replies only up to the oldest call that is still waiting for a reply from that entity", async () => {
+it("CallIds acknowledges an entity's replies only up to the oldest pending call to that entity", async () => {
   const call = client()
   const [first, second] = [call('a'), call('a')]
   await second.end()
@@ -36,7 +36,7 @@ it.each([new Error('aborted'), new TroupeError('CALL_TIMED_OUT', 'late')])(
   },
 )
 
-it('formatCallId produces ids of 16 to 64 characters that parseCallId parses, and parseCallId returns undefined for custom call ids', () => {
+it('parseCallId parses an id from formatCallId, and returns undefined for a custom call id', () => {
   const number = { session: 'f'.repeat(32), sequence: 1e15, floor: 1e15 }
   expect(formatCallId(number)).toMatch(/^[\w-]{16,64}$/)
   expect(parseCallId(formatCallId(number))).toEqual(number)

@@ -41,7 +41,7 @@ it('keyOf produces keys that sort in the order of their tuples, even when entity
   fc.assert(property, RUNS)
 })
 
-it('boundsOf returns a key range that covers exactly the tuples that start with `prefix` and continue with a part in [from, to)', () => {
+it('boundsOf returns a key range that contains exactly the tuples that match `prefix`, `from` and `to`', () => {
   const bound = fc.option(part, { nil: undefined, freq: 2 })
   const property = fc.property(parts(0), parts(0), parts(0), bound, bound, (...values) => {
     const [shared, rest, morePrefix, from, to] = values
@@ -76,7 +76,7 @@ it('keyOf encodes booleans, numbers, dates and strings in the fixed storage form
   )
 })
 
-it('keyOf rejects a string with a lone surrogate, and its error names the tuple part without showing the string', () => {
+it('keyOf rejects a string with a lone surrogate without showing the string in the error', () => {
   expect(() => keyOf(['a', 'secret\uD800'], 'the entry')).toThrow(
     /^part 2 of the entry is a string with a lone surrogate; use/,
   )

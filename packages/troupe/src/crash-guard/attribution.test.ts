@@ -54,7 +54,7 @@ describe('Attribution', () => {
     [999, 'a'],
     [1_000, undefined],
   ])(
-    "keeps attributing a retry's callbacks to that retry for one second after it finishes (delay: %i ms, attributed method: %s)",
+    'stops attributing callbacks to a retry one second after the retry ends (time since the end: %i ms, attributed method: %s)',
     async (ms, expected) => {
       let late: Promise<string | undefined> | undefined
       await attribution.run(1, call('a', true), async () => void (late = shownLater()))

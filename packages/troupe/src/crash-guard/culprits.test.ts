@@ -12,7 +12,7 @@ import {
 const DAY_MS = 86_400_000
 const culprit = (key: string, at = 1_000): Culprit => ({ key, node: 'a', at, reason: 'threw' })
 
-describe("the crash guard's list of culprits", () => {
+describe("the crash guard's list of incidents that may have crashed a node", () => {
   it('is encoded as JSON with format version 1, and decodes to the same entries', () => {
     const stored = '{"format":1,"culprits":[{"key":"k","node":"a","at":1000,"reason":"threw"}]}'
     expect(encodeCulprits(withCulprit([], culprit('k')))).toBe(stored)
@@ -50,7 +50,7 @@ describe("the crash guard's list of culprits", () => {
     expect(withCulprit(list, culprit('new', DAY_MS))).toEqual([culprit('new', DAY_MS)])
   })
 
-  it('does not make a node blame an execution for an incident that the same node recorded and survived', () => {
+  it('yields no blame on the node that recorded the incident', () => {
     expect(blamesFor([culprit('k')], 'a', 1_000).size).toBe(0)
   })
 
@@ -71,7 +71,7 @@ describe("the crash guard's list of culprits", () => {
 })
 
 describe('sharedReads', () => {
-  it('lets simultaneous callers share one read, and lets all callers that arrive during that read share a second read', async () => {
+  it('serves all callers that arrive during a pending read with one additional read', async () => {
     const pending: ((value: string | Promise<string>) => void)[] = []
     const read = sharedReads(() => new Promise<string>((resolve) => pending.push(resolve)))
     const early = Promise.allSettled([read(), read()])

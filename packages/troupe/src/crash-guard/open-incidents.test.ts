@@ -42,7 +42,7 @@ describe('OpenIncidents', () => {
     expect(all.map((each) => open.admit(each))).toEqual([true, false, false])
   })
 
-  it('accepts at most 32 exception incidents, but still accepts a process exit incident beyond that limit', () => {
+  it('admits at most 32 exception incidents, a limit that does not apply to a process exit', () => {
     const open = new OpenIncidents()
     const admitted = Array.from({ length: 100 }, (_, i) => open.admit({ ...threw, label: `${i}` }))
     expect(admitted.filter(Boolean)).toHaveLength(32)

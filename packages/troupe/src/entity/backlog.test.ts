@@ -17,7 +17,7 @@ function standingStarts(arrivals: number[], runMs: number) {
 const every = (ms: number, count: number, from = 0) =>
   Array.from({ length: count }, (_, i) => from + i * ms)
 
-it('Backlog starts reporting sustained overload once calls have queued for two seconds, and stops two seconds after the last call arrives', () => {
+it('Backlog reports sustained overload once calls have been queuing for two seconds', () => {
   const starts = standingStarts([...every(30, 100), 60_000], 100)
 
   expect([starts[0], starts.at(-1)]).toEqual([2_100, 4_900])

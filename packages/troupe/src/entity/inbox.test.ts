@@ -35,7 +35,7 @@ it('Inbox counts each waiting call once, even when different callers use the sam
   })
 })
 
-it("Inbox.merge updates a queued call with the reply address and deadline of its retry, but keeps the call's batched messages", () => {
+it("Inbox.merge gives a queued call the reply address and deadline of the call's retry", () => {
   const inbox = new Inbox({ calls: 0, firsts: 0, bytes: 0 })
   const more = [{ callId: 's', method: 'm', args: '[]' }]
   const arrival = inbox.add(callOf({ more }), START, 0)

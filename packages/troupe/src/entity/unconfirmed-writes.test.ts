@@ -3,7 +3,7 @@ import { UnconfirmedWrites } from './unconfirmed-writes.ts'
 
 const idOf = (i: number) => String(i).padStart(1_024, '0')
 
-it('UnconfirmedWrites.take returns true only once for an added entity id, and taken ids do not count toward the size limit', () => {
+it('UnconfirmedWrites.take returns true only once for an entity id, even if the id was added twice', () => {
   const writes = new UnconfirmedWrites()
   for (let i = 0; i < 2_000; i++) {
     writes.add(idOf(i), 0)

@@ -62,7 +62,7 @@ it('DelayedLink holds each frame for the configured delay, in both directions', 
   expect({ wire, heard }).toEqual({ wire: [1, 2], heard: [3] })
 })
 
-it('DelayedLink copies a received frame, so later changes to the buffer do not affect it', () => {
+it('DelayedLink copies a received frame, so the caller can overwrite the buffer during the delay', () => {
   const { peer, heard } = delayedLink(50)
   const frame = Uint8Array.of(1)
   peer.onFrame(frame)

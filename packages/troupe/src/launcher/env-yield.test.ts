@@ -30,7 +30,7 @@ it.each([
   ['the app reads only unrelated env files', OTHER_FILES, {}, 'live live'],
   ['the real environment sets the variable', LOAD, { MAIL: 'live' }, 'live'],
 ])(
-  "yieldToEnvLoaders lets an app's own env loader override values from .env, but not real environment variables: %s",
+  "with yieldToEnvLoaders, an app's own env loader overrides .env values but not real environment variables (case: %s)",
   (_, loader, given, expected) => {
     const cwd = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-env-')))
     onTestFinished(() => rmSync(cwd, { recursive: true }))

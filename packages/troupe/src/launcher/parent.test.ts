@@ -10,12 +10,9 @@ it("hasParent returns true for the id of the running parent process, and false f
 it.each([
   ['ESRCH means no, even if process.ppid is unchanged', 'ESRCH', false],
   ['EPERM means yes', 'EPERM', true],
-])(
-  'hasParent decides from the error code of process.kill whether the parent process is running: %s',
-  (_, code, isRunning) => {
-    vi.spyOn(process, 'kill').mockImplementation(() => {
-      throw Object.assign(new Error(code), { code })
-    })
-    expect(hasParent(process.ppid)).toBe(isRunning)
-  },
-)
+])('hasParent interprets the error code of process.kill: %s', (_, code, isRunning) => {
+  vi.spyOn(process, 'kill').mockImplementation(() => {
+    throw Object.assign(new Error(code), { code })
+  })
+  expect(hasParent(process.ppid)).toBe(isRunning)
+})

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { firstGrant, nextGrant, SLICE_MS, timeOf } from './shared-clock.ts'
 
-it("under a debugger, the nodes' shared clock pauses while a node sends no reports, and catches up once that node is idle", () => {
+it('the debugging clock that nodes share pauses while a node stops reporting its time, and later catches up', () => {
   const running = nextGrant(firstGrant(0), 0, [{ at: 0, isIdle: true }])
   expect(timeOf(running, 30)).toBe(30)
 

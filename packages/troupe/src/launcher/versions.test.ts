@@ -32,7 +32,7 @@ describe.each([
     expect(readFileSync(await next(), 'utf8')).toContain('shop')
   })
 
-  it('restores the compiled file of the running version, including the lines that nodes appended to it', async () => {
+  it("restores the running version's compiled file, including lines appended after compilation", async () => {
     const file = await compiler(onChange)()
     appendFileSync(file, '{"snapshot":{},"stamps":{"größe.json":""}}\n')
     const before = readFileSync(file, 'utf8')

@@ -17,7 +17,7 @@ it('checkDeadline tolerates clock skew up to SKEW_MS in both directions, and thr
   expect(checking(NOW + 3_000 + SKEW_MS + 1)).toThrow(EXPIRED)
 })
 
-it('withAttempt sets timeouts so that every attempt of a call ends at least 2 * SKEW_MS before its deduplication key expires', () => {
+it("withAttempt makes each attempt of a call time out at least 2 * SKEW_MS before the call's deduplication key expires", () => {
   const arrival = fc.integer({ min: NOW - 3_000 - SKEW_MS, max: NOW + SKEW_MS - 1 })
   const attemptAt = (now: number) => withAttempt(request, { ...first, deadline: NOW }, now)
   fc.assert(
@@ -31,7 +31,7 @@ it('withAttempt sets timeouts so that every attempt of a call ends at least 2 * 
   expect(() => attemptAt(NOW + SKEW_MS)).toThrow(EXPIRED)
 })
 
-it('withAttempt gives the deduplication key a lifetime of a day on a retry, but only the timeout plus 2 * SKEW_MS on a first attempt', () => {
+it('withAttempt extends the lifetime of the deduplication key to a day on a retry', () => {
   expect(withAttempt(request, first, NOW).key?.until).toBe(NOW + 3_000 + 2 * SKEW_MS)
   expect(withAttempt(request, { ...first, isRetry: true }, NOW)).toMatchObject({
     isRetry: true,

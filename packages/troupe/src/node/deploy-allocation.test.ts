@@ -15,7 +15,7 @@ it.each([
     [2],
   ],
 ])(
-  'stayingHosts selects the hosts that will remain in the cluster after a deploy: %s',
+  'stayingHosts selects the hosts that are expected to remain in the cluster (situation: %s)',
   (_, oldestFirst, expected) => {
     const members = oldestFirst.map((label, i) => ({
       node: { address: `${i}`, uid: `${i}` },

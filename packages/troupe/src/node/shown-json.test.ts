@@ -22,7 +22,7 @@ function check<T extends Crdt>(
   add: (crdt: T, n: number) => void,
   largeOf = (all: T): object => all,
 ) {
-  it(`shownCrdt gives the same text for ${name} as shownJson(crdt.toJSON()), without reading all entries of a large CRDT`, () => {
+  it(`shownCrdt formats ${name} like shownJson(crdt.toJSON()), without reading all entries`, () => {
     for (let n = 0; n < 2_000; n++) {
       if (n < 600 && n % 50 === 0) expect(shownCrdt(crdt)).toBe(shownJson(crdt.toJSON()))
       add(crdt, n)

@@ -15,7 +15,7 @@ function check(items: readonly (Partial<Entity> & { id: string })[], limit?: num
   )
 }
 
-it('StoreCheck reports a record as BEHAVIOR_UNCHECKED if it belongs to no entity type, unless the record is deleted or was never written', () => {
+it('StoreCheck reports an existing record of an unknown entity type as BEHAVIOR_UNCHECKED', () => {
   expect(
     check([
       { id: 'jar|ann', bytes: JAR },
@@ -32,7 +32,7 @@ it('StoreCheck reports a record as BEHAVIOR_UNCHECKED if it belongs to no entity
   ])
 })
 
-it('StoreCheck gives each of the first 50 unknown entity types its own finding, and groups all further types in one finding', () => {
+it('StoreCheck reports the first 50 unknown entity types separately, and the rest in one finding', () => {
   const notes = check(Array.from({ length: 1_000 }, (_, i) => ({ id: `${i}|cart` })))
   expect(notes).toHaveLength(51)
   expect(notes.at(-1)).toMatch(/other ids 950 50\|cart/)

@@ -172,7 +172,7 @@ describe('a LoadedRecord write', () => {
     expect(write().after).toBe(8 + length)
   })
 
-  it('commits only the changes applied before it began, not those applied while it was in flight', () => {
+  it('commits only the changes that were applied before the write began', () => {
     const { record, apply, write } = load({ state: RED })
     apply({ state: '{"color":"green"}', rows: ROW, sends: [SEND] })
     write()
@@ -186,7 +186,7 @@ describe('a LoadedRecord write', () => {
     expect(recordOf(write()).state).toBe('{"color":"blue"}')
   })
 
-  it('keeps storing the unmigrated state and its old version number until the entity first changes after the migration', () => {
+  it('stores the unmigrated state and old version number until the migrated entity first changes', () => {
     const { record, apply, write } = load({
       state: RED,
       unmigrated: { state: '"old"', version: 2 },
@@ -273,7 +273,7 @@ describe('LoadedRecord.hasStaleListing', () => {
     expect(load({}, 'a store with rows', 0).record.hasStaleListing(NOW)).toBe(false)
   })
 
-  it("becomes true at the record's stored expiry time if no reminder, send or task is due", () => {
+  it('becomes true at the expiry time that the last write stored', () => {
     const { record, write } = load({ sessions: session(START) })
     const { expiresAt } = write()
     expect(record.hasStaleListing(expiresAt! - 1)).toBe(false)

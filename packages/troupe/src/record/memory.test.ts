@@ -27,7 +27,7 @@ it('Memory evicts entities that have no state first, and then the least recently
   expect([memory.bytes, memory.evictions]).toEqual([100, 2])
 })
 
-it('Memory limits caches to a quarter of the memory budget, and shrinks them further if no entity can be evicted', () => {
+it('Memory limits caches to a quarter of the memory budget', () => {
   const { released, busy, use } = holdersOf(new Memory(100))
   for (const name of ['rows', 'view', 'split']) use(name, 'Cache', 10)
   expect(released).toEqual(['rows'])
@@ -37,7 +37,7 @@ it('Memory limits caches to a quarter of the memory budget, and shrinks them fur
   expect(released).toEqual(['rows', 'view'])
 })
 
-it('Memory.bytes equals the total size of the entities and caches still in memory, and stays within the limit', () => {
+it('Memory.bytes equals the total size of the entities and caches that have not been evicted or freed', () => {
   forSeeds(10, (dice) => {
     const memory = new Memory(1_000)
     const { released, holdings, use } = holdersOf(memory)

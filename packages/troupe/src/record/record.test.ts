@@ -18,7 +18,7 @@ it.each(['a', 'é', '€', '😀'])(
 )
 
 it.each([undefined, { era: 'e', streams: [['a"}é', 0, 1, 2]], erasing: 'd/}\\' }] as const)(
-  'dataIn reads the `data` field from a truncated record, or returns undefined if too much is cut off (data: %j)',
+  'dataIn returns the correct `data` field or undefined for any truncation of a record (data: %j)',
   (data) => {
     const { bytes } = encodeRecord({ state: '{"data":{}}', sessions: [], data }, 1)
     const read = Array.from(bytes, (_, i) =>

@@ -100,7 +100,7 @@ it(
   },
 )
 
-it('StateCache ignores mutations made after a method has returned, and makes two copies of an object that a state references twice', () => {
+it('StateCache ignores mutations made to a state after the entity method has returned', () => {
   const entity = entityWith({ items: itemsOf(500) })
   for (let i = 0; i < 6; i++) {
     const kept = entity.call((state) => (state.items[i + 1] = state.items[i]!))
@@ -179,7 +179,7 @@ it.each<[string, unknown, (state: State, i: number) => unknown]>([
     (state, i) => (state['count'] = i),
   ],
 ])(
-  'StateCache stops caching a state when caching saves no work, and tries again later: %s',
+  'StateCache mostly skips caching a state for which caching saves no work: %s',
   { tags: 'long' },
   (_, initial, change) => {
     const memory = new Memory(Infinity)

@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { corkBriefly } from './cork.ts'
 
-it('corkBriefly combines the socket writes of one event loop turn into one write, and writes a later frame separately', async () => {
+it('corkBriefly combines the socket writes of one event loop turn into one write', async () => {
   const writes: string[][] = []
   const stream = new Writable({
     writev(chunks, done) {

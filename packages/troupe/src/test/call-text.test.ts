@@ -15,7 +15,7 @@ it.each([
   expect(callText(path, args)).not.toContain('hunter2')
 })
 
-it('valueText masks the result of a call whose arguments mention a password, and callText leaves an ordinary call unmasked', () => {
+it('valueText masks the result of a call whose arguments mention a password', () => {
   expect(valueText('hunter2', callText('vault.get', ['db-password']))).toBe('***')
   expect(callText('db.take', ['author', { id: 1 }])).toBe("db.take('author', { id: 1 })")
 })

@@ -31,7 +31,7 @@ it.each<[pages: number, events: string, stateAndSteps: string, gapMs?: number]>(
   [1, 'due turn bids many '.repeat(21).trim(), 'Queued, EndTurn, JoinQueue false'],
   [1, 'due turn bids many '.repeat(22).trim(), 'Idle, EndTurn'],
 ])(
-  'AuctionMachine ends in the expected state, and returns the expected steps for the last event (pages: %i; events: %s; expected: %s)',
+  'AuctionMachine follows an event sequence (pages to auction: %i; events: %s; final state and last actions: %s)',
   (pages, events, expected, gapMs = 10) => {
     const machine = new AuctionMachine<string>()
     const steps = events

@@ -14,7 +14,7 @@ function queueOf(names: string) {
   }
 }
 
-it('AuctionQueue runs at most two auctioneers at once, and starts the next waiting auctioneer when one finishes', () => {
+it('AuctionQueue runs at most two auctioneers at once', () => {
   const { join, leave, started } = queueOf('abcd')
   for (const name of 'abcdca') join(name)
   expect(started()).toBe('ab')
@@ -23,7 +23,7 @@ it('AuctionQueue runs at most two auctioneers at once, and starts the next waiti
   expect(started()).toBe('abcd')
 })
 
-it('AuctionQueue moves a waiting auctioneer to the front if it is enqueued again as urgent, and starts it only once', () => {
+it('AuctionQueue moves a waiting auctioneer to the front if it is enqueued again as urgent', () => {
   const { join, leave, started } = queueOf('abcd')
   for (const name of 'abcd') join(name)
   join('d', true)

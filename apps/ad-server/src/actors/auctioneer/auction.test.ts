@@ -40,7 +40,7 @@ describe('runAuction', () => {
     expect(winners(bids, { floorCpmMicros: 0 })).toEqual(['at', 'below'])
   })
 
-  it("accepts a bid only if the creative fits the slot's size and the bid's category is one of the page's top three", () => {
+  it("drops a bid if its creative does not fit the slot or its category is not among the page's top three", () => {
     expect(
       winners([
         bid('third', 9_000, { category: 'c' }),

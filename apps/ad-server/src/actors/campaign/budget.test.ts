@@ -47,7 +47,7 @@ describe('Budget leases', () => {
     return { leaseId: reply.leaseId, micros: reply.grantedMicros }
   }
 
-  it('a granted lease counts as outstanding, and must be written to the store before the reply is sent', () => {
+  it('granting a lease requires a store write before the reply is sent', () => {
     const budget = budgetOf()
 
     const outcome = budget.grantLease(wish(), 0)
@@ -65,7 +65,7 @@ describe('Budget leases', () => {
     expect(granted(afterCrash(budget, 5), wish())).toEqual(first)
   })
 
-  it('the grants of many requests never total more than the budget', () => {
+  it('the amounts granted to ten lease requests do not total more than the budget', () => {
     const budget = budgetOf(250_000)
     let sum = 0
     for (let i = 0; i < 10; i++) {
@@ -76,7 +76,7 @@ describe('Budget leases', () => {
     expect(sum).toBe(250_000)
   })
 
-  it('a nearly exhausted budget is granted in leases that each pay for one impression, until too little remains for another', () => {
+  it("a nearly exhausted budget is leased one impression's price at a time", () => {
     const budget = budgetOf(12_000)
     const blocks = ['n1', 'n2', 'n3'].map((nodeId) => {
       const { reply } = budget.grantLease(wish({ nodeId, requestId: nodeId, servingNodes: 3 }), 0)
@@ -96,7 +96,7 @@ describe('Budget leases', () => {
     expect([budget.spentMicros, budget.outstandingMicros]).toEqual([30_000, 70_000])
   })
 
-  it("a lease's final spend report frees its unspent amount, and later reports for that lease are ignored", () => {
+  it("after a lease's final spend report, later reports for that lease are ignored", () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
 
@@ -124,7 +124,7 @@ describe('Budget leases', () => {
     expect(reply.leases).toBe(0)
   })
 
-  it("a dead node's lease is recovered after its TTL plus the recovery delay, and only its unspent amount is freed", () => {
+  it("the unspent part of a dead node's lease is freed after the lease's TTL plus the recovery delay", () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
     for (const k of [1, 2, 2, 0])
@@ -152,7 +152,7 @@ describe('Budget leases', () => {
     ).toBe(1)
   })
 
-  it('three nodes that each request a lease with isReserve share half of the remaining budget, and those leases last for reserveTtlMs', () => {
+  it('reserve leases (isReserve) of three serving nodes share half of the remaining budget equally', () => {
     const budget = budgetOf(600_000)
     const reserve = (nodeId: string, leastMicros = PRICE) =>
       wish({ nodeId, wantMicros: 1e6, leastMicros, servingNodes: 3, isReserve: true })
@@ -167,7 +167,7 @@ describe('Budget leases', () => {
     expect(next.recoverLeases(end, nobodyLives).reply.leases).toBe(3)
   })
 
-  it('with one serving node, each successive lease requested with isReserve takes half of the budget that is still free', () => {
+  it('with one serving node, each reserve lease (isReserve) takes half of the unleased budget', () => {
     const budget = budgetOf(800_000)
     const reserve = (nodeId: string) =>
       wish({ nodeId, wantMicros: 1e6, servingNodes: 1, isReserve: true })
@@ -177,7 +177,7 @@ describe('Budget leases', () => {
     ])
   })
 
-  it('reported spend is charged once to its creative and site, and spend that is not itemized is charged to empty creative and site ids', () => {
+  it('reported spend is charged once to the creative and site that the report names', () => {
     const charges: unknown[] = []
     const open = (state: BudgetState) =>
       new Budget(state, 0, undefined, (charge) => charges.push(Object.values(charge).slice(1)))
@@ -295,7 +295,7 @@ describe('Budget', () => {
   )
 })
 
-it('Budget counts the beaconedMicros amount as already spent when it loads an open lease that release 0.1.0 stored', () => {
+it('Budget counts beaconedMicros as spent when it loads an open lease stored by release 0.1.0', () => {
   const lease = {
     leaseId: 'inc~1',
     nodeId: 'n',

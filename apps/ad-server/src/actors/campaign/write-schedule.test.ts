@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { WriteSchedule } from './write-schedule.ts'
 
-it("WriteSchedule delays writing a campaign's spend by up to five seconds, depending on the campaign's offset in the write interval", () => {
+it("WriteSchedule delays a spend write by up to five seconds, depending on the schedule's phase offset", () => {
   const dueAfter = (phase: number): number => {
     const schedule = new WriteSchedule(phase)
     schedule.start(10_000)

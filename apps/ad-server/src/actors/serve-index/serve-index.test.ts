@@ -92,7 +92,7 @@ describe('serve index keys', () => {
     expect(buckets.size).toBe(10)
   })
 
-  it('bucketOf() spreads 3,200 sequential ids evenly over all 32 buckets', () => {
+  it('bucketOf() spreads 3,200 sequential ids roughly evenly over all 32 buckets', () => {
     const counts = new Map<number, number>()
     for (let i = 0; i < 3_200; i++) {
       const bucket = bucketOf(`creative-${i}`)
@@ -123,7 +123,7 @@ describe('planPut', () => {
     expect(planPut(current, [], options)).toEqual([])
   })
 
-  it('keeps an existing entry that is missing from the new candidates if keepCreativeIds lists it', () => {
+  it('does not remove an entry listed in keepCreativeIds, even if the new candidates omit it', () => {
     const current = bucketsOf(view('a'), view('b'))
     const edits = planPut(current, [candidate('c')], {
       ...options,
@@ -184,7 +184,7 @@ describe('planPut', () => {
   })
 })
 
-describe('planAppend and planUpdateCpm', () => {
+describe("partial updates of an ad slot's index entries", () => {
   it('planAppend adds one creative and keeps the existing entries', () => {
     const current = bucketsOf(view('a'))
 
@@ -216,7 +216,7 @@ describe('planRemove', () => {
     expect([...after(current, planRemove(current, seen)).keys()]).toEqual(['b'])
   })
 
-  it('keeps an entry that is newer than the version in the removal request, even if a node whose clock is behind wrote it', () => {
+  it('does not remove an entry that was rewritten after the requested version by a node with a slow clock', () => {
     const versions = new VersionClock()
     versions.observe(5)
     const current = bucketsOf(view('a', { version: versions.next(1) }))

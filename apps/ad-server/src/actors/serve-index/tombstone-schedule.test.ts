@@ -11,7 +11,7 @@ function started() {
   return schedule
 }
 
-it('TombstoneSchedule.takeDue returns each bucket once a minute, with the same pruning cutoff however often takeDue is called', () => {
+it('TombstoneSchedule.takeDue returns each bucket once in a minute of frequent calls', () => {
   const [steady, stalled] = [started(), started()]
   const calls = Array.from({ length: 120 }, (_, i) => steady.takeDue(START_MS + 500 * (i + 1)))
 
@@ -25,7 +25,7 @@ it('TombstoneSchedule.takeDue returns each bucket once a minute, with the same p
   expect(Math.max(...calls.map((due) => due.length))).toBeLessThan(30)
 })
 
-it('TombstoneSchedule returns a bucket again within two seconds, with the same pruning cutoff, if it is re-added right after takeDue', () => {
+it('TombstoneSchedule.takeDue returns a bucket again within two seconds if the bucket is added back', () => {
   const schedule = started()
   const [name, cutoffMs] = schedule.takeDue(START_MS + 1_000)[0]!
   schedule.add(name)
@@ -42,7 +42,7 @@ it('TombstoneSchedule returns no bucket for two minutes after postpone()', () =>
   expect(schedule.takeDue(START_MS + 179_999)).toHaveLength(600)
 })
 
-it('TombstoneSchedule still returns due buckets after the clock jumps forward or back, and omits deleted buckets', () => {
+it('TombstoneSchedule still returns due buckets after the clock jumps forward or back', () => {
   const schedule = started()
   schedule.delete(NAMES[0]!)
 

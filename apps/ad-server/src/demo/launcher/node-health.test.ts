@@ -10,7 +10,7 @@ it.each([
   ['up', false, { isFenced: true, storeProblem: 'full' }, 'no store'],
   ['starting', false, { isFenced: true }, 'starting'],
 ])(
-  "phaseOf derives a node's displayed phase from its state (%s), its isolation (%s) and its report (%j), and returns %s",
+  "phaseOf derives a node's displayed phase (state: %s, isolated: %s, node's report: %j, phase: %s)",
   (state, isIsolated, report, phase) => {
     expect(phaseOf(state, { name: 'node-1', isIsolated, answer: { types: [], ...report } })).toBe(
       phase,
@@ -29,7 +29,7 @@ it.each([
   ['{"level":50,', undefined],
   ['null', undefined],
 ])(
-  'errorIn extracts a message only from a valid error-level log line: %s gives %s',
+  'errorIn extracts a message only from a valid error or fatal log line (line: %s, message: %s)',
   (line, text) => {
     expect(errorIn(line)).toBe(text)
   },

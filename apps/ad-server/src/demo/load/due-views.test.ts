@@ -24,7 +24,7 @@ describe('DueViews', () => {
     expect(viewsIn(1_000, 2_000)).toBe(2_000)
   })
 
-  it('counts the page views that fell due during a long pause as skipped, instead of producing them in a burst', () => {
+  it('skips most page views that fell due during a long pause, to avoid a burst', () => {
     const due = new DueViews(1_000, () => 1, 0)
 
     expect(due.take(5_000)).toBe(100)

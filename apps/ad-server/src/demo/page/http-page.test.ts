@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import type { HttpLoad } from '../load/http-load.ts'
 import { HttpPage } from './http-page.ts'
 
-it('HttpPage responds with 503 while the nodes start: a self-reloading page for browsers, and JSON for other clients', async () => {
+it('HttpPage responds with 503 while the nodes are starting', async () => {
   const page = new HttpPage({} as HttpLoad, () => undefined)
   await page.listen(0, 0)
   onTestFinished(() => page.close())

@@ -83,7 +83,7 @@ describe("the demo's summary of all nodes", () => {
     expect(summary.decisionMs.p99 / 100).toBeCloseTo(1, 1)
   })
 
-  it("takes each campaign's spend and budget from the running node that reports the campaign's highest revision", () => {
+  it("takes a campaign's spend from the running node that has the campaign's highest revision", () => {
     const summary = summaryOf(
       node('node-1', {
         stats: stats({
@@ -253,7 +253,7 @@ describe("node errors in the demo's summary", () => {
     node('node-3', { phase: 'isolated' }),
   ]
 
-  it('appear in the one-line summary, which also names the failing nodes, the isolated nodes and the latest error', () => {
+  it('appear in the one-line summary with the name of the failing node', () => {
     expect(summaryLine(summaryOf(...nodes), 0)).toMatch(
       /errors 4 .*node-2 failing {2}node-3 isolated {2}4 on node-2: actor failed: No space/,
     )
@@ -265,7 +265,7 @@ describe("node errors in the demo's summary", () => {
     expect([later.nodes[1]?.phase, later.nodeErrors]).toEqual(['up', 4])
   })
 
-  it('are shown on an 80x24 terminal without pushing out the sign-in link, the latest notice or the Ctrl-C hint', () => {
+  it('fit on an 80x24 terminal together with the sign-in link, the latest notice and the Ctrl-C hint', () => {
     let screen = ''
     const link = `Sign in: http://127.0.0.1:65535/#token=${'a'.repeat(32)}`
     const display = consoleDisplay({

@@ -39,7 +39,7 @@ describe('the built-in scenario', () => {
       expect(new Set(creatives.map(({ width, height }) => `${width}x${height}`))).toEqual(sizes)
   })
 
-  it("has daily budgets that together pay for 45% of a day's impressions if each campaign pays its maximum CPM", () => {
+  it("has daily budgets that pay for 45% of a day's impressions at each campaign's maximum CPM", () => {
     const paid = drive.scenario.campaigns.map(
       ({ dailyBudgetMicros, maxCpmMicros }) => dailyBudgetMicros / (maxCpmMicros / 1_000),
     )

@@ -119,7 +119,7 @@ describe('replayDrive', () => {
     expect(urls).toEqual([...walk, ...walk])
   })
 
-  it("sets a campaign's bid for each hour to the CPM that the ad exchange recorded for that hour", () => {
+  it("sets a campaign's hourly bids to the CPMs that the ad exchange recorded", () => {
     const friday = Date.UTC(2015, 1, 27)
     const bidsOn = (at: number) => drive.scenarioOn(at).campaigns[0]?.cpmMicrosByHour
 
@@ -134,7 +134,7 @@ describe('replayDrive', () => {
     expect(budgetsOn(Date.UTC(2015, 1, 28))).toEqual(budgetsOn(Date.UTC(2015, 1, 27)))
   })
 
-  it('derives the click rates of creatives from the recorded cost per thousand impressions (CPM) and cost per click (CPC)', () => {
+  it("derives the creatives' click rates from the recorded CPM and cost per click", () => {
     const [plain, bold] = drive.scenario.campaigns[0]?.creatives ?? []
 
     expect(plain?.clickRate).toBeCloseTo(0.004 * 0.6, 9)

@@ -38,7 +38,7 @@ it.each([
   },
 )
 
-it('readValueRows throws on an ambiguous number such as 1,234, and when two columns could both be the value column', () => {
+it('readValueRows throws on an ambiguous number such as 1,234, or an ambiguous value column', () => {
   expect(() => read(`timestamp;value\n${T};1,234`)).toThrow(
     'f.csv:2: the number 1,234 is ambiguous',
   )
@@ -60,7 +60,7 @@ it('readWeblog counts page views, ignoring query strings, style sheets and bots'
   ).toEqual([{ path: '/news/', views: 2 }])
 })
 
-it('readVolume repeats one day of recorded traffic on later days, and normalizes the volume to a mean of 1', () => {
+it('readVolume repeats a one-day traffic recording on the next day', () => {
   const text = Array.from({ length: 24 }, (_, h) => `${hour(h)},${h < 12 ? 10 : 30}`).join('\n')
   const volume = readVolume([{ text, tally: new RowTally('f') }])?.volume
   expect([9, 13, 33, 37].map((h) => volume?.at(hour(h)))).toEqual([0.5, 1.5, 0.5, 1.5])

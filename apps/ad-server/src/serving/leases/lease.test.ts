@@ -110,7 +110,7 @@ describe("a node's budget lease requests", () => {
     expect(asked(leases.tick(5 + settings.retryAfterMs))).toBe('n1#2')
   })
 
-  it('the next lease request asks for twice the amount when a lease is used up in less than five seconds', () => {
+  it('the requested amount doubles when a lease is used up in less than five seconds', () => {
     const leases = purseWith(4)
     for (let i = 0; i < 3; i++) leases.spend(PRICE, 20)
     const requestId = asked(leases.tick(20))
@@ -122,7 +122,7 @@ describe("a node's budget lease requests", () => {
 })
 
 describe('spending from a budget lease', () => {
-  it('pays for each impression immediately, and fails once the lease is used up', () => {
+  it('succeeds until the lease is used up, and then fails', () => {
     const leases = purseWith(2)
 
     expect(leases.spend(PRICE, 20)).toBe('L1')
@@ -138,7 +138,7 @@ describe('spending from a budget lease', () => {
     expect(leases.spend(PRICE, TTL - settings.marginMs)).toBeUndefined()
   })
 
-  it("stops marginMs before the lease's TTL ends, where the TTL counts from the request for the lease and not from the grant", () => {
+  it('stops at an expiry that is measured from the lease request, not from the grant', () => {
     const leases = new OneCampaign()
     leases.prepare('c', PRICE, 0)
     const requestId = asked(leases.tick(0))
@@ -273,7 +273,7 @@ describe('Leases with a campaign that is slow to reply', () => {
     return times
   }
 
-  it('stops sending interim spend reports if a lease request stays unanswered, and lists the open lease in unanswered()', () => {
+  it('stops sending interim spend reports while a lease request has no reply', () => {
     const leases = purseWith(100)
     leases.spend(60 * PRICE, 100)
 
@@ -281,7 +281,7 @@ describe('Leases with a campaign that is slow to reply', () => {
     expect([...leases.unanswered(10_000)]).toEqual(['L1'])
   })
 
-  it('repeats a final spend report with a backoff that grows to 16 s, until the campaign confirms it', () => {
+  it('repeats an unconfirmed final spend report with a backoff that grows to 16 s', () => {
     const leases = purseWith(100)
     leases.recall('c', 0)
 

@@ -15,7 +15,7 @@ const [a, b, other] = [
 ]
 const { impression, click } = tokens.sign('lease~1.7', a.digest + b.digest, 0)
 
-it('BeaconTokens.verify returns a separate request id for each ad of a response, and flags expired tokens', () => {
+it('BeaconTokens.verify returns a different request id for each ad of a response', () => {
   expect(tokens.verify('impression', impression + a.digest, 0)).toEqual({
     requestId: 'lease~1.7.0',
     isExpired: false,

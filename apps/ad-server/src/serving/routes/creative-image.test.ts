@@ -40,7 +40,7 @@ describe('creativeImage', () => {
 })
 
 describe('encodePageEvent', () => {
-  it('encodes a server-sent event with one data line, even if its texts contain line breaks', () => {
+  it("encodes a server-sent event with one data line, even if the event's fields contain line breaks", () => {
     const event = { title: 'a\nb', source: '', speed: 1, notices: ['c\r\n\r\nd'], phase: 'running' }
     const text = encodePageEvent(event as unknown as Parameters<typeof encodePageEvent>[0])
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { isFirstUse, usedBeacons } from './used-beacons.ts'
 
-it('isFirstUse returns true for each of 30,000 new beacon ids, and false when they are checked again through another view of the buffer', () => {
+it('isFirstUse returns true on the first check of each of 30,000 beacon ids, and false on the second', () => {
   const { impression, click } = usedBeacons()
   const ids = Array.from({ length: 30_000 }, (_, i) => `node.${i}.0`)
   const otherThread = new Int32Array(impression.buffer)

@@ -19,7 +19,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 90 * MINUTE)).toEqual([0, 0])
   })
 
-  it('records a click at the time of the click, so it is still counted after its impression has expired', () => {
+  it('still counts a recent click after the earlier impression has expired', () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.click('a', 50 * MINUTE)
@@ -27,7 +27,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 70 * MINUTE)).toEqual([0, 1])
   })
 
-  it("adds other nodes' counts to its own, and replaceOthers() overwrites their earlier counts for the same minute", () => {
+  it("replaceOthers() overwrites the other nodes' counts for a minute, and leaves the local counts unchanged", () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.replaceOthers('a', 0, { impressions: 10, clicks: 2 }, 0)
@@ -53,7 +53,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 10 * MINUTE)).toEqual([1, 0])
   })
 
-  it("takeChanges() returns this node's own totals for a changed creative once, without the counts of other nodes", () => {
+  it("takeChanges() returns only the local node's counts for a changed creative", () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.impression('a', 10)

@@ -15,6 +15,6 @@ it('sumAt adds up the counts of all nodes for one creative and minute', () => {
   })
 })
 
-it("sumAt ignores a node's counts from an hour earlier, although they share a storage key with the requested minute", () => {
+it('sumAt ignores counts from an hour earlier that share a storage key with the requested minute', () => {
   expect(sumAt(placeOf('a', 67), 67, [node('a', 7, 10), node('a', 67, 3)]).impressions).toBe(3)
 })

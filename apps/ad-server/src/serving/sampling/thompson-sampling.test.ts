@@ -83,7 +83,7 @@ describe('ThompsonSampling', () => {
     expect(bad).toBe(0)
   })
 
-  it('sometimes picks a creative with 10 impressions and no clicks over one with 10,000 impressions and a 6% click rate', () => {
+  it('sometimes picks a barely tested creative without clicks over a well-tested one with a 6% click rate', () => {
     const [known = 0, fresh = 0] = wins(
       [view('known'), view('fresh')],
       { known: [10_000, 600], fresh: [10, 0] },
@@ -118,7 +118,7 @@ describe('ThompsonSampling', () => {
     expect(sampling.meanEngagement(0)).toBe(0.9)
   })
 
-  it('returns every candidate from best() when each result is passed to exclude() before the next call', () => {
+  it('returns all 100 candidates in turn when best() and exclude() are called alternately', () => {
     const sampling = new ThompsonSampling(new SeededRandom(1))
     const views = Array.from({ length: 100 }, (_, i) => view(`c${i}`))
     draw(sampling, views, countsOf({}))
@@ -131,7 +131,7 @@ describe('ThompsonSampling', () => {
     expect(seen.size).toBe(100)
   })
 
-  it('gives a candidate a mean score of 0 after exclude(), and no longer returns it from best()', () => {
+  it('does not return an excluded candidate from best()', () => {
     const sampling = new ThompsonSampling(new SeededRandom(1))
     draw(sampling, [view('a')], countsOf({ a: [98, 1] }))
     expect(sampling.meanScore(0)).toBeCloseTo(0.02)

@@ -43,7 +43,7 @@ it.each([
   },
 )
 
-it('folderStorage on NTFS does not mistake a file written by release 0.7.0 for a copied file, and rewrites it in the same format', async () => {
+it('folderStorage on NTFS does not mistake a file in the format of release 0.7.0 for a copied file', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'troupe-edge-'))
   const storage = await folderStorage(folder)
   onTestFinished(async () => {

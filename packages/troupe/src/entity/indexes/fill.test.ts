@@ -3,7 +3,7 @@ import { Fill } from './fill.ts'
 
 const failing = (ids: readonly string[]) => new Map(ids.map((id) => [id, 'it threw\0']))
 
-it('an index backfill (Fill) retries failed entities with backoff, and succeeds only once every scanned entity is indexed', () => {
+it('an index backfill (Fill) retries a failed entity with backoff until the entity is indexed', () => {
   const fill = new Fill('round')
   expect(fill.next(0)).toEqual({ type: 'Scan', after: '' })
   fill.scanned({ ids: ['t|a', 't|b'], next: 't|c' })
@@ -25,7 +25,7 @@ it('an index backfill (Fill) retries failed entities with backoff, and succeeds 
   expect(fill.next(3_000)).toEqual({ type: 'Finish', problem: undefined })
 })
 
-it('an index backfill (Fill) pauses its scan while 1,000 entities cannot be indexed, and later resumes from the same position', () => {
+it('an index backfill (Fill) pauses its scan while 1,000 entities cannot be indexed', () => {
   const fill = new Fill('round')
   const ids = Array.from({ length: 1_000 }, (_, i) => `t|${i}`)
   fill.scanned({ ids, next: 't|999' })

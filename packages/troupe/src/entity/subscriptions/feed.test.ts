@@ -233,7 +233,7 @@ it('Feed recovers from a lost update at the next renewal, even if the entity doe
   pair.expectCurrent()
 })
 
-it('Feed keeps its messages within the cluster size limit with the largest results, stream entries and errors', () => {
+it("Feed stays within the cluster's message size limit when results, stream entries and errors have the maximum size", () => {
   forSeeds(4, (dice) => play(dice, new Pair(), true))
 })
 
@@ -249,7 +249,7 @@ it.each([100_000, LARGEST])(
 )
 
 it(
-  'Feed keeps its messages within the cluster size limit for many subscribers with large results or arguments',
+  "Feed stays within the cluster's message size limit when many subscribers have large results or arguments",
   { tags: 'long' },
   () => {
     const pair = new Pair()

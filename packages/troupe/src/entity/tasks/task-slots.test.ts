@@ -10,7 +10,7 @@ it('TaskSlots limits the total state size of running tasks, but admits an oversi
   expect([take(60), take(40), take(1)].map(Boolean)).toEqual([true, true, false])
 })
 
-it('TaskSlots.book spaces retries further apart when task slots are freed more slowly, but delays no retry by more than five minutes', () => {
+it('TaskSlots.book spaces retries further apart when task slots are freed more slowly', () => {
   const slots = new TaskSlots(10, 100)
   const book = (now: number) => slots.book({ now, jitter: 0 }) - now
   expect([book(0), book(0), book(0)]).toEqual([1_100, 1_200, 1_300])
@@ -18,7 +18,7 @@ it('TaskSlots.book spaces retries further apart when task slots are freed more s
   expect([book(1_200_000), book(1_200_000), book(1_200_000)]).toEqual([121_000, 241_000, 300_000])
 })
 
-it('TaskSlots.book caps a retry delay at the longer of ten seconds and the time that tasks have been waiting for a slot', () => {
+it('TaskSlots.book caps a retry delay at the time that tasks have waited for a slot, or ten seconds if that is longer', () => {
   const slots = new TaskSlots(1, 100)
   const book = (now: number) => slots.book({ now, jitter: 0 }) - now
   expect([book(900_000), book(930_000)]).toEqual([10_000, 30_000])

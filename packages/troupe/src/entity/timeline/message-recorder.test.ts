@@ -29,7 +29,7 @@ function nodeOf(node: string, timeline = new Timeline()) {
   return { recorder, timeline, begin, collect }
 }
 
-it('MessageRecorder updates a timeline entry from running to done if the message finishes after the entry was first collected', () => {
+it('MessageRecorder updates an already collected timeline entry from running to done when the message finishes', () => {
   const { recorder, begin, collect } = nodeOf('a')
   const [finish, write] = [begin('Add'), recorder.wrote('ads', 'WriteMajority', undefined)]
   expect(collect().entries).toMatchObject([{ status: 'running' }, { status: 'running' }])
@@ -61,7 +61,7 @@ it('MessageRecorder changes the timeline entry of a stashed message from done to
   expect(recorder.reports).toMatchObject([{ calls: 1, errors: 1 }])
 })
 
-it('MessageRecorder drops thousands of entries for a frequent message, but keeps the entries for a rare message and a failed message', () => {
+it('MessageRecorder retains the entries of rare and failed messages when a frequent message overflows its buffer', () => {
   const { recorder, timeline, begin, collect } = nodeOf('a')
   begin('Pause')()
   begin('Tick', { outcome: 'Failed', problem: new Error('no rate') })()
@@ -79,7 +79,7 @@ it('MessageRecorder drops thousands of entries for a frequent message, but keeps
   ])
 })
 
-it('MessageRecorder limits both the number of large messages kept and the number of distinct message names reported', () => {
+it('MessageRecorder limits the number of timeline entries for large messages, and the number of reported message names', () => {
   const { recorder, begin, collect } = nodeOf('a')
   const message = { text: 'x'.repeat(1_000_000) }
   for (let i = 0; i < 1_000; i++) begin(`Order${i}`, { message })()

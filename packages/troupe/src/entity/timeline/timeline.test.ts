@@ -86,7 +86,7 @@ describe('Timeline', () => {
     expect(names(timeline, { rootOf: 99, withEffects: true })).toEqual([])
   })
 
-  it('keeps the entries of a running task and of an idle entity when it drops the old entries of a busy entity', () => {
+  it("retains a running task's entry and an idle entity's entry when a busy entity overflows the timeline", () => {
     const timeline = new Timeline()
     begin(timeline, 'quiet', '1')
     begin(timeline, 'task', '2')
@@ -100,7 +100,7 @@ describe('Timeline', () => {
     expect(kept.length + timeline.dropped).toBe(5_002)
   })
 
-  it('keeps less than 32 MiB of call arguments when it is given 20,000 large entries, and counts the entries that it drops', () => {
+  it('retains less than 32 MiB of call arguments from 20,000 large entries', () => {
     const timeline = new Timeline()
     const args = JSON.stringify(['x'.repeat(2_000)])
     for (let i = 0; i < 20_000; i++) begin(timeline, `r${i}`, `${i}`, { args })

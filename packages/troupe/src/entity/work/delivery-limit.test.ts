@@ -10,7 +10,7 @@ const batch = (type: string, id: string): Batch => ({
   isSetup: false,
 })
 
-it('DeliveryLimit lets sends to a stalled entity type use only half of the byte limit, and still admits sends to other types', () => {
+it('DeliveryLimit lets sends to one stalled entity type use only half of the byte limit', () => {
   const limit = new DeliveryLimit(1e7)
   for (let id = 0; limit.acquire(batch('sink', `${id}`), 0) === 0;) id++
 
@@ -21,7 +21,7 @@ it('DeliveryLimit lets sends to a stalled entity type use only half of the byte 
   expect(['a', 'b'].map((id) => limit.acquire(batch('mail', id), 0))).toEqual([0, 0])
 })
 
-it('DeliveryLimit returns a retry delay of only one second at the byte limit, even if one send to the same entity type has been stalled for two minutes', () => {
+it("DeliveryLimit returns the short one-second retry delay when only one of an entity type's many pending sends is stalled", () => {
   const limit = new DeliveryLimit(1e7)
   limit.acquire(batch('inbox', 'busy'), 0)
   for (let id = 0; limit.acquire(batch('inbox', `${id}`), 120_000) === 0;) id++

@@ -86,7 +86,7 @@ it('EntityData keeps all live rows and eventually erases all deleted rows, under
   )
 })
 
-it('EntityData.erase spares new rows that were created while the old rows in their key range were being read for erasure', () => {
+it('EntityData.erase does not delete new rows that were created in the key range during the erasure', () => {
   const data = new EntityData({ erasing: 'd/' }, memory)
   const garbage = data.garbage!
   data.apply({ rows: new Map(), bytes: 0, streams: new Map() }, () => 'new')

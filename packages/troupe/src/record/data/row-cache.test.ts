@@ -20,7 +20,7 @@ it('RowCache.get returns the latest value of a key or undefined, never a stale v
   )
 })
 
-it("RowCache keeps the rows of a recently used entity, and evicts other entities' rows when the caches exceed their memory share", () => {
+it('RowCache evicts the rows of the least recently used entities when the memory limit for caches is exceeded', () => {
   const memory = new Memory(40_000)
   const used = new RowCache(memory)
   used.set('key', null)

@@ -203,7 +203,7 @@ describe('CallHistory', () => {
     ['send', 'KK-KK', 'KK-KK'],
     ['numberedSend', 'KK-KK', 'KK-KK'],
   ])(
-    "decides from a call's kind and outcome whether to store a deduplication record (kind: %s; decision codes for first attempts: %s; for retries: %s)",
+    'stores a deduplication record depending on call kind and outcome (kind: %s; expected codes on a first attempt: %s; on a retry: %s)',
     (kind, first, retry) => {
       const letter = (run: Run, isRetry: boolean): string => {
         const entity = new Entity()
@@ -225,7 +225,7 @@ describe('CallHistory', () => {
     },
   )
 
-  it("replies to a retry with the first attempt's error, which was kept only in memory, and then requires that error to be stored", () => {
+  it("replies to a retry of a failed call with the first attempt's error, without running the call again", () => {
     const entity = new Entity()
     entity.call(attempt('plain'), () => RUNS[2] as Run)
 
@@ -268,7 +268,7 @@ describe('CallHistory', () => {
     ['heldNested', 'x/pay/1', 2 * MINUTE],
     ['idempotent', 'key:x', DAY],
   ])(
-    'keeps a receipt for a while after the caller releases it, because attempts may still be in flight (call kind: %s)',
+    'delays the expiry of a receipt that the caller has released (call kind: %s)',
     (kind, id, keptMs) => {
       const entity = new Entity()
       const call = attempt(kind)
@@ -280,7 +280,7 @@ describe('CallHistory', () => {
     },
   )
 
-  it("waits until the checkAt time of a call's latest attempt before asking the caller whether the call's receipt is still needed", () => {
+  it("does not ask the caller about a receipt before the checkAt time of the call's latest attempt", () => {
     const entity = new Entity()
     const call = attempt('heldNested')
     const checkedAt = (checkAt: number): Call => ({
@@ -296,7 +296,7 @@ describe('CallHistory', () => {
     expect(entity.sweep()).toEqual(['x/pay/1'])
   })
 
-  it("stores large call results that do not fit in the entity's record in separate rows, and erases those rows when the caller's session expires", () => {
+  it("stores large call results in separate rows until the caller's session expires", () => {
     const entity = new Entity()
     const calls = [1, 2, 3].map((sequence) => callOf({ sequence }))
     const replies = calls.map(({ sequence }) => result(String(sequence).repeat(100_000)))
@@ -314,7 +314,7 @@ describe('CallHistory', () => {
     expect(entity.store.rows.size).toBe(0)
   })
 
-  it('rejects calls while the storage for call results is full, and accepts calls again after old results expire', () => {
+  it('rejects new calls while the storage for call results is full, until old results expire', () => {
     const entity = new Entity()
     Object.assign(entity.capacity, { mayUseRows: false, resultBytesMax: 1 })
     entity.runs(callOf())
@@ -338,7 +338,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
   const request = (id: string, isRetry = false) =>
     callOf({ caller: `node${++requests}`, isRetry, key: clientKey(id, START, isRetry) })
 
-  it('stores only the result that the client has not acknowledged, and rejects a repeat of an acknowledged call with CALL_EXPIRED', () => {
+  it('rejects a repeat of a call that the client has acknowledged with CALL_EXPIRED', () => {
     const entity = new Entity()
     for (let i = 1; i <= 50; i++) expect(entity.runs(request(numberedId(i, i)))).toBe(true)
     entity.failOver()
@@ -393,7 +393,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     ['1,000 different clients', (i: number) => numberedId(1, 1, i)],
     ['one client that acknowledges no results', (i: number) => numberedId(i, 1)],
   ])(
-    "deduplicates 1,000 calls while keeping under 8 KiB of session data in the entity's record (callers: %s)",
+    "deduplicates 1,000 calls with less than 8 KiB of client session data in the entity's record (callers: %s)",
     (_, idOf) => {
       const entity = new Entity()
       const ids = Array.from({ length: 1_000 }, (_each, i) => idOf(i + 1))
@@ -409,7 +409,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     ['rejects the retry if it joined after the last write', false, { code: 'CALL_EXPIRED' }],
     ['returns the stored reply if it was a member at the last write', true, CHANGE.reply],
   ])(
-    'does not rerun a retried call after failover to a node that ignores stored client sessions, as older releases do: that node %s',
+    'does not rerun a retried call after failover to a node that ignores stored client sessions (%s)',
     (_, isMember, reply) => {
       const entity = new Entity()
       entity.runs(request(numberedId(1, 1)))
@@ -643,7 +643,7 @@ function textOf(reply: Reply | undefined): string {
 }
 
 it(
-  "CallHistory applies each call's change only once and never changes a final reply, under random faults",
+  "under random faults, CallHistory applies each call's change at most once",
   { tags: 'long' },
   () => {
     const seen = new Set<string>()

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { IdFilter } from './id-filter.ts'
 
-it('IdFilter has no false negatives and under 0.2% false positives, and uses less than six bytes per id', () => {
+it('IdFilter has no false negatives and under 0.2% false positives for 50,000 ids', () => {
   const filter = new IdFilter()
   const ids = Array.from({ length: 100_000 }, (_, i) => `key:"order-${i}"`)
   const added = ids.splice(0, 50_000)

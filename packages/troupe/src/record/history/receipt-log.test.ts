@@ -40,7 +40,7 @@ it('ReceiptLog finds the latest unexpired receipt of each id, including after re
   })
 })
 
-it('ReceiptLog stays short even if one receipt outlives thousands of others, and keeps each write small', () => {
+it('ReceiptLog stays under 500 stored events even if one receipt outlives 2,000 others', () => {
   const [store, log] = [new FakeStore(), new ReceiptLog([], START)]
   log.add({ id: 'lasting', until: START + 1e9, value: '1' })
   let [longest, largestWrite] = [0, 0]
@@ -57,7 +57,7 @@ it('ReceiptLog stays short even if one receipt outlives thousands of others, and
   expect(new ReceiptLog(store.events, START + 2_000).find('lasting', START + 2_000)).toBeDefined()
 })
 
-it("ReceiptLog keeps an expired receipt that the caller has not released, and rechecks it only after the receipt's checkAt time", () => {
+it("ReceiptLog.sweep does not recheck an unreleased receipt until the receipt's checkAt time has passed", () => {
   const log = new ReceiptLog([], START)
   const receipt = { id: 'r', until: START, value: '1', holder: 'h', checkAt: START + 10 }
   log.add(receipt)

@@ -6,7 +6,7 @@ import type { Receipt } from './receipt.ts'
 
 const IDS = ['a', 'a/1', 'b', 'é\0', '\uD800', '\uD801', '~', 'x'.repeat(2_000)]
 
-it('ReceiptRows returns the latest receipt of a call id even while writes are in flight, and erases the rows of expired receipts', () => {
+it('ReceiptRows returns the latest receipt of a call id, even while writes are in flight', () => {
   forSeeds(8, (dice) => {
     const [store, model, rows] = [
       new FakeStore(),
@@ -49,7 +49,7 @@ it('ReceiptRows returns the latest receipt of a call id even while writes are in
   })
 })
 
-it('ReceiptRows.sweep returns at most 32 receipts to check with their callers, and does not erase them', () => {
+it('ReceiptRows.sweep returns at most 32 receipts for the callers to confirm as still needed', () => {
   const [store, rows] = [new FakeStore(), new ReceiptRows(undefined)]
   const changes: RowChange[] = []
   for (let i = 0; i < 40; i++)
@@ -66,7 +66,7 @@ it('ReceiptRows.sweep returns at most 32 receipts to check with their callers, a
 })
 
 it(
-  'ReceiptRows skips the store lookup only for call ids that have no receipt, even across reloads, partial scans and sweeps',
+  'ReceiptRows skips the store lookup only for call ids that have no receipt',
   { tags: 'long' },
   () => {
     let skipped = 0
@@ -110,7 +110,7 @@ it(
   },
 )
 
-it('ReceiptRows frees its in-memory filter of call ids after most of its receipts have expired', () => {
+it('ReceiptRows frees its in-memory filter of call ids after most receipts have expired', () => {
   const [store, rows, changes] = [new FakeStore(), new ReceiptRows(undefined), [] as RowChange[]]
   for (let i = 0; i < 5_000; i++) rows.put({ id: `r${i}`, until: START + i, value: '1' })
   expect(rows.bytes).toBeGreaterThan(15_000)

@@ -25,7 +25,7 @@ it('Sessions keeps only unacknowledged replies, and find() returns Expired for a
   expect(sessions.bytes).toBe(6)
 })
 
-it('Sessions.stored omits memory-only replies, and includes references to replies in separate rows only if the entity has such rows', () => {
+it('Sessions.stored omits replies that are marked as memory-only', () => {
   const sessions = new Sessions({})
   sessions.add(callOf(), known('1'), START)
   sessions.add(callOf({ sequence: 2 }), known('2', false), START)
@@ -47,7 +47,7 @@ it('Sessions.stored omits memory-only replies, and includes references to replie
   expect(sessions.stored(START, false)).toEqual([['a', 1, START + MINUTE, [[1, '1']]]])
 })
 
-it('Sessions keeps a session until its latest deadline plus the allowed clock skew has passed', () => {
+it("Sessions retains a session until the latest deadline of the session's calls plus the allowed clock skew", () => {
   const sessions = new Sessions({})
   sessions.add(callOf(), known('1'), START)
   sessions.add(callOf({ sequence: 2, deadline: START }), known('2'), START)
@@ -58,7 +58,7 @@ it('Sessions keeps a session until its latest deadline plus the allowed clock sk
   expect(sessions.find(callOf(), END + 1)).toBe('Expired')
 })
 
-it("Sessions.find returns Expired for a retry if the entity's previous node, whose clock was ahead, has dropped the caller's session", () => {
+it('Sessions.find returns Expired for a retry whose session was already dropped by a node with a fast clock', () => {
   const fast = new Sessions({})
   fast.add(callOf(), known('1'), START)
   const next = new Sessions({ sessions: fast.stored(END + 1, false), forgotten: fast.forgotten })

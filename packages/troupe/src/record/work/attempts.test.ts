@@ -23,7 +23,7 @@ it('the retry backoff doubles from 1 second to at most 5 minutes, and jitter sho
   })
 })
 
-it('Attempts postpones a reminder or send after its second crash, for longer after each further crash, and resets after a success', () => {
+it('Attempts postpones a reminder or send for longer after each further node crash during its execution, up to six hours', () => {
   let attempts = fresh()
   const pauses = Array.from(
     { length: 8 },
@@ -46,7 +46,7 @@ it("Attempts does not count an unfinished attempt as a crash when the entity's a
   expect(crashIn(fresh(), 'w', true).mustStore('w', false, false)).toBe(false)
 })
 
-it('Attempts.mustStore is true only for the first overdue attempt if there was no crash, but for every overdue attempt after a crash', () => {
+it('Attempts.mustStore requires a write before each overdue attempt after a crash, but otherwise only before the first', () => {
   const stores = (attempts: Attempts, callId: string): boolean[] => [
     attempts.mustStore(callId, false, true),
     attempts.mustStore(callId, true, true),
@@ -68,7 +68,7 @@ it('Attempts counts a crash only once if the crash guard reports it repeatedly, 
   expect([pauseOf(attempts), pauseOf(next)]).toEqual([250_000, 1_250_000])
 })
 
-it('Attempts remembers the last 64 reminders or sends that were running during a crash, and forgets them after a day', () => {
+it('Attempts remembers the last 64 reminders or sends that were running during a crash', () => {
   let attempts = fresh()
   for (let i = 0; i < 70; i++) attempts = crashIn(attempts, `w${i}`)
   const end = attempts.lastExpiry(START)

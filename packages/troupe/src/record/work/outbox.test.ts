@@ -58,7 +58,7 @@ class Sender {
 
 const FAILED = { reason: 'no', jitter: 0 }
 
-it('Outbox sends each stored message so that a deduplicating target applies it once and in order, under random faults', () => {
+it('under random faults, a deduplicating target applies each stored Outbox message once and in order', () => {
   forSeeds(8, (dice) => {
     const sender = new Sender()
     const targets = new Map(['a', 'b', 'c'].map((id) => [id, [] as number[]]))
@@ -143,7 +143,7 @@ it('Outbox sends each stored message so that a deduplicating target applies it o
   })
 })
 
-it("Outbox stores messages in the entity's record, as release 0.2.0 did, if they are few or the store cannot use rows", () => {
+it("Outbox stores a few messages inside the entity's record, in the format of release 0.2.0", () => {
   const sender = new Sender()
   sender.add('a', 2)
   sender.commit()
@@ -176,7 +176,7 @@ it("Outbox stores messages in the entity's record, as release 0.2.0 did, if they
   ])
 })
 
-it('Outbox retries a failed message in a batch of one after a backoff, without delaying messages to other targets', () => {
+it('Outbox retries a failed message after a backoff, without delaying messages to other targets', () => {
   const sender = new Sender()
   sender.add('a', 3)
   sender.commit()
@@ -190,7 +190,7 @@ it('Outbox retries a failed message in a batch of one after a backoff, without d
   expect(sender.start()).toMatchObject([{ id: 'a', sends: [{ args: '2' }] }])
 })
 
-it("Outbox numbers a backlog of messages under one series id, and releases the series id only after the messages' removal is stored", () => {
+it("Outbox releases the deduplication key of a delivered backlog only after the backlog's removal is stored", () => {
   const sender = new Sender()
   sender.add('a', INLINE_SENDS_MAX + 1)
   sender.commit()
@@ -218,7 +218,7 @@ it('Outbox.ids still lists a delivered message until a later write has stored it
   expect(sender.outbox.ids()).not.toContain('id1')
 })
 
-it('Outbox appends to a large stored backlog without rewriting it, and throws OUTBOX_FULL beyond 10,000 messages', () => {
+it('Outbox appends to a backlog of 9,999 stored messages without rewriting the backlog', () => {
   const sender = new Sender()
   sender.add('a', 9_999)
   sender.commit()
@@ -237,7 +237,7 @@ it('Outbox appends to a large stored backlog without rewriting it, and throws OU
   expect(sender.write().rows).toHaveLength(1)
 })
 
-it('Outbox has at most 128 batches in flight, and when one finishes, sends the next batch to a target that has not been served yet', () => {
+it('Outbox has at most 128 batches in flight', () => {
   const sender = new Sender()
   for (let i = 0; i <= 128; i++) sender.add(`t${i}`, 2)
   sender.commit()

@@ -57,7 +57,7 @@ function runAll(reminders: Reminders, store: FakeStore): string[] {
 }
 
 it(
-  'Reminders orders reminders by due time, then kind (one-off, repeating, retried), then scheduling order, whether stored in the record or in rows',
+  'Reminders orders reminders by due time, then by kind (one-off, repeating, retried), then by scheduling order',
   { tags: 'long' },
   () => {
     const kinds = [{}, {}, {}, { isRepeat: true }, { failures: 1 }] as const
@@ -137,7 +137,7 @@ it('Reminders adds a reminder without reading the stored reminders, unless the c
   expect(runAll(reminders, store).at(-1)).toBe('new')
 })
 
-it('Reminders reads only one page to find the next due reminder that is not a retry, even if 1,000 retries are due earlier', () => {
+it('Reminders finds the next due first-attempt reminder in one page read, even behind 1,000 overdue retries', () => {
   const [store, before] = [new FakeStore(), new Reminders({})]
   for (let i = 0; i < 1_000; i++) set(before, `retry${i}`, 1, { failures: 1 })
   for (let i = 0; i < 1_000; i++) set(before, `k${i}`, 5 + i)
@@ -150,7 +150,7 @@ it('Reminders reads only one page to find the next due reminder that is not a re
   expect(reminders.before(5, true)?.key).toBe('k0')
 })
 
-it('Reminders.before returns the due reminder that must run before a call, but never a reminder that is being retried', () => {
+it('Reminders.before skips retried reminders when it selects the due reminder to run before a call', () => {
   const reminders = new Reminders({})
   const retry = set(reminders, 'retry', 1, { failures: 1 })
   const repeat = set(reminders, 'repeat', 2, { isRepeat: true })

@@ -21,7 +21,7 @@ it.each([
   ['after ten minutes', 10 * MINUTE, [0, 0, 0, 0, 0, 0, 0, 0]],
   ['after an hour', HOUR, [0, 0, 0, 0, 0, 0, 0, 0]],
 ])(
-  'node crashes use up no task attempts, and the longer a task ran before each crash, the sooner it restarts (time of each crash: %s)',
+  'the restart delay of a repeatedly crashing task depends on how soon each attempt crashes (attempts crash %s)',
   (_, livedMs, seconds) => {
     let [task, now] = [TASK, START]
     const pauses = seconds.map(() => {
@@ -65,7 +65,7 @@ it.each([
   ['commits as it runs', 20_000, 16, 10],
   ['commits as it runs, but crashes 40 times', 20_000, 40, 290],
 ])(
-  'the retry delay of a crashing task depends on how long it kept committing progress: the task %s',
+  "a crashing task's retry delay depends on how long the task kept committing progress (the task %s)",
   (_, afterMs, crashes, seconds) => {
     const startedAt = START - 30_000
     let task = TASK
@@ -86,7 +86,7 @@ it("a task's crash count is reset when a deploy interrupts an attempt that has r
   expect(keepsCrashing(interrupted(running, START + 10 * MINUTE))).toBe(false)
 })
 
-it('a task that the crash guard blames for a crash loses one attempt, and is postponed if it has attempts left', () => {
+it('a task loses one attempt when the crash guard blames it for a node crash', () => {
   const blame = { reason: 'ended node a', at: START }
   const moment = { now: START, jitter: 0 }
   const first = blamed(TASK, 2, blame, moment)
@@ -94,7 +94,7 @@ it('a task that the crash guard blames for a crash loses one attempt, and is pos
   expect(blamed(first, 2, blame, moment)).toMatchObject({ spent: 2, dueAt: START })
 })
 
-it('a failed task stores a large error in shortened form, and keeps that error if its failed() handler also throws', () => {
+it('a failed task stores a large error in shortened form', () => {
   const moment = { now: START, jitter: 0 }
   const large = toFailure(new UserError('BIG', 'too big', 'x'.repeat(500_000)))
   const task = failed(failed(TASK, 1, large, moment), 1, toFailure(new Error('bug')), moment)

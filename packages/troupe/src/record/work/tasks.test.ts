@@ -119,7 +119,7 @@ it('Tasks matches a reference model through random starts, cancellations, attemp
   })
 })
 
-it('Tasks renews the task lease during a write only if the lease is about to expire, and keeps the stored aliveAt time after a failover', () => {
+it('Tasks renews the task lease during a write only if the lease is about to expire', () => {
   const [store, tasks] = [new FakeStore(), new Tasks(undefined)]
   tasks.put(begun(taskOf('a', '', 'id', START), 1, 'node', START))
   const wakeAts = [0, 5_000, 12_000].map((ms) => {

@@ -8,7 +8,7 @@ import { frameOf } from '../../client/live-protocol.ts'
 const COUNTS = new Set(['ref', 'version', 'timeout', 'deadline', 'after', 'before', 'last'])
 const STRINGS = new Set(['t', 'type', 'id', 'name', 'as', 'token', 'callId', 'key', 'era'])
 
-it('parseRequest returns either correctly typed fields or an error message of at most 123 characters for each of 10,000 fuzzed frames', () => {
+it('parseRequest returns correctly typed fields or a short error message for each of 10,000 fuzzed frames', () => {
   const [types, reasons] = [new Set<string>(), new Set<string>()]
   forSeeds(10, (dice) => {
     for (let i = 0; i < 1_000; i++) {

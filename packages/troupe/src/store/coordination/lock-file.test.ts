@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { lockFolder } from './lock-file.ts'
 
-it('lockFolder treats paths that differ only in letter case as the same folder only on a case-insensitive file system', async () => {
+it("lockFolder follows the file system's case sensitivity when two paths differ only in letter case", async () => {
   const root = mkdtempSync(join(tmpdir(), 'troupe-lock-'))
   onTestFinished(() => rmSync(root, { recursive: true }))
   onTestFinished(await lockFolder(join(root, 'data'), 'launcher'))

@@ -27,7 +27,7 @@ describe('RecordLease', () => {
     expect([a.check(), await b.acquire()]).toEqual([true, false])
   })
 
-  it('expires for its holder before another owner can acquire it', async () => {
+  it('expires for the current owner before another owner can acquire it', async () => {
     const { time, a, b } = twoOwners()
     await a.acquire()
     time.now = 10_000
