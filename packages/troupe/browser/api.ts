@@ -76,7 +76,6 @@ export function useWrites(type: string, id: string): unknown {
   return writes
 }
 
-/** Formats a timestamp as local time with milliseconds. Includes the date unless it is today. */
 export function timeText(at: number): string {
   const date = new Date(at)
   const local = new Date(at - 60_000 * date.getTimezoneOffset()).toJSON()

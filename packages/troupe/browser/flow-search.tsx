@@ -12,8 +12,8 @@ export interface FoundFlow {
 
 /**
  * Finds a recent timeline entry that matches `search` and caused replicated writes. The entry's flow (its causes and
- * effects) must include all `names`. Prefers a flow that has the names in order, and no other entity of the entry's
- * type.
+ * effects) must include all `names`. Prefers a flow that has the names in order, and that involves no other entity of
+ * the entry's type.
  */
 export function FlowSearch(props: {
   search: string

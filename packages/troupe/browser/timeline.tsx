@@ -17,7 +17,6 @@ export function entityLink(type: string, id: string): string {
   return linkTo({ type, id, effects: 'true' })
 }
 
-/** Renders the timeline page. `search` is the query string after `#timeline?`. */
 export function Timeline({
   search,
   kinds,
@@ -117,7 +116,6 @@ function Select({
   )
 }
 
-/** Lists the timeline entries matching `search`. Also draws the causes and effects of entry `chosen`, if given. */
 export function Entries({
   search,
   chosen,

@@ -1,4 +1,4 @@
-/** A campaign's replicated status, bid, targeting and spend. Only the campaign's entity writes it. */
+/** A campaign's replicated status, bid, targeting and spend. Only the campaign's entity publishes it. */
 export interface CampaignRecord {
   /** Id of the entity: `advertiser|campaign`. */
   readonly campaignId: string
@@ -50,7 +50,8 @@ export function targets(
 }
 
 /**
- * Returns whether `later` supersedes `earlier`. Epochs are compared first, so an older record never undoes a takedown.
+ * Returns whether `later` supersedes `earlier`. Epochs are compared first, so an older record never undoes a pause or
+ * removal.
  */
 export function isNewer(later: CampaignRecord, earlier: CampaignRecord | undefined): boolean {
   if (earlier === undefined) return true

@@ -47,8 +47,8 @@ export class Ledger {
   }
 
   /**
-   * Returns the state to store. If no batch is pending, moves the waiting lines into a new batch, provided that `isDue`
-   * is true or the lines fill a batch. `number` must increase between batches. Store a batch before sending it.
+   * Returns the state to store. If no batch is pending, the waiting lines form a new batch when `isDue` is true or
+   * there are enough to fill one. `number` must increase between batches. Store a batch before sending it.
    */
   state(number: number, isDue: boolean = true): LedgerState {
     if (this.batch === undefined && this.#lines.size >= (isDue ? 1 : BATCH_LINES_MAX)) {

@@ -9,8 +9,8 @@ export interface Candidate {
   readonly campaignId: string
   readonly advertiserId: string
   /**
-   * The campaign's epoch when the auction ran. Pausing or removing a campaign raises its epoch, which invalidates the
-   * candidates even of auctions already under way.
+   * The campaign's epoch when the auction ran. Pausing or removing a campaign raises its epoch, which invalidates its
+   * candidates, including those from auctions still under way.
    */
   readonly campaignEpoch: number
   readonly assetUrl: string
@@ -19,7 +19,7 @@ export interface Candidate {
   readonly height: number
   readonly category: string
   readonly cpmMicros: number
-  /** The lowest price for which this slot sells. */
+  /** The lowest CPM for which this slot sells. */
   readonly floorMicros: number
   /** How well the page fits the category, 0 to 1. Used as the click rate of a creative without impressions. */
   readonly categoryScore: number
@@ -30,7 +30,9 @@ export interface Candidate {
 
 /** A candidate ad as stored in the replicated serving index. */
 export interface ServeView extends Candidate {
-  /** The scenario time at which the ad stops being served, even if it is still in the index. */
+  /**
+   * When the ad stops being served, even if it is still in the index. Uses the ad server's clock, which demos speed up.
+   */
   readonly expiresAtMs: number
   /** Rises when an auction rewrites this index entry, so that a retried removal can skip newer entries. */
   readonly version: number

@@ -21,7 +21,6 @@ import type { Line, Spend } from './budget-protocol.ts'
 export class SpendJournal {
   readonly #data: DistributedData
   readonly #members: JournalMembers
-  /** What this node has written to the in-memory and the durable journal, by lease id. */
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
   /**
@@ -65,8 +64,8 @@ export class SpendJournal {
   }
 
   /**
-   * Replaces this node's journal entries with `spends`. A lease has one holder, so writes never conflict. Leases in
-   * `withLines` always include their spend per creative and site.
+   * Replaces this node's journal entries with `spends`. A lease has one holder, so nodes do not overwrite each other's
+   * spend. Leases in `withLines` always include their spend per creative and site.
    */
   write(
     to: keyof typeof KEYS,
@@ -119,8 +118,9 @@ export class SpendJournal {
     // Keep tombstones while a node runs an older release, which would send them back.
     if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
-    // Dropping tombstones requires a full scan, so repeat it only in the first seconds of each minute. In those
-    // seconds, a slower node may resend tombstones, or the replicator may overwrite the `compareRemovalsSince` cutoff.
+    // Dropping tombstones requires a full scan, so repeat it only in the first seconds of each minute. The repeats are
+    // needed because a slower node may resend tombstones, or the replicator may overwrite the `compareRemovalsSince`
+    // cutoff.
     if (minuteAt === this.#forgotAt && wallMs - minuteAt > REPEAT_MS) return
     this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
@@ -156,8 +156,8 @@ export class SpendJournal {
     // Nodes on release 0.3.0 ignore in-memory totals without spend lines, so omit the lines only once all nodes are
     // upgraded.
     if (to === 'memory') return members.allReadClientSessions
-    // Include spend lines once a write has been unconfirmed for several seconds. A briefer delay is no outage, and
-    // lines add load.
+    // Include spend lines once a write has been unconfirmed for several seconds. The lines add load, so brief delays do
+    // not count.
     if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
     // Omit spend lines only if all nodes are reachable and run release 0.7 or later. Older releases charge a total at
     // once, without its breakdown by creative and site.

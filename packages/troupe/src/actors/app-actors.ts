@@ -25,7 +25,7 @@ const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
   isDefault: true,
 }
-/** The total time for all of a stopping node's actors to finish their messages and pending promises. */
+/** How long a stopping node waits in total for its per-node actors to finish their messages and pending promises. */
 const DRAIN_MS = 5_000
 /** The extra time that each actor gets to empty its mailbox after the shared `DRAIN_MS` wait. */
 const MAILBOX_MS = 1_000
@@ -93,8 +93,8 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
-    // Only descendants are busy. Postpone the `drainedAt` deadline, or a polling child could use up the actors' drain
-    // time.
+    // Only descendants are busy. Postpone `drainedAt`, so that a polling child cannot use up the time meant for the
+    // top-level actors.
     drainedAt += POLL_MS
     return false
   }

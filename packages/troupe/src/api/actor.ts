@@ -11,7 +11,9 @@ export interface ActorOptions {
   readonly singleton?: boolean | undefined
   /** The role that a node needs to run this actor. Default: any node. */
   readonly role?: string | undefined
-  /** The mailbox limit. Further messages are dropped, and their asks fail with MAILBOX_FULL. Default: no limit. */
+  /**
+   * The mailbox limit. Further messages are dropped, and their asks normally fail with MAILBOX_FULL. Default: no limit.
+   */
   readonly mailboxCapacity?: number | undefined
   /**
    * How long a singleton may process its mailbox before moving to another node, in milliseconds. Remaining messages go
@@ -19,8 +21,8 @@ export interface ActorOptions {
    */
   readonly stopTimeoutMs?: number | undefined
   /**
-   * The most messages that each node buffers for a singleton while no instance runs. Default 50,000, usually lowered to
-   * 1,000 after 30 s without an instance.
+   * The most messages that each node buffers for a singleton while no instance runs. Default 50,000. The default
+   * usually drops to 1,000 after 30 s without an instance.
    */
   readonly bufferSize?: number | undefined
 }
@@ -44,9 +46,9 @@ export interface ActorDefinition<in M> {
 }
 
 /**
- * Defines an actor that runs on each node, or once in the cluster. A per-node actor starts between the app's `deps` and
- * `setup`. After a failure the actor restarts: `create` runs again, and the ref and mailbox stay.
- * List it in {@link defineApp}, and reach it with {@link refOf}.
+ * Defines an actor that runs on each node, or once in the cluster. A per-node actor starts after the app's `deps` are
+ * created and before the app's `setup` runs. After a failure the actor restarts: `create` runs again, and the ref and
+ * mailbox stay. List the actor in {@link defineApp}, and reach it with {@link refOf}.
  *
  * @example
  * ```ts

@@ -294,16 +294,16 @@ export interface EntityOptions<
   /** How long an async method or reminder may run. Default 30 s. */
   readonly methodTimeout?: Duration
   /**
-   * Applies when a call with an `idempotencyKey` fails after using `self.call`, and is repeated. `true` returns the
-   * same failure. `false` reruns the method, and nested calls that were already applied return their original results.
-   * Default: `false`; leaving it unset may log a warning.
+   * Decides how a call with an `idempotencyKey` is repeated if it failed after using `self.call`. With `true`, the
+   * repeat gets the same failure. With `false`, the method runs again, and nested calls that were already applied
+   * return their original results. Default: `false`; leaving it unset may log a warning.
    */
   readonly keepsFailures?: boolean
   /**
-   * Whether an overloaded entity rejects an incoming `self.call` whose reply would miss the outer call's timeout. The
-   * calling method then ends without a commit, and the outer call is retried or fails with `OVERLOADED`. Calling
-   * methods that have changed another entity or read `self.callId` are exempt. Default: `false`, with a warning when
-   * nested calls pile up.
+   * Whether an overloaded entity rejects an incoming `self.call` whose reply would arrive after the outer call's
+   * timeout. The calling method then ends without a commit, and the outer call is retried or fails with `OVERLOADED`. A
+   * call is not rejected if the calling method has changed another entity or read `self.callId`. Default: `false`, with
+   * a warning when nested calls pile up.
    */
   readonly shedsNestedCalls?: boolean
 }

@@ -30,8 +30,8 @@ export type SchemaArguments<Schemas, Name> = Name extends keyof Schemas
   : any[]
 
 /**
- * Infers unannotated parameter types from schemas. Any function is accepted, since a schema may be wider than its
- * parameter.
+ * Infers unannotated parameter types from schemas. Accepts any function, since a schema's type may be wider than the
+ * annotated parameter type.
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam First - The type of `self`.

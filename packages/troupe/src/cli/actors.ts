@@ -24,7 +24,6 @@ interface Options extends Connection {
   readonly node?: string
   readonly search?: string
   readonly tag?: string
-  /** The reply timeout of `troupe ask`. */
   readonly timeout?: Duration
 }
 
@@ -60,8 +59,8 @@ export async function inspectAny(
     report = await clientOf(options)
       .request<ActorsReport>(withQuery('actors', { name, id }))
       .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
-    // During a deploy, an entity() type may be known only to other nodes. Rethrow then, because the report lists only
-    // running entities, not stored ones.
+    // During a deploy, an entity() type may be known only to other nodes. In that case rethrow, because the report
+    // omits stored entities that are not running.
     if (report.groups.some(({ kind }) => kind === 'entity')) throw error
   }
   const result = inspected(report, name, id)

@@ -57,7 +57,6 @@ export async function dev(
   }
 }
 
-/** Parses `--role` values such as `worker=2,node-3` into node numbers by role. */
 function holdersOf(texts: readonly string[]): Record<string, number[]> {
   const holders = new Map<string, number[]>()
   for (const text of texts) {

@@ -1,4 +1,4 @@
-/** The `troupe` command. Each subcommand loads only its own code. */
+/** The `troupe` command. Subcommands import their code on demand. */
 import { Argument, Command, InvalidArgumentError, Option } from 'commander'
 import { DELAY_MS_MAX, FAULTS } from '../client/node-reports.ts'
 import { useCompileCache } from '../launcher/compile-cache.ts'
@@ -169,7 +169,7 @@ program
     'leave out a TYPE, TYPE.NAME, NAME or finding code; can be repeated',
     (name: string, names?: readonly string[]) => [...(names ?? []), name],
   )
-  // Mask passwords, because usage errors quote a mistyped flag's value.
+  // Mask passwords in this command's usage errors, which quote a mistyped flag's value.
   .configureOutput({ outputError: (text, write) => write(withoutPasswords(text)) })
   // Usage errors exit with code 2, because code 1 means that the check found problems.
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
@@ -394,8 +394,8 @@ function wholeNumber(min: number, max: number): (text: string) => number {
   }
 }
 
-// TROUPE_STORE_PASSWORD_FILE is meant for the nodes' store URL. Commands other than `start` ignore it if `--store` is a
-// different URL with its own password.
+// TROUPE_STORE_PASSWORD_FILE is meant for the URL in TROUPE_STORE. Commands other than `start` ignore the file if
+// `--store` is a different URL with its own password.
 program.hook('preAction', (_, command) => {
   const { store } = command.opts<{ store?: string }>()
   if (command.name() === 'start' || command.getOptionValueSource('storePasswordFile') !== 'env')

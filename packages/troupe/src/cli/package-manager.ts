@@ -19,8 +19,8 @@ interface Settings {
 }
 
 /**
- * Detects the package manager from the nearest package.json, lock file or pnpm workspace that identifies one, or else
- * from `npm_config_user_agent`.
+ * Detects the package manager from the nearest `packageManager` field, lock file or pnpm workspace file, or else from
+ * `npm_config_user_agent`.
  */
 export function packageManagerOf(folder: string): PackageManager {
   const agent = process.env['npm_config_user_agent'] ?? ''
@@ -28,7 +28,7 @@ export function packageManagerOf(folder: string): PackageManager {
   while (namedIn(root) === undefined && root !== dirname(root)) root = dirname(root)
   const named = namedIn(root)
   if (named === undefined) root = resolve(folder)
-  // Prefer the user agent if it names the same manager, because lock files lack the version.
+  // Prefer the user agent if it names the same manager as the lock file, which lacks the version.
   const [name, major] = (
     named === undefined || agent.startsWith(`${named}/`) ? agent : named
   ).split(/[@/.]/)

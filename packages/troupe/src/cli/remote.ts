@@ -179,7 +179,7 @@ export async function status(options: Options): Promise<void> {
       ],
     ),
   ])
-  // Warn on stderr, because scripts parse the tables.
+  // Print outage warnings on stderr, because scripts parse the tables.
   for (const warning of outageWarnings(nodes)) console.error(`\n${printable(warning)}`)
   for (const warning of roleWarnings(nodes)) console.log(`\n${printable(warning)}`)
   for (const [title, entities] of [

@@ -31,8 +31,8 @@ export interface Backend {
   /** Like `sleep`, but fast for long durations. */
   skip(ms: number): Promise<void>
   /**
-   * Advances time by about `ms` or less. May stop once `isDone` returns true, and may skip the first `idleMs`, in which
-   * no work is due.
+   * Advances time by at most about `ms`. May stop early once `isDone` returns true. May skip the first `idleMs`,
+   * because no work is due during that time.
    */
   wait(ms: number, idleMs: number, isDone: () => boolean): Promise<void>
   /** How long `settled` waits for work that makes no progress. */
@@ -91,7 +91,6 @@ export function machineNamed({ machines }: Backend, node: string | Pick<Machine,
   throw new TroupeError('INVALID_SETTING', `there is no node ${name}; the nodes are ${all}`)
 }
 
-/** Returns the nodes' names, or throws INVALID_SETTING. `method` is the API name for messages. */
 export function namesOf(
   backend: Backend,
   nodes: readonly (string | Pick<Machine, 'name'>)[],

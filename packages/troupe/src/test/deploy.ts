@@ -72,8 +72,8 @@ export class Deploys {
   }
 
   /**
-   * Returns whether some release's initial state lacks `field`. If all releases have the field, stored data may lack it
-   * by design, as with a union type.
+   * Returns whether some release's initial state lacks `field`. If every release has the field, then stored data
+   * without it may be intentional, as with a union type.
    */
   #isNewField({
     entity = '',

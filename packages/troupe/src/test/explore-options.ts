@@ -15,9 +15,9 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
   /** The faults to try. Default `['lose', 'delay', 'crash']`. */
   readonly faults?: readonly ExploredFault[]
   /**
-   * Selects the messages that get faults, as for `intercept`. By default, `crash` applies to every message. `lose`,
-   * `delay` and `duplicate` apply to messages between actors that could cross the network. To narrow this default, pass
-   * a predicate that checks `isDefault`.
+   * Selects the messages that get faults, as for `intercept`. By default, `crash` applies to every message that an
+   * actor receives. `lose`, `delay` and `duplicate` apply to those actor-to-actor messages that could cross the
+   * network. To narrow this default, pass a predicate that checks `isDefault`.
    */
   readonly messages?:
     | MessageFilter
@@ -28,8 +28,8 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
   /** Repeats only the run with this id, such as `lose-3`, which a failure prints. */
   readonly only?: string | undefined
   /**
-   * The maximum number of runs, excluding random runs. `exploreApp` rejects if trying each single fault needs more
-   * runs. Default 500.
+   * The maximum number of runs, excluding the fault-free run and random runs. `exploreApp` rejects if trying each
+   * single fault needs more runs. Default 500.
    */
   readonly runsMax?: number
 }

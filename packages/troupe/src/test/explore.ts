@@ -27,7 +27,6 @@ import { searchProgress } from './search-progress.ts'
 import { TestRecord } from './test-record.ts'
 import type { TestHarness } from './types.ts'
 
-/** The faults of one run, in injection order. */
 type Run = readonly PlannedFault[]
 
 interface Outcome {
@@ -84,7 +83,7 @@ class Search {
     this.#runsMax = options.runsMax ?? 500
   }
 
-  /** Runs the scenario without a fault. Returns the single faults, in the order of their runs. */
+  /** Runs the scenario without a fault. Returns the possible single faults, in the order to try them. */
   async plan(): Promise<readonly PlannedFault[]> {
     const { error, later } = await this.#run([], true)
     if (error !== undefined) throw error
@@ -173,8 +172,8 @@ class Search {
   }
 
   /**
-   * Executes `runs`, repeating each `overtake` with more overtaking messages. Returns the number of runs left over at
-   * `runsMax`.
+   * Executes `runs`, and repeats each `overtake` run with more messages overtaking. Returns how many runs were left out
+   * because of `runsMax`.
    */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()
@@ -313,8 +312,8 @@ function failed(head: string, failure: RunResult['failure'], id?: string): Error
 }
 
 /**
- * The order in which fault kinds are tried (default 0). Faults that reorder messages come first, so that a race is not
- * reported as a delay.
+ * The rank of each fault kind (default 0); lower ranks are tried first. Faults that reorder messages come first, so
+ * that a race is not reported as a delay.
  */
 const PHASES: Partial<Record<AnyExploredFault, number>> = {
   overtake: -2,

@@ -61,7 +61,6 @@ export type SocketRequest = Parameters<DelayRequest>[0] & Pick<DepCall, 'note'>
 
 export interface RunResult {
   readonly tookMs: number
-  /** The scenario's error, and a report of the failed actors and last messages. */
   readonly failure?: { readonly cause: unknown; readonly text: string }
 }
 
@@ -188,8 +187,8 @@ export async function runScenario(
 }
 
 /**
- * Allocates shards like `leastShards`, but prefers a different node for each entity type. The rotation starts at the
- * second node, because the first hosts singletons.
+ * Allocates shards like `leastShards`, but prefers a different node for each entity type. Starts with the second node,
+ * because the singletons run on the first node.
  */
 function spreadTypes(): AllocationStrategy {
   const types: string[] = []
@@ -236,7 +235,7 @@ async function crashAndRestart(
   await waitFor(backend, isBack, REJOIN_MS)
 }
 
-/** The longest random delay. Longer delays add up along a chain of actors and fail correct apps. */
+/** The longest random delay. Longer delays would add up along a chain of actors, and make correct apps fail. */
 export const HOLD_MS_MAX = 50
 /**
  * How long virtual time waits for a database request before assuming that a lock blocks it. Short, because random

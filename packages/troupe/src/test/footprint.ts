@@ -22,7 +22,7 @@ type Add = (name: string, amount?: number) => void
 export class Footprint {
   /** The ids of all loaded or written records, tracked because the store cannot list stateless records. */
   readonly #ids = new Set<string>()
-  /** The ids of records that a load has claimed. A claimed record is stored even if it has no data. */
+  /** The ids of records in which a load has stored a fencing epoch. Such a record exists even without data. */
   readonly #claimed = new Set<string>()
   #store: PersistenceStore | undefined
 

@@ -96,7 +96,6 @@ function liveNodes(heap: HeapSnapshot): readonly number[] {
   return nodes
 }
 
-/** Returns the scopes that the app's functions close over, with their file names. */
 function appScopes(heap: HeapSnapshot, nodes: readonly number[]): ReadonlyMap<number, string> {
   const scopes = new Map<number, string>()
   for (const node of nodes) {
@@ -201,5 +200,5 @@ const ITEMS = /^(table|elements|buffer)$/
 /** Matches V8's internal references to structures that objects share. */
 const SHARED = /^(prototype|map|previous|extension|scope_info)$|WeakMap/
 const COLLECTION = /^(Map|Set|Array)$/
-/** An object with more references than this is measured as a whole, not field by field. */
+/** A plain object with more references than this is measured as a whole, not field by field. */
 const FIELDS_MAX = 16

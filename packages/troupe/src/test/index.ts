@@ -241,9 +241,10 @@ export async function simulateApp<E, Deps, const Strict = never>(
  * node crashes. `faults: 'all'` adds races, stale replicas and crashes around store writes. `depth: 2` adds fault
  * pairs, and `randomRuns` adds races on dependencies.
  *
- * Resolves with the number of runs with a fault and, if `depth` is set, the number of `untried` pairs. Rejects at the
- * first failing run, with its `id` on the error. Assert only what must hold even when a request fails. The scenario
- * gets the same {@link Harness} as from {@link testApp}. For long workloads, use {@link simulateApp}.
+ * Resolves with the number of runs with faults or random delays. If `depth` is set, `untried` counts the pairs left
+ * out. Rejects at the first failing run, with its `id` on the error. Assert only what must hold even when a request
+ * fails. The scenario gets the same {@link Harness} as from {@link testApp}. For long workloads, use
+ * {@link simulateApp}.
  *
  * @example
  * ```ts
@@ -283,9 +284,9 @@ export async function exploreApp<E, Deps, const Strict = never>(
 }
 
 /**
- * Repeats `round` over simulated days, and rejects if the resource use of the nodes or the store keeps growing. A round
- * must not add live data overall. `arbiter` defaults to true. Resolves with the measurements of a day after the
- * warm-up.
+ * Repeats `round` over simulated days, and rejects if the resource use of the nodes or the store keeps growing. Data
+ * that a round adds must be removed or expire. `arbiter` normally defaults to true. Resolves with one day's
+ * measurements, taken after the warm-up.
  *
  * @example
  * ```ts

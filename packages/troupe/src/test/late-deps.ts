@@ -42,7 +42,7 @@ export class LateDeps {
   /** Pairs of dependency names: the factory of `user` accessed the database client `driver` without a proxy. */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
   /**
-   * The dependencies that have an async factory. Such a factory may use a database client only to load initial data.
+   * The dependencies that have an async factory. Such a factory might use a database client just to load initial data.
    */
   readonly #loaded = new Set<string>()
   /** The query builders and clients that are inside a transaction. */

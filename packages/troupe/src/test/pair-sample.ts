@@ -2,8 +2,8 @@ import { KeyedRandom } from '@troupe/testkit'
 import type { PlannedFault } from './planned-faults.ts'
 
 /**
- * A weighted sample of fault pairs, in bounded memory. It favors pairs whose second fault hits the first fault's
- * actors, or a message that the first fault caused, such as a retry.
+ * A weighted sample of fault pairs, in bounded memory. A pair is favored if both faults involve the same actor, or if
+ * the second fault hits a message that the first fault caused, such as a retry.
  */
 export class PairSample {
   count = 0

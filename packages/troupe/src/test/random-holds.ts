@@ -48,7 +48,6 @@ export class RandomHolds {
       : { fault: 'overtake', hasReply: false, passes: Infinity, holdMs }
   }
 
-  /** Records a dependency call, and returns its promise, possibly delayed. */
   call({ path, args, result, node, note, stalled }: DepCall, spots: BlindSpots): Promise<unknown> {
     const caller = `${node.tracer?.sender?.name ?? 'the app'} on ${node.name}`
     const text = callText(path, args)

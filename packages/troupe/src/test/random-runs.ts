@@ -15,7 +15,7 @@ type Play = (
   plan: Pick<RunPlan, 'choose' | 'onCall' | 'onMissed' | 'onRequest' | 'skipsIdleTime'>,
 ) => Promise<RunResult>
 
-/** Executes one random run. If it fails, shrinks it to the delays that cause the failure. */
+/** Executes one random run. If the run fails, finds the delays that cause the failure. */
 export async function randomRun(
   firstSeed: number,
   number: number,

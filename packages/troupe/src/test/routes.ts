@@ -22,7 +22,6 @@ interface Outgoing {
 
 export class Routes {
   readonly #backend: Backend
-  /** Each node's HTTP server, created on its first request. */
   readonly #servers = new WeakMap<RunningNode, Promise<Server>>()
 
   constructor(backend: Backend) {

@@ -25,7 +25,6 @@ export class Settler {
     if (stuck !== undefined) throw new TestKitError('EXPECTATION_FAILED', stuck)
   }
 
-  /** Waits until no work is left. Resolves with a report if work is stuck. */
   async #wait(): Promise<string | undefined> {
     const backend = this.#backend
     const { store } = backend

@@ -193,7 +193,7 @@ export class SteadyCheck {
   }
 }
 
-/** Returns the days until the latest timer fires, ignoring those beyond `TIMER_DAYS_MAX`. */
+/** Returns the days until the last pending timer fires, ignoring timers beyond `TIMER_DAYS_MAX`. */
 function longestTimerDays(nodes: readonly RunningNode[]): number {
   let longest = 0
   for (const { system } of nodes)
@@ -228,7 +228,10 @@ const DAY_MS = 86_400_000
  * the maximum.
  */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
-/** The maximum days compared after deploys stop, plus `warmUpDays`. Lets data that is kept for a month level off. */
+/**
+ * Once deploys stop, at most this many days plus `warmUpDays` are compared, so that data kept for a month can level
+ * off.
+ */
 const UNDEPLOYED_DAYS_MAX = 33
 /**
  * The range of timer durations, in days, worth waiting for. Shorter timers fire during the comparison; longer ones
@@ -236,8 +239,8 @@ const UNDEPLOYED_DAYS_MAX = 33
  */
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
 /**
- * How many periods of the longest timer to wait for cleanup. Idle passivation takes up to five periods, and a period
- * may be underestimated by a day.
+ * How many times to wait out the longest timer for cleanup. Idle passivation takes up to five timer periods, and a
+ * period may be underestimated by a day.
  */
 const TIMER_PERIODS = 6
 /** The smallest daily byte growth that counts. Less may just be numbers gaining digits. */

@@ -43,7 +43,7 @@ export class TestRecord implements TimelineSink {
   #expectsFaultErrors = false
   /** When a fault last began or ended, or a node stopped. */
   #disturbedAt = -Infinity
-  /** Whether the test has caused a fault. Deploys do not count. */
+  /** Whether a fault was injected or a node has stopped. Deploys do not count. */
   #hasFaults = false
   #hasDeployed = false
   #isClosed = false

@@ -33,7 +33,7 @@ export class TestStore {
   writes = 0
   failingShare = 0
   /**
-   * If set, half of the failing store calls await this function before they fail. Its promise must settle even if the
+   * If set, some of the failing store calls await this function before they fail. Its promise must settle even if the
    * calling node crashes.
    */
   stall: (() => Promise<void>) | undefined
@@ -194,7 +194,6 @@ export class TestStore {
     })
   }
 
-  /** Runs `act` once `node` is not cut off, unless the request times out or the node crashes. */
   #pastCuts<T>(node: string, travel: () => Promise<void>, act: () => Promise<T>): Promise<T> {
     for (const { nodes, waiting } of this.#cuts) {
       if (!nodes.includes(node)) continue
@@ -244,8 +243,8 @@ export class TestStore {
   }
 
   /**
-   * If `stall` is set, there is a 50% chance that this awaits `stall` and then runs `act`. In all other cases, it
-   * returns undefined without running `act`.
+   * If `stall` is set, then with a 50% chance awaits `stall` and runs `act`. In all other cases, returns undefined
+   * without running `act`.
    */
   #stalling(act: () => Promise<unknown>): Promise<unknown> | undefined {
     if (this.stall === undefined || this.#random.below(2) === 0) return undefined

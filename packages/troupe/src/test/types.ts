@@ -235,8 +235,8 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   /** Returns the recent calls, sends, reminders and tasks, oldest first, optionally for one type or entity. */
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
   /**
-   * The errors thrown by reminders, sends and tasks, except `UserError`s and some errors that injected faults explain.
-   * `strict` can add other errors. Remove the errors that the test expects.
+   * The errors thrown by reminders, sends and tasks. Omits `UserError`s, transient errors such as CALL_TIMED_OUT, and
+   * some errors that injected faults explain. `strict` can add other errors. Remove the errors that the test expects.
    */
   readonly errors: Error[]
 }
@@ -332,8 +332,8 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
    */
   always(name: string, check: () => unknown): void
   /**
-   * Evaluates `condition` at the same moments as `always`. If the condition is never true, `stop` rejects, or
-   * `exploreApp` or `simulateApp` rejects after its last run.
+   * Evaluates `condition` at the same moments as `always`. If the condition is never true, `stop` rejects. `exploreApp`
+   * and `simulateApp` instead reject if it was true in none of their runs.
    */
   sometimes(name: string, condition: () => unknown): void
 }
@@ -343,9 +343,9 @@ export interface Harness<E = unknown, Deps = unknown> extends ClusterHarness<E, 
   /** Store faults. */
   readonly store: ClusterHarness['store'] & {
     /**
-     * Delays each store request until `heal` is called, which also releases waiting requests. A request times out after
-     * 10 s. With `arbiter: true`, node lease renewals are delayed too, so a delay of several seconds pauses sharded
-     * actors.
+     * Delays each store request by `duration`. `heal` ends this fault, and releases the waiting requests. A request
+     * times out after 10 s. With `arbiter: true`, node lease renewals are delayed too, so a delay of several seconds
+     * pauses sharded actors.
      *
      * @example
      * ```ts

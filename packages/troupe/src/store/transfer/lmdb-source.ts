@@ -54,8 +54,8 @@ export class FolderSource implements Source {
     for (let round = 0; round < 2; round++) await emitAll(this.#newKeys())
     if (hasState) {
       const gate = (this.#gate = openGate(this.place))
-      // Opening a reader fails if a node in another container has this process id. Check before taking the gate lock,
-      // which would stall that node's commits.
+      // Opening a reader fails if a node in another container has the same process id. Test for that before taking the
+      // gate lock, because the lock would stall that node's commits.
       firstLmdbRead(() => gate.useReadTransaction()).done()
       const last = gate.transactionSync(() => {
         this.#snapshot = this.#pin(path)

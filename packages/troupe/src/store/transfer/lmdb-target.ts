@@ -26,7 +26,7 @@ type Tables = ReturnType<typeof openTables>
 
 /**
  * Imports into a folder, in many commits. Meanwhile, placeholder values in the app name record and the state file's
- * format record stop programs from opening the store. Each commit checks that no later import has taken over.
+ * format record stop programs from opening the store. Each commit of data checks that no later import has taken over.
  */
 export class FolderTarget implements Target {
   readonly place: string
@@ -120,8 +120,8 @@ export class FolderTarget implements Target {
       const identity = meta.get('format')?.identity as string
       meta.putSync('format', { version: BASE_VERSION, identity })
       if (!this.#hasIndexes) return
-      // Write `extended-format` and the index mark now, or the first node's format upgrade would invalidate the
-      // imported indexes.
+      // Write `extended-format`, and record that this commit maintained the indexes. Without both, the first node's
+      // format upgrade would invalidate the imported indexes.
       meta.putSync('extended-format', { version: VERSION })
       openTables(root).marks.putSync('commit', root.getWriteTxnId())
     })
@@ -223,7 +223,6 @@ export class FolderTarget implements Target {
   }
 }
 
-/** Makes one commit's changes. Files added to `opened` are closed afterward. */
 type Change<T> = (root: RootDatabase, meta: Database<Mark, string>, opened: RootDatabase[]) => T
 
 function putEntity(tables: Tables, entity: Entity): void {

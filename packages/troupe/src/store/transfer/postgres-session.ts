@@ -100,7 +100,6 @@ export class PostgresSession {
     })
   }
 
-  /** Disconnects, rolling back uncommitted work. */
   async close(): Promise<void> {
     this.#client?.release(true)
     await this.#database.close()

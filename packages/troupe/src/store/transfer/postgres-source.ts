@@ -22,7 +22,6 @@ export class PostgresSource implements Source {
     const copy = async (table: string, select: string, itemOf: (fields: Fields) => Item) => {
       if (tables.has(table)) await session.copyOut(select, (fields) => emit(itemOf(fields)))
     }
-    /** Substitutes null for columns that older schemas lack. */
     const column = (table: string, name: string): string =>
       tables.get(table)?.includes(name) === true ? name : 'null'
 

@@ -25,8 +25,8 @@ export async function sourceOf(store: string): Promise<Source> {
 }
 
 /**
- * Exports the store to `out`, or rejects with EXPORT_FAILED. Aborting `signal` synchronously removes the incomplete
- * file.
+ * Exports the store to `out`, or rejects with EXPORT_FAILED. When `signal` aborts, the incomplete file is removed
+ * synchronously.
  */
 export async function exportStore(
   store: string,
@@ -110,7 +110,6 @@ function checkIsPath(path: string, code: 'EXPORT_FAILED' | 'IMPORT_FAILED'): voi
   throw new TroupeError(code, message)
 }
 
-/** Decodes `file`, passing its items to `take` in batches. Throws if `target` cannot store an item. */
 async function read(
   file: InputFile,
   target: Target,
