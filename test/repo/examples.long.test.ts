@@ -47,7 +47,7 @@ describe('the code examples in the README and docs', () => {
   }, 60_000)
 
   it.concurrent.each(programs)(
-    'print their documented output, apart from blank lines and JSON log lines (program: $name)',
+    'print their documented output (program: $name)',
     async ({ name, prints }) => {
       const { stdout, stderr, status } = await run(join(builtFolder, `${name}.js`), prints)
 

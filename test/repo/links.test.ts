@@ -45,7 +45,7 @@ describe('the documentation pages', () => {
     }
   })
 
-  it('still include the pages in RELEASED_LINKS, which error messages and tooltips of past releases link to', () => {
+  it('include the pages that error messages and tooltips of past releases link to (RELEASED_LINKS)', () => {
     expect(RELEASED_LINKS.filter((target) => isBroken(target, 'README.md'))).toEqual([])
   })
 

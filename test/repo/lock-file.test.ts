@@ -49,7 +49,7 @@ describe('package-lock.json', () => {
     expect(tooNew.map(([at]) => at)).toEqual([])
   })
 
-  it("fix-lock.mjs --check fails if another platform's binary package is missing, and passes once fix-lock.mjs has added it", () => {
+  it('fix-lock.mjs detects and adds a missing binary package of another platform', () => {
     const { packages } = lock()
     const foreign = Object.keys(packages).find((at) => at.includes('@turbo/darwin'))
     expect(foreign).toBeDefined()
@@ -66,7 +66,7 @@ describe('package-lock.json', () => {
     expect(fix(['--check', file]).status).toBe(0)
   })
 
-  it('fix-lock.mjs --check fails if the lock file has a registry URL, and passes once fix-lock.mjs has removed it', () => {
+  it('fix-lock.mjs detects and removes a registry URL', () => {
     const changed = lock()
     const ws = changed.packages['node_modules/ws']
     expect(ws).toBeDefined()

@@ -38,7 +38,7 @@ describe('docs/reference/settings.md', () => {
       return { folder, types, rows: new Map(rowsOf(text).map(([name, value]) => [name, value])) }
     })
 
-  it("covers each *Options or *Settings type that a package's index.ts files name, except under spi/", () => {
+  it("covers the *Options and *Settings types that the packages' public index.ts files name", () => {
     const covered = new Set(tables.flatMap(({ types }) => types))
     const exported = sources
       .filter(({ path }) => path.endsWith('/index.ts') && !path.includes('/spi/'))
@@ -95,7 +95,7 @@ it.each([
   [String.raw`'This node\'s "open" links.'`, `This node's "open" links.`],
   ["`This node's links.`", "This node's links."],
 ])(
-  "the check of docs/reference/metrics.md extracts a metric's help text from any kind of string literal: %s",
+  "the check of docs/reference/metrics.md extracts a metric's help text from the string literal %s",
   (literal, help) => {
     expect(metricsIn(`['links', ${literal}, read]`)).toEqual([['links', help]])
   },

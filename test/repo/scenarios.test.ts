@@ -34,7 +34,7 @@ describe.each([
     expect(rows.length).toBeGreaterThan(scenarios)
   })
 
-  it("cites only bug report numbers (and, in membership.md, spec names) that the row's test files also cite", () => {
+  it('cites only bug reports that the test files of the same row also cite', () => {
     for (const { scenario, tests } of rows) {
       const texts = [...tests.matchAll(/`([^`]+\.test\.ts)`/g)].map(([, test = '']) =>
         readFileSync(join(root, test), 'utf8'),

@@ -46,7 +46,7 @@ it('set-version changes no file when it is given the current version', () => {
 })
 
 it.each(['987.0.1', '987.10.0-dev'])(
-  'set-version writes %s to the workspace manifests, the lock file and the install docs, and changes nothing else in those files',
+  'set-version %s changes only the version in the manifests, the lock file and the install docs',
   (next) => {
     const { texts } = setVersion(next)
 

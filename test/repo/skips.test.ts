@@ -10,14 +10,14 @@ it.each([
   ['meets all requirements', true, [NAMESPACES, POSTGRES]],
   ['lacks a feature that cannot be installed', false, [POSTGRES]],
 ])(
-  'CI accepts a skipped test only if the test needs a feature that cannot be installed, such as user namespaces (case: the host %s)',
+  'CI excuses a skipped test only if the host lacks an uninstallable feature that the test needs (the host %s)',
   (_, isMet, expected) => {
     const needs = NEEDS.map((need: object) => ({ ...need, isMet: () => isMet }))
     expect(unexcused([NAMESPACES, POSTGRES], needs)).toEqual(expected)
   },
 )
 
-it('each pattern for an excusable skip names a test file and a title in it', () => {
+it('each skip pattern in scripts/lib/skips.mjs matches an existing test file and text in that file', () => {
   const files = sourcesIn(['packages', 'test'])
   const patterns: RegExp[] = NEEDS.flatMap(({ tests }: { tests: RegExp[] }) => tests)
   const stale = patterns.filter(({ source }) => {

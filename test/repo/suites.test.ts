@@ -25,7 +25,7 @@ it.each([
   },
 )
 
-it('no test helper file uses the "long" tag or imports sized.ts, because suite selection reads only test files', () => {
+it('no test helper file uses the "long" tag or imports sized.ts', () => {
   const helpers = sourcesIn(['packages', 'apps', 'test']).filter(
     ({ path }) => !/\.test\.ts$|^test\/repo\/(sized|suites)\.ts$/.test(path),
   )

@@ -12,7 +12,7 @@ describe('the repository', () => {
     expect(violations(files)).toEqual([])
   })
 
-  it('has only four TypeScript files under test/ that construct a PostgreSQL Pool: the shared pool helper and three sample apps', () => {
+  it('constructs a PostgreSQL Pool under test/ only in the shared pool helper and three sample apps', () => {
     const creators = files.filter(
       ({ path, text }) => path.startsWith('test/') && /new (pg\.)?Pool\(/.test(text),
     )

@@ -4,7 +4,7 @@ import { SeededRandom } from '../../apps/ad-server/src/serving/sampling/random.t
 import { builtInDrive } from '../../apps/ad-server/src/demo/scenario/built-in.ts'
 import { startAds } from '../apps/ad-server-app.ts'
 
-it('over a simulated day with crashes, each campaign is charged for its ads, spends over 95% of its budget and still has some at 23:00', async () => {
+it('over a simulated day with crashes, each campaign spends over 95% of its budget without exhausting it before 23:00', async () => {
   const [speed, rate] = [240, 100]
   const { scenario, traffic } = builtInDrive({ slotsPerDay: rate * 3 * (86_400 / speed) })
   const { admin, cluster, node, wait } = await startAds(scenario, {

@@ -140,7 +140,7 @@ function traffic(run: Run, node: Node, from: string): () => Promise<unknown> {
   return () => ((isOn = false), loops)
 }
 
-it('actors handle each message once and in order despite exceptions, slow resources and deploys, unless a resource keeps failing to open', async () => {
+it('actors handle each message once and in order despite exceptions, slow resource setup and deploys, unless the setup keeps failing', async () => {
   await simulateBoth(app, { name: 'app messages', nodes: 3, seeds: seeds(300, 4) }, async (t) => {
     const r = (run = new Run(t))
     try {

@@ -101,7 +101,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true })
 })
 
-describe("the ad server's main port and its serving thread's port", () => {
+describe("the ad server's main port and --serve-port", () => {
   it.each([
     ['GET', '/v1/serve', 400],
     ['GET', `${SERVE}&slot=top`, 400],
@@ -133,7 +133,7 @@ describe("the ad server's main port and its serving thread's port", () => {
     ['main', 'serving'],
     ['serving', 'main'],
   ] as const)(
-    'count an impression once if its beacon is sent to the %s port and again to the %s port',
+    'count an impression once if its beacon is sent to both ports (first: %s, second: %s)',
     async (first, second) => {
       const before = await admin('/stats')
       const { ads, headers } = await get(first, `${SERVE}&slot=none`)
@@ -172,7 +172,7 @@ describe("the ad server's serving thread", () => {
     },
   )
 
-  it("serves no more ads of a campaign once the campaign's pause is confirmed, even under load", async () => {
+  it("stops serving a campaign's ads as soon as the campaign's pause is confirmed", async () => {
     let confirmedAt = 0
     const { replies, failures } = await underLoad(async (seen) => {
       await vi.waitFor(() => expect(seen.length).toBeGreaterThan(50), WAIT)
@@ -207,7 +207,7 @@ describe("the ad server's serving thread", () => {
     expect(paid.get('adv|tight') ?? 0).toBeLessThanOrEqual(TIGHT_MICROS)
   })
 
-  it('restarts on the same port after it is killed, and the total charged covers the prices of the served ads', async () => {
+  it('restarts on the same port after it is killed, and no served ad goes uncharged', async () => {
     const { failures } = await underLoad(async (seen) => {
       await vi.waitFor(() => expect(seen.length).toBeGreaterThan(20), WAIT)
       node.process.kill('SIGUSR2')
@@ -240,7 +240,7 @@ describe("the ad server's serving thread", () => {
     await vi.waitFor(async () => expect((await get('serving', SERVE)).ads).toHaveLength(1), WAIT)
   })
 
-  it('starts without the NODE_OPTIONS preload module if that module tries to open a port that the main thread already holds', async () => {
+  it('starts without NODE_OPTIONS preload modules if one of them fails because its port is in use', async () => {
     const agent = join(folder, 'agent.mjs')
     writeFileSync(
       agent,
@@ -259,7 +259,7 @@ describe("the ad server's serving thread", () => {
     expect((await fetch(`http://127.0.0.1:${port}/healthz`)).status).toBe(200)
   })
 
-  it('makes the node exit with code 1 if --serve-port is in use or invalid', async () => {
+  it('if --serve-port is in use or invalid, the node exits with code 1', async () => {
     const holder = createServer().listen(0, '127.0.0.1')
     onTestFinished(() => void holder.close())
     await once(holder, 'listening')

@@ -116,7 +116,7 @@ describe('HttpLoad', () => {
     expect(figures.httpErrors).toEqual({ 'no node replied': figures.requests })
   })
 
-  it('counts status 500 and unreadable responses as errors, and counts 204 responses by their no-ad reason', async () => {
+  it('counts status 500 and unreadable bodies as errors, but not status 204', async () => {
     let turn = 0
     const answers = [
       'HTTP/1.1 500 Oh\r\nContent-Length: 0\r\n\r\n',

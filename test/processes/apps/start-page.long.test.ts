@@ -255,7 +255,7 @@ it.skipIf(!chromiumPath)(
   },
 )
 
-it('the demo stops its nodes gracefully on SIGINT, and prints no escape codes without a terminal', async () => {
+it('the demo stops its nodes gracefully and exits with code 0 on SIGINT', async () => {
   const nodes = descendantsOf(command.process.pid ?? 0)
   command.process.kill('SIGINT')
   const { code, stdout } = await command.ended

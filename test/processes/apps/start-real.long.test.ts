@@ -28,7 +28,7 @@ describe('npm start', () => {
     first = await startBuilt([...args, folder]).report()
   }, 120_000)
 
-  it('serves ads from three nodes, and the nodes hold the same replicated data when the run ends', () => {
+  it('serves ads with three nodes, whose replicated data agrees at the end of the run', () => {
     expect(first.ended.code).toBe(0)
     expect(first).toMatchObject({ nodes: 3, nodesUp: 3, httpErrors: 0, replicasAgree: true })
     const figures = first as unknown as Readonly<Record<string, number>>

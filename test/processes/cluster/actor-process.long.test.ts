@@ -51,7 +51,7 @@ describe('a process with an actor system', () => {
     expect(output).toBe('answer\n')
   })
 
-  it("stays alive until an actor's timer fires, and runs shutdown tasks before whenTerminated resolves", async () => {
+  it("stays alive until an actor's timer fires", async () => {
     const output = await run(`
       import { ActorSystem, Behaviors } from '@troupe/actor'
       const startedAt = performance.now()
@@ -146,7 +146,7 @@ describe('a process with an actor system', () => {
     await expect(failure).rejects.toMatchObject({ code: 1, stderr: '' })
   })
 
-  it('exits with code 1 when the root actor fails, even if a timer is still running, and logs the handles that are still open', async () => {
+  it('exits with code 1 after a root actor failure, even though a setInterval timer is still active', async () => {
     const failure = run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.receive(() => { throw new Error('as planned') }), 'sys')

@@ -37,7 +37,7 @@ function refusals({ logs }: RealNode): readonly unknown[] {
 }
 
 describe('the cluster secret', () => {
-  it('can be rotated in a running cluster: nodes that list both the old and the new secret accept peers with either secret', async () => {
+  it('can be rotated in a running cluster by temporarily listing both the old and the new secret', async () => {
     await using a = await first({ secret: [OLD, NEW] })
     const seeds = [`127.0.0.1:${a.port}`]
     await using b = await startNode({ seeds, secret: OLD })
@@ -52,7 +52,7 @@ describe('the cluster secret', () => {
     expect([...refusals(a), ...refusals(c)]).toEqual([])
   })
 
-  it('prevents a node from joining if that node has only the old secret and the cluster has only the new one', async () => {
+  it('a node that has only the old secret cannot join a cluster that has only the new secret', async () => {
     await using a = await first({ secret: NEW })
     await using thief = await startNode({ seeds: [`127.0.0.1:${a.port}`], secret: OLD })
 
@@ -114,7 +114,7 @@ describe('a node with a cluster secret', () => {
 describe('a node with a cluster secret that receives notice of its own removal', () => {
   const REMOVED = 'this incarnation was removed from the cluster; restart it'
 
-  it('stays a member and reconnects if the notice arrives only as a WebSocket close reason, which is not authenticated', async () => {
+  it('stays a member if the notice is only an unauthenticated WebSocket close reason', async () => {
     await using a = await first({ secret: OLD })
     const network = webSocketNetwork()
     const links: { readonly link: Link; readonly handlers: LinkHandlers }[] = []
@@ -141,7 +141,7 @@ describe('a node with a cluster secret that receives notice of its own removal',
     for (const { link } of links) link.close(1000, 'over')
   })
 
-  it('shuts down if the notice comes from a member that really has quarantined this node', async () => {
+  it('shuts down if the notice comes from a member that has quarantined it', async () => {
     await using a = await first({ secret: OLD })
     await using b = await startNode({ seeds: [`127.0.0.1:${a.port}`], secret: OLD })
     await b.cluster.whenUp({ timeoutMs: 5_000 })

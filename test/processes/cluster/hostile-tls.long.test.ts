@@ -34,7 +34,7 @@ describe('a cluster with TLS', () => {
     expect(nodes.map((node) => upMembers(node).length)).toEqual([2, 2])
   })
 
-  it("does not reveal the private key or the secrets in a node's settings and logs, or in the error for an invalid certificate", async () => {
+  it('keeps the private key and the secrets out of settings, logs and the invalid-certificate error', async () => {
     nodes.push(await startNode({ tls: LOCAL, secret: [SECRET, 'another of sixteen'] }))
     const [node] = nodes as [RealNode]
     const failure: unknown = await startNode({ tls: { ...LOCAL, cert: 'no certificate' } }).catch(

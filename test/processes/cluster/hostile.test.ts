@@ -74,7 +74,7 @@ describe('the HTTP server on the cluster port', () => {
     ['with 5,000 headers', upgrade({ more: 'X: 1\r\n'.repeat(5_000) }), 431],
     ['that is not HTTP', 'hello\r\n\r\n', 400],
   ])(
-    'returns an error status and closes the socket for an invalid request %s',
+    'returns an error status and closes the socket for a request %s',
     async (_, request, status) => {
       const stranger = connected()
       stranger.say(request)
@@ -94,7 +94,7 @@ describe('the HTTP server on the cluster port', () => {
     ],
     ['with a late body', reversal().replace('\r\n', '\r\nContent-Length: 2\r\n')],
   ])(
-    'closes the connection and keeps serving after a malformed request for a role-reversed WebSocket handshake (%s)',
+    'closes the connection after a malformed request to swap the WebSocket client and server roles (%s)',
     async (_, request) => {
       const stranger = connected()
       stranger.say(request)
@@ -250,7 +250,7 @@ describe('a link from an untrusted client', () => {
     },
   )
 
-  it('is closed with a reason of at most 123 bytes, even if the reason quotes a long multibyte cluster name', async () => {
+  it('is closed with a reason that is truncated to at most 123 bytes if it quotes a long multibyte cluster name', async () => {
     const stranger = remember(await Stranger.upgraded(port))
     stranger.say(frame(hello({ cluster: '\u4e2d'.repeat(33) })))
 
@@ -359,7 +359,7 @@ describe('a slow client of the cluster port', () => {
 
 describe('a flood of idle connections from one address', () => {
   it(
-    'makes the node close the oldest idle connections, and does not keep a legitimate node from joining',
+    'makes the node close the oldest connections, so that a legitimate node can still join',
     { tags: 'long' },
     async () => {
       const flood = Array.from({ length: 200 }, () => connected())

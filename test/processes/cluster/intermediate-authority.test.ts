@@ -32,15 +32,15 @@ async function outcomeOf(listener: Certified, dialer: Certified, reloaded?: Cert
   return await outcome
 }
 
-describe('TLS links with an intermediate CA in tls.ca', () => {
+describe('TLS with an intermediate CA in tls.ca', () => {
   it.each([
     ['only their own certificates', () => own.issue(['127.0.0.1'])],
     ['their whole certificate chains', () => nodeOf(own)],
-  ])('are established between nodes that present %s', async (_, node) => {
+  ])('links two nodes that present %s', async (_, node) => {
     expect(await outcomeOf(node(), node())).toBe('linked')
   })
 
-  it('are established after a TLS reload adds the intermediate CA to a tls.ca that previously held only another CA', async () => {
+  it("accepts a peer after reloadTls adds the peer's intermediate CA to tls.ca", async () => {
     const old = certificateAuthority('old')
     const both = nodeOf(own, (old.certificate + own.certificate).replaceAll('\n', '\r\n'))
     expect(await outcomeOf(old.issue(['127.0.0.1']), both, both)).toBe('linked')
@@ -60,18 +60,18 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
     })
   })
 
-  it('fail if the intermediate CA has expired', async () => {
+  it('fails to link two nodes if the intermediate CA has expired', async () => {
     const expired = root.delegate('expired', { from: 2_001, to: 2_002 }).issue(['127.0.0.1'])
     expect(await outcomeOf(expired, expired)).toMatch(/expired/)
   })
 
-  it("are refused by the listening node if the peer's certificate comes from an expired CA, even if tls.ca also holds a valid CA", async () => {
+  it('rejects a connecting peer whose CA has expired, even if tls.ca also holds a valid CA', async () => {
     const expired = root.delegate('expired', { from: 2_001, to: 2_002 })
     const ca = own.certificate + expired.certificate
     expect(await outcomeOf(nodeOf(own, ca), nodeOf(expired, ca))).toMatch(/was rejected/)
   })
 
-  it("fail if the connecting node's tls.ca also holds the root CA, and that root CA has expired", async () => {
+  it("fails to link two nodes if the connecting node's tls.ca also holds the expired root CA", async () => {
     const validity = { from: 2_001, to: 2_002 }
     const old = certificateAuthority('old', { validity })
     const { key, cert, ca } = old.delegate('cluster').issue(['127.0.0.1'])
@@ -79,7 +79,7 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
     expect(await outcomeOf({ key, cert, ca }, dialer)).toMatch(/expired/)
   })
 
-  it('are established with a peer whose certificate comes from a sibling intermediate CA, if tls.ca also holds the shared root CA', async () => {
+  it('accepts a certificate from a sibling intermediate CA if tls.ca also holds the shared root CA', async () => {
     const ca = own.certificate + root.certificate
     expect(await outcomeOf(nodeOf(own, ca), nodeOf(root.delegate('billing'), ca))).toBe('linked')
   })

@@ -49,7 +49,7 @@ async function pairOf(network?: Network, settings = {}): Promise<readonly [RealN
 }
 
 describe('a link to a peer that has stopped reading', () => {
-  it('buffers at most 2 MiB and drops further messages, while both nodes stay reachable (actor-ts #931)', async () => {
+  it('buffers at most 2 MiB and drops further messages (actor-ts #931)', async () => {
     const slow = stallable()
     const [a, b] = await pairOf(slow.network)
     await using _a = a
@@ -216,7 +216,7 @@ describe('the trace context that an Observer attaches to a message', () => {
     ['a traceparent is sent', TRACE, TRACE],
     ['an object with a number is not sent', { span: 5 }, { here: 'b' }],
   ])(
-    'is sent to a remote node only if it is an object whose values are all strings: %s',
+    'is sent to a remote node only if its values are strings: %s',
     async (_, carried, expected) => {
       const ports = await freePorts(2)
       const seeds = ports.map((port) => `127.0.0.1:${port}`)

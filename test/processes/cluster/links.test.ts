@@ -381,7 +381,7 @@ describe('Cluster.start', () => {
   })
 
   it(
-    "with a seed address that differs from the seed's advertised address, whenUp times out with an error that names both addresses",
+    'whenUp times out and names both addresses if a seed is not listed under its advertised address',
     { tags: 'long' },
     async () => {
       await using seed = await startNode()

@@ -4,7 +4,7 @@ import { pipeline } from 'node:stream'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePorts, startNode, upMembers } from '../support/real-nodes.ts'
 
-it('a node can join a cluster by connecting to the advertisedPort of a seed node that is behind a port mapping', async () => {
+it('a node joins through the advertisedPort of a seed node that is behind a port mapping', async () => {
   const [port = 0, advertisedPort = 0] = await freePorts(2)
   const mapping = createServer((outer) =>
     pipeline(outer, connect(port, '127.0.0.1'), outer, () => {}),

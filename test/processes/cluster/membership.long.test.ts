@@ -18,7 +18,7 @@ import {
   upMembers,
 } from '../support/real-nodes.ts'
 
-describe('a cluster of processes', () => {
+describe('cluster membership over real sockets', () => {
   const children = new Set<NodeProcess>()
   const nodes: RealNode[] = []
 
@@ -34,7 +34,7 @@ describe('a cluster of processes', () => {
     return child
   }
 
-  it('replaces a killed node that restarts at the same address, without waiting for downing', async () => {
+  it('a killed node that restarts at the same address rejoins without waiting for downing', async () => {
     const ports = await freePorts(3)
     const seeds = ports.map((port) => `127.0.0.1:${port}`)
     const stableAfterMs = 60_000
@@ -57,7 +57,7 @@ describe('a cluster of processes', () => {
     expect(uids).not.toContain(first)
   })
 
-  it('marks a killed node as unreachable and then removes it', async () => {
+  it('a killed node is marked as unreachable and then removed', async () => {
     const ports = await freePorts(3)
     const seeds = ports.map((port) => `127.0.0.1:${port}`)
     const [a, b] = await Promise.all(ports.slice(0, 2).map((port) => startNode({ port, seeds })))
@@ -75,7 +75,7 @@ describe('a cluster of processes', () => {
     expect(upMembers(a)).toEqual([a, b].map((node) => node.cluster.self.address).sort())
   })
 
-  it('lets a node leave gracefully and exit with code 0 on a leave command, on SIGTERM, or when its terminal closes', async () => {
+  it('a node leaves gracefully on a leave command, on SIGTERM, or when its terminal closes', async () => {
     const [here] = await startCluster(1)
     if (here === undefined) throw new Error('one node')
     nodes.push(here)
@@ -111,7 +111,7 @@ describe('a cluster of processes', () => {
     expect(await Promise.all(all.map(({ exitCode }) => exitCode))).toEqual([0, 0, 0])
   })
 
-  it('forms from nodes that get their seeds only from bootstrapSeeds', async () => {
+  it('three nodes form a cluster with seeds from bootstrapSeeds', async () => {
     const ports = await freePorts(3)
     const addresses: string[] = []
     const discovery: Discovery = { lookup: () => Promise.resolve([...addresses]) }

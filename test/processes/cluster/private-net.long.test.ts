@@ -35,7 +35,7 @@ describe.skipIf(obstacle !== undefined)('a cluster of three processes on a fault
     return node.up().join() === expected.join() && node.unreachable().length === 0
   }
 
-  it('keeps all members during brief packet loss and connection resets, and converges to one cluster after a full or one-way partition', async () => {
+  it('keeps all members through brief faults, and converges to one cluster after a lasting partition', async () => {
     net = await PrivateNet.open()
     nodes = new Map()
     for (const host of HOSTS) start(host)

@@ -18,7 +18,7 @@ export default defineApp({
 })`
 
 // In the simulator, sharding learns of a removal before the retry does.
-it('after a node is killed, retried requests to its entities succeed on the surviving node, even with retryTimeouts: false', async () => {
+it("with retryTimeouts: false, requests to a killed node's entities are still retried and succeed on the surviving node", async () => {
   const folder = sampleFolder()
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   writeFileSync(join(folder, 'app.ts'), APP)

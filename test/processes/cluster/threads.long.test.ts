@@ -42,7 +42,7 @@ const ask = (ref: ActorRef<Question>, question: Omit<Question, 'replyTo'>): Prom
   ref.ask<Answer>((replyTo) => ({ ...question, replyTo }), { timeoutMs: 5_000 })
 
 describe('nodes in threads of one process', () => {
-  it('form a cluster without TCP, and admit a new node at the address of a node whose thread was terminated', async () => {
+  it("form a cluster without TCP, and can reuse the address of a terminated thread's node", async () => {
     await using node = await startNode({ transport: 'local' })
     const thread = startThread(node, { port: 2_551 })
 
@@ -68,7 +68,7 @@ describe('nodes in threads of one process', () => {
     })
   })
 
-  it('buffer at most 2 MiB for a blocked thread, drop the excess, and deliver the buffered messages in order', async () => {
+  it('buffer at most 2 MiB of messages for a blocked thread, and drop the excess', async () => {
     const patient = { acceptablePauseMs: 60_000, stallLimitMs: 60_000 }
     await using node = await startNode({ transport: 'local', ...patient })
     await using _ = startThread(node, patient)

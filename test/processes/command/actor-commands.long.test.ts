@@ -32,7 +32,7 @@ async function checkDashboard(url: string) {
 }
 
 it(
-  'troupe dev can isolate one node and slow down another, and their CRDT replicas converge after the faults are healed',
+  'under troupe dev, CRDT replicas converge after an isolated node and a slowed node are healed',
   { timeout: 120_000 },
   async () => {
     await using dev = await troupeDev(folder)
@@ -117,7 +117,7 @@ it(
   },
 )
 
-it('under troupe start, the HTTP endpoints for actors require the token, and allow inspection but not tell or ask', async () => {
+it('under troupe start, the token-protected actor endpoints allow inspection but not tell or ask', async () => {
   await using node = await troupeStart(folder, { TROUPE_TOKEN: 'a-token-for-this-test' })
   const headers = { authorization: 'Bearer a-token-for-this-test' }
   for (const [method, path, text] of [

@@ -41,7 +41,7 @@ function newFolder(): string {
 }
 
 it.skipIf(!hasPrometheus || programs === undefined)(
-  'the Prometheus alerts stay silent for healthy apps, fire for a store outage or a stopped app, and clear on recovery',
+  'the Prometheus alerts fire during a store outage or while an app is stopped, and clear on recovery',
   { timeout: 600_000 },
   async () => {
     const postgres = await startPostgres(programs!)

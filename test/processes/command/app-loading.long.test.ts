@@ -195,7 +195,7 @@ it.each([
   ['static', `import './main'`],
   ['computed', `await import(['./main.ts'][0])`],
 ])(
-  'troupe start loads an app with import cycles and re-exported CommonJS modules (import of the main module: %s)',
+  'troupe start loads an app with import cycles and re-exported CommonJS modules (app.ts imports main.ts with a %s path)',
   async (name, app) => {
     const folder = write(join(scratch, `cycles-${name}`), {
       'app.ts': app,
@@ -342,7 +342,7 @@ it.each([
   ['separate files', { 'main.ts': '' }],
   ['a bundle', NEEDS_BUNDLE['a require cycle with export let']![0]],
 ])(
-  'troupe start lets a preloaded monitoring agent intercept package imports by name when the app is loaded as %s',
+  'a preloaded monitoring agent can intercept package imports when troupe start loads the app as %s',
   async (name, files) => {
     const folder = write(join(scratch, `agent with ${name}`), {
       ...files,
@@ -394,7 +394,7 @@ it('troupe dev reloads a bundled app when a source file changes', async () => {
   await expect.poll(served, { timeout: 60_000 }).toEqual({ b: 2 })
 })
 
-it('troupe start emits decorator metadata, even for types that are imported without the "type" modifier', async () => {
+it('troupe start emits decorator metadata for a class whose file imports types without the "type" modifier', async () => {
   const folder = write(join(scratch, 'metadata'), {
     'tsconfig.json': {
       compilerOptions: {
@@ -458,7 +458,7 @@ describe('troupe dev', () => {
       })`,
   })
 
-  it('keeps serving the last good version after a compile error, and reloads when an imported file or the tsconfig changes', async () => {
+  it('keeps serving the last good version after a compile error, and reloads once an imported file is fixed', async () => {
     await using dev = await troupeDev(folder, '--nodes', '1')
     const served = async (): Promise<string> => (await fetch(dev.url)).text()
     const serves = (text: string) => expect.poll(served, { timeout: 60_000 }).toBe(text)
@@ -489,7 +489,7 @@ describe('troupe dev', () => {
 
 // Module hooks without `registerHooks` have a thread, in which Node.js itself runs the files of `--require` again.
 it.each('registerHooks' in Module ? ['--import', '--require'] : ['--import'])(
-  'troupe start applies --conditions to a dynamic import, even if a file preloaded with %s cannot run in a worker thread',
+  'troupe start applies --conditions to a dynamic import when a main-thread-only file is preloaded with %s',
   async (flag) => {
     const folder = write(join(scratch, `preload with ${flag}`), {
       'package.json': { imports: { '#mode': { sandbox: './sandbox.ts', default: './live.ts' } } },

@@ -79,7 +79,7 @@ describe.each(storeKinds(KINDS))(
   'troupe check and troupe backfill (store: %s)',
   { timeout: 120_000 },
   (kind) => {
-    it('report where a new release is incompatible with the stored data, and migrate all entities to a new state version', async () => {
+    it("troupe check reports a release's incompatibilities with the stored data, and troupe backfill migrates the stored entities", async () => {
       const store = await newStore(kind)
       const v1 = project()
       {
@@ -172,7 +172,7 @@ it(
   },
 )
 
-it('troupe check lists the stored records that it could not check, and still exits with code 0', async () => {
+it('troupe check notes the stored records that it could not check, and still exits with code 0', async () => {
   const [folder, store] = [project(), newPath()]
   const purse = EntityType.create('purse', ({ id, epoch }) => account(`purse|${id}`, { epoch }))
   const node = await start(defineApp({ name: 'shop', entities: { purse } }), { store })
@@ -185,7 +185,7 @@ it('troupe check lists the stored records that it could not check, and still exi
 })
 
 it(
-  'troupe backfill continues an interrupted run with --after, and calls each entity only once',
+  'troupe backfill --after resumes an interrupted run without applying the method twice to any entity',
   { timeout: 60_000 },
   async () => {
     await using node = await serve(project(), newPath())
@@ -207,7 +207,7 @@ it(
 )
 
 it(
-  "during a deploy, a stopping node's shards move only to the node with the newer app version, and troupe backfill is refused",
+  'during a deploy, the shards of a stopping node move only to the node that runs the new app version',
   { timeout: 120_000 },
   async () => {
     const [v1, store] = [project(), newPath()]
@@ -236,7 +236,7 @@ it.each([
   ['a URL in place of the app', '', ['postgres://u:hunter2@127.0.0.1/db', '--store', 's']],
   ['an app that exits while it loads', 'state: process.exit(1)', ['--store', 's']],
 ])(
-  'troupe check exits with code 2, and prints no password from its arguments, when it is given %s',
+  'troupe check exits with code 2 and prints no password when it is given %s',
   { timeout: 30_000 },
   async (_, options, args) => {
     const { code, output } = await troupe(project(options), ['check', ...args]).ended

@@ -49,7 +49,7 @@ it('troupe call follows an HTTP redirect', async () => {
 })
 
 it.each(['Bun', 'Deno'])(
-  'if process.versions lists %s, the troupe command adds a "needs Node.js" hint to its errors, but prints no hint when it succeeds',
+  'if process.versions lists %s, the troupe command adds a "needs Node.js" hint to its errors',
   async (name) => {
     const preload = `process.versions.${name.toLowerCase()} = '1'`
     await expect(troupe(preload, 'status', '--url', 'none')).rejects.toThrow(

@@ -96,7 +96,7 @@ describe.concurrent('troupe dev with a debugger', () => {
     expect(output.slice(0, output.indexOf('"message":"pause"'))).not.toMatch(/WARN|ERROR|exited/)
   }, 300_000)
 
-  it('completes a call after a long pause at a breakpoint, and can reload or shut down while its only node is paused', async () => {
+  it('can reload the app or shut down while its only node is paused at a breakpoint', async () => {
     const folder = project()
     const store = postgres === undefined ? [] : ['--store', postgres.url]
     const variables = { NODE_OPTIONS: '--inspect=127.0.0.1:0' }
@@ -137,7 +137,7 @@ describe.concurrent('troupe dev with a debugger', () => {
 })
 
 describe('troupe dev', () => {
-  it('passes .env variables to the nodes without overriding the real environment, and reloads the variables when the file changes', async () => {
+  it('passes .env variables to the nodes without overriding the real environment', async () => {
     const folder = project()
     const write = (text: string) => writeFileSync(join(folder, '.env'), text)
     write('\uFEFFMAILER="test one"\r\nREAL=file\r\nTROUPE_STORE=from-file\r\n')
@@ -164,7 +164,7 @@ describe('troupe dev', () => {
     expect((await cluster.stop()).output).not.toMatch(/[^\P{Cc}\n]/u)
   })
 
-  it('leaves a .env variable unset if the app loads env files itself and a file such as .env.local also sets that variable', async () => {
+  it('if the app loads env files itself, does not set a .env variable that .env.local also sets', async () => {
     const folder = project()
     const write = (name: string, text: string) => writeFileSync(join(folder, name), text, 'latin1')
     write('.env', 'MAIL=live\nPAY=live\nCITY=Köln\n')

@@ -65,7 +65,7 @@ describe("the project template's Dockerfile", () => {
     await expect(build({}, 'exit 7')).rejects.toThrow('exited with 7')
   })
 
-  it("copies the package manager's settings, patches and tarballs before the install step, but no source file", async () => {
+  it("copies the package manager's settings, patches and tarballs, but no source file, before the install step", async () => {
     const needed = [
       'package.json',
       'package-lock.json',
@@ -136,7 +136,7 @@ describe("the project template's Kubernetes manifest", () => {
     ])
   })
 
-  it('has a PodDisruptionBudget that allows one unavailable pod, and always allows evicting pods that are not ready', () => {
+  it('has a PodDisruptionBudget with maxUnavailable: 1 and unhealthyPodEvictionPolicy: AlwaysAllow', () => {
     expect(specOf('PodDisruptionBudget')).toMatchObject({
       maxUnavailable: 1,
       unhealthyPodEvictionPolicy: 'AlwaysAllow',

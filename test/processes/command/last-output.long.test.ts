@@ -77,7 +77,7 @@ it.each(['', OPEN_HANDLE])(
   },
 )
 
-it("under defaults: '0.9', a stopped node with an open handle exits with code 0, even if a beforeExit listener calls process.exit(3)", async () => {
+it("with defaults: '0.9', a stopped node with an open handle exits without running beforeExit listeners", async () => {
   const head = `${OPEN_HANDLE}; process.on('beforeExit', () => process.exit(3))`
   await using node = await troupeStart(project(head, "defaults: '0.9'"))
   expect((await node.stop()).code).toBe(0)
@@ -104,7 +104,7 @@ async function logAndStop() {
   return { output: child.stdout, exited }
 }
 
-it('a stopped node waits to exit until a slow reader has consumed all of its log output', async () => {
+it("a stopped node's log output reaches a slow reader completely", async () => {
   const { output } = await logAndStop()
   await sleep(1_500)
   expect((await text(output)).match(/"msg":"step"/g)).toHaveLength(3_000)

@@ -29,7 +29,7 @@ function operatorOf(url: string) {
 }
 
 it.skipIf(programs === undefined)(
-  "under troupe start on PostgreSQL, troupe work lists and drops an entity's failing send, and troupe purge deletes the entity",
+  'under troupe start on PostgreSQL, troupe work drops a failing send, and troupe purge deletes the sending entity',
   async () => {
     const postgres = await startPostgres(programs!)
     await using _ = { [Symbol.asyncDispose]: () => postgres.stop() }
@@ -109,7 +109,7 @@ describe('the operator commands under troupe dev', () => {
   )
 
   it.skipIf(chromiumPath === undefined)(
-    'the dashboard lists a failing send, escapes the HTML in its error message, and lets the user retry or drop the send',
+    'the dashboard lists a failing send, and lets the user retry or drop it',
     async () => {
       const { client } = operatorOf(dev.url)
       await client.order('<b>17').pay('first', HOSTILE)
@@ -143,7 +143,7 @@ describe('the operator commands under troupe dev', () => {
     expect(await work()).toEqual([])
   })
 
-  it('troupe work retry on a queued send also retries the earlier send that blocks it, so both arrive in order', async () => {
+  it('troupe work retry on a queued send also retries the earlier send that blocks the queue', async () => {
     const { run, work, client } = operatorOf(dev.url)
     await client.order('bug').pay('first', 'exit')
     await client.order('bug').pay('second', '')

@@ -8,7 +8,7 @@ import { sampleFolder, troupe, troupeDev, troupeStart } from '../support/troupe-
 const folder = sampleFolder('roles-sample.ts')
 afterAll(() => rmSync(folder, { recursive: true }))
 
-it('troupe dev assigns roles with --role, and a required role that no node has appears in troupe status and the readiness probe', async () => {
+it('under troupe dev --role, troupe status and the readiness probe report a required role after its only node is killed', async () => {
   await using dev = await troupeDev(folder, '--nodes', '2', '--role', 'api=1', '--role', 'worker=2')
   const report = connect<typeof app>(dev.url).report('1')
   await report.print()

@@ -39,7 +39,7 @@ describe('troupe dev', () => {
     )
   })
 
-  it('applies a call once when the client retries it after lost replies', async () => {
+  it('applies a call only once when the client retries it after lost replies', async () => {
     let requests = 0
     await using proxy = createServer(({ headers }, response) => {
       void post('counter/lost/add', '[1]', { 'troupe-call-id': headers['troupe-call-id'] }).then(
@@ -65,7 +65,7 @@ describe('troupe dev', () => {
     ])
   })
 
-  it("rejects invalid requests with a 4xx status, and leaves the entity's state unchanged", async () => {
+  it("rejects invalid entity calls with a 4xx status, and leaves the entity's state unchanged", async () => {
     for (const [path, body, status, code] of [
       ['nothing/bad/add', '[1]', 404, 'UNKNOWN_ENTITY'],
       ['__proto__/bad/add', '[1]', 404, 'UNKNOWN_ENTITY'],
@@ -127,7 +127,7 @@ describe('troupe dev', () => {
     await response.body?.cancel()
   })
 
-  it('exits with a one-line error if the port or data folder is in use, or the app file is missing or has no default export', async () => {
+  it('exits with a one-line error for a busy port, a busy data folder or an unusable app file', async () => {
     writeFileSync(join(folder, 'empty.ts'), 'export const app = 1')
     for (const [args, text] of [
       [['--port', new URL(dev.url).port], 'is in use; stop the program'],
@@ -160,7 +160,7 @@ describe('troupe dev', () => {
     ]).toEqual(['release 2', 4])
   })
 
-  it('logs a downed member by its node name, even after its process was killed', async () => {
+  it('logs a killed member by its node name when the member is downed', async () => {
     await dev.run('node', 'kill', 'node-3')
     await expect(
       dev.line('member downed actor="/system/cluster" member="node-3"'),
@@ -172,7 +172,7 @@ describe('troupe start', () => {
   const statuses = (url: string, paths: string[]) =>
     Promise.all(paths.map(async (path) => (await fetch(`${url}/_troupe/${path}`)).status))
 
-  it('serves the probes and metrics, but not the dashboard, the status or entity calls, if TROUPE_TOKEN is not set', async () => {
+  it('without TROUPE_TOKEN, serves the probes and metrics, but not the dashboard, the status or entity calls', async () => {
     await using node = await troupeStart(folder, { TROUPE_STORE: 'closed' })
     expect(await statuses(node.url, ['alive', 'ready', 'metrics', '', 'status'])).toEqual([
       200, 200, 200, 404, 404,
@@ -185,14 +185,14 @@ describe('troupe start', () => {
     expect((await node.stop()).code).toBe(0)
   })
 
-  it('keeps running and logs the unhandled rejection when an entity method does not await a promise that rejects', async () => {
+  it('logs an unhandled promise rejection from an entity method, and keeps running', async () => {
     await using node = await troupeStart(folder, { TROUPE_STORE: 'await', TROUPE_TOKEN: 'right' })
     expect(await node.client.counter('a').forgetAwait()).toBe(1)
     expect(await node.line('unhandled promise rejection')).toContain('bad address')
     expect((await node.stop()).code).toBe(0)
   })
 
-  it('requires the configured token, hides the details of unexpected errors from clients, and refuses fault injection', async () => {
+  it('with TROUPE_TOKEN, rejects calls with a wrong token, and hides the details of unexpected errors from clients', async () => {
     await using node = await troupeStart(folder, { TROUPE_STORE: 'open', TROUPE_TOKEN: 'right' })
     await expect(
       connect<typeof sample>(node.url, { token: 'wrong' }).counter('a').add(1),

@@ -31,7 +31,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     rmSync(folder, { recursive: true })
   })
 
-  it("escapes HTML in an entity's ID and state, and lets the user call the entity with the keyboard alone", async () => {
+  it("lets the user open and call an entity with the keyboard alone, and escapes HTML in the entity's ID and state", async () => {
     const html = '<img src=x onerror=alert(1)>'
     await dev.client.counter(html).note(`</pre>${html}`)
     for (const name of ['Entities', html]) {
@@ -81,7 +81,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     await shows(/node-4\tup.*?\t[1-9]/)
   })
 
-  it('asks for the token under troupe start, and offers neither fault injection buttons nor a timeline', async () => {
+  it('under troupe start, offers neither fault injection buttons nor a timeline', async () => {
     await using node = await troupeStart(folder, {
       TROUPE_STORE: 'production',
       TROUPE_TOKEN: 'right',

@@ -14,7 +14,7 @@ function project() {
   return folder
 }
 
-it('troupe start logs its store folder, warns about an unused DATABASE_URL, and applies the cluster environment variables', async () => {
+it('troupe start applies TROUPE_CLUSTER_HOST and TROUPE_ACCEPTABLE_PAUSE_MS, and warns about an unused DATABASE_URL', async () => {
   const folder = project()
   await using node = await troupeStart(folder, {
     DATABASE_URL: 'postgres://shop:PASSWORD@127.0.0.1/shop',
@@ -83,7 +83,7 @@ it.each(['PROMETHEUS', 'OPENMETRICS'])(
   },
 )
 
-it('troupe start serves one valid OpenMetrics document if the app has switched its registry to that format', async () => {
+it("troupe start serves its own and the app's metrics as one OpenMetrics document if the app's registry uses that format", async () => {
   const folder = project()
   const library = join(root, 'node_modules/prom-client/index.js')
   writeFileSync(

@@ -37,7 +37,7 @@ function folder() {
   return path
 }
 
-it('testApp with real: true allows real I/O, and keeps entity state through a partition, a crash and a restart', async () => {
+it('testApp with real: true keeps entity state through a partition, a crash and a restart', async () => {
   await using server = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1')
   await once(server, 'listening')
   await using t = await testApp(app, { real: true, store: folder() })
@@ -88,7 +88,7 @@ it('start() rejects a mistyped store URL without revealing its password', async 
   )
 })
 
-it('self.send messages, and a reminder that fires after a restart, run in the traces of the calls that created them', async () => {
+it('self.send messages and reminders run in the trace of the call that created them', async () => {
   const current = new AsyncLocalStorage<unknown>()
   const spans: unknown[] = []
   const observer: Observer = {

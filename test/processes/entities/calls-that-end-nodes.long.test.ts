@@ -88,7 +88,7 @@ it.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
   },
 )
 
-it('a call whose timer callback crashes nodes of troupe dev is rejected with CALL_ENDS_NODE after at most two runs', async () => {
+it('under troupe dev, a call whose timer callback crashes its node is rejected with CALL_ENDS_NODE after at most two runs', async () => {
   await using dev = await troupeDev(folder)
   const client = dev.client as unknown as Reports
   await expect(client.report('annual', PATIENT).parse()).rejects.toMatchObject({
@@ -137,7 +137,7 @@ it('a repeating reminder is postponed after a timer callback in its handler has 
   expect(runs()).toBe(before)
 })
 
-it("after an entity's migrate function has crashed a node, calls to the entity fail with STATE_UNREADABLE until the function is changed", async () => {
+it('a migrate function that has crashed a node makes calls fail with STATE_UNREADABLE until that function is changed', async () => {
   const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
   const reportOn = async (settings: string) => {
     writeFileSync(join(folder, 'app.ts'), APP.replace('state: 0,', `state: 0, ${settings}`))

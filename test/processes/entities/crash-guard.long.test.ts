@@ -60,7 +60,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
         ] as const
       ).filter(onEachStore),
     )(
-      'blames a call for a process crash only if it can trace the crash to that call (scenario: %s, attempt: %s, exit code: %i, recorded reason: %s)',
+      'blames a call only for a crash that it can trace to that call (scenario: %s, attempt: %s, exit code: %i, recorded reason: %s)',
       async (scenario, attempt, code, reason) => {
         await using node = guardedProcess(store, scenario, attempt)
         const ended = await node.ended
@@ -100,7 +100,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
       return
     }
 
-    it('logs the entity and method of an endless loop from the watchdog thread', async () => {
+    it('logs the entity and method of a call that is stuck in an endless loop', async () => {
       await using node = guardedProcess(store, 'loop', 'first')
       expect(JSON.parse(await node.line('blocked the event loop'))).toMatchObject({
         entity: 'report|annual',
@@ -109,7 +109,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
       expect(await reasonFor(node.call)).toBe(BLOCKED)
     })
 
-    it('stops blaming a call for an uncaught exception if the app handles the exception and the process survives', async () => {
+    it("withdraws its blame of a call if the app handles the call's uncaught exception and keeps running", async () => {
       await using node = guardedProcess(store, 'handlerGoesOn', 'retry')
       await node.line('handled')
       await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(THREW)

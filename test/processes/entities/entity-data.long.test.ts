@@ -67,7 +67,7 @@ it('a long loop of reads from a folder store does not block the event loop', asy
 })
 
 it.skipIf(programs === undefined)(
-  'export and import copy collections, streams, index entries and tasks from a folder to PostgreSQL and back, and deleted rows stay deleted',
+  'export and import copy collections, streams, index entries and tasks from a folder to PostgreSQL and back',
   async () => {
     const first = await newStore('folder')
     await writeSample(first)

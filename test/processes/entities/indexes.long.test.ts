@@ -64,7 +64,7 @@ describe('state indexes in a folder store', () => {
     await root.close()
   }
 
-  it('are marked incomplete after a write that skips the index tables (as release 0.2.0 does), until they are rebuilt', async () => {
+  it('are incomplete until rebuilt after a write in the format of release 0.2.0, which skips the index tables', async () => {
     const folder = await newStore('folder')
     await using(folder, async (indexes, store) => {
       for (const id of ['t|a', 't|b']) await store.write(indexed(id, 0, id === 't|a' ? '01' : '02'))

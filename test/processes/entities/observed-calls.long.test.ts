@@ -101,7 +101,7 @@ describe('OpenTelemetry tracing of an entity call', () => {
       { spans: 'Traced', filter: (m) => Reflect.get(m as object, 'type') !== 'Call' },
     ],
   ])(
-    "does not put a method's error on the caller's span when the call has no span of its own because %s",
+    "leaves the caller's span free of a method's error when the call has no span because %s",
     async (_, tracing) => {
       expect(await marked('fail', tracing)).toEqual([])
     },

@@ -66,7 +66,7 @@ it.concurrent.for([
   ['block', 1, 'blocked the event loop'],
   ['parse', 2, 'threw an uncaught exception'],
 ] as const)(
-  'a task that crashes or blocks its node fails with CALL_ENDS_NODE, while other tasks restart (task: %s, nodes crashed or blocked: %i)',
+  'a task that crashes or blocks its node fails with CALL_ENDS_NODE (task: %s, nodes crashed or blocked: %i)',
   async ([name, ended, reason], context) => {
     const { expect } = context
     const { folder, startNode } = appFolder(context)

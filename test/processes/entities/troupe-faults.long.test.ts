@@ -98,7 +98,7 @@ it.each(['SIGTERM', 'SIGKILL'] as const)(
   },
 )
 
-it('right after troupe dev reloads the app, a node can spend the amounts that other nodes had added to a BoundedCounter', async () => {
+it('right after troupe dev reloads the app, one node can spend BoundedCounter amounts that other nodes added', async () => {
   const file = join(folder, 'app.ts')
   const source = `
     import { defineApp } from 'troupe'

@@ -20,7 +20,7 @@ const snippets = blocks.flatMap(({ kind, text }, index) =>
 describe('the compiler error examples in docs/troubleshooting.md', () => {
   const said = compile()
 
-  it('include more than five faulty snippets and at least one fixed snippet, and their shared protocol.ts compiles', () => {
+  it('include more than five faulty snippets and at least one fixed snippet', () => {
     expect(snippets.filter(({ kind }) => kind === 'mistake').length).toBeGreaterThan(5)
     expect(snippets.filter(({ kind }) => kind === 'repair').length).toBeGreaterThan(0)
     expect(said.get('protocol.ts')).toBeUndefined()

@@ -70,7 +70,7 @@ describe.each([
   ['5.9', 'scripts/api-docs/node_modules'],
 ])('Behaviors.handle on TypeScript %s', (version, modules) => {
   it(
-    'reports one compile error with the expected hint for each sample mistake, and no error for the correct samples',
+    'reports exactly one compile error, with a hint, for each sample mistake',
     { tags: 'long' },
     () => {
       const folder = join(root, `test/.examples/handle-errors-${version}`)

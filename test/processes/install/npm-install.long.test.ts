@@ -53,7 +53,7 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-it('troupe init creates a project whose tests and type check pass, and overwrites no file when run again', async () => {
+it('troupe init creates a project whose tests and type check pass', async () => {
   expect(await succeed(shop, ['npm', 'test'])).toContain('2 passed')
   await succeed(shop, ['npm', 'run', 'types'])
   writeFileSync(join(shop, '.gitignore'), 'mine')
@@ -109,7 +109,7 @@ it.each(PROJECTS)(
   },
 )
 
-it('bufferutil is installed in a project that troupe init creates, but not by installing troupe alone', async () => {
+it('a project from troupe init depends on bufferutil, but the troupe package alone does not', async () => {
   for (const name of PROJECTS) await expectBufferutil(join(scratch, name), name === 'shop')
 })
 
@@ -165,7 +165,7 @@ it.each([
   },
 )
 
-it("with the installed troupe package, tests find race conditions in Drizzle, Kysely and Knex queries and in the manual's example", async () => {
+it('the installed troupe package passes the race detection tests for Drizzle, Kysely and Knex queries', async () => {
   const manual = readFileSync(join(root, 'docs/exploring.md'), 'utf8')
   writeFileSync(join(shop, 'manual.spec.ts'), /^```ts drizzle\n(.*?)^```$/ms.exec(manual)![1]!)
   cpSync(join(import.meta.dirname, 'query-builders.spec.js'), join(shop, 'query-builders.spec.js'))

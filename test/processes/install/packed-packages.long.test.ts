@@ -107,7 +107,7 @@ describe('the @troupe packages, installed from tarballs', () => {
   })
 
   it.each(PACKAGES)(
-    'allow imports of @troupe/%s through the exported entry points that need no optional dependency, but not by a deep path',
+    'allow importing @troupe/%s through its public entry points, but not through a deep path',
     (name) => {
       const manifest = JSON.parse(
         readFileSync(join(root, 'packages', name, 'package.json'), 'utf8'),

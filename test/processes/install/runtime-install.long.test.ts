@@ -31,7 +31,7 @@ beforeAll(async () => {
 }, 400_000)
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-it('the runtime-only install contains six @troupe packages, and totals at most 25 packages and 12 MB including dependencies', () => {
+it('the runtime-only install totals at most 25 packages and 12 MB, including dependencies', () => {
   const modules = join(project, 'node_modules')
   const { packages } = JSON.parse(readFileSync(join(modules, '.package-lock.json'), 'utf8'))
   const bytes = readdirSync(modules, { recursive: true, encoding: 'utf8' })

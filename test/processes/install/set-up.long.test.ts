@@ -56,7 +56,7 @@ describe('the install step of scripts/setup.mjs', () => {
     },
   )
 
-  it('does not reinstall because of an optional dependency that npm skipped', async () => {
+  it('does not rerun the install merely because npm skipped an optional dependency', async () => {
     const folder = await withTool('optionalDependencies', {
       os: [process.platform],
       engines: { node: '1' },

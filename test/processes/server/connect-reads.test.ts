@@ -100,7 +100,7 @@ it.each([
   },
 )
 
-it('a stream read rejects with UNREACHABLE, rather than ending with no entries, if its signal times out during an outage', async () => {
+it('during an outage, stream() rejects with UNREACHABLE if its abort signal times out', async () => {
   const stop = new AbortController()
   const url = await gateway(badGateway, () => stop.abort(new DOMException('', 'TimeoutError')))
   const edits = connect<typeof app>(url).card.stream('a', 'edits', { signal: stop.signal })

@@ -43,7 +43,7 @@ describe.skipIf(chromiumPath === undefined)(
       },
     )
 
-    it('does not mark a call as a retry when the call is resent after a rejected CORS preflight request', async () => {
+    it('does not mark a call as a retry when it resends the call after a rejected CORS preflight', async () => {
       const { deposit, control } = await pageBehind({ allow: OF_0_2, expose: '*' })
 
       const balances = await Promise.all(Array.from({ length: 12 }, () => deposit('ada')))
@@ -70,7 +70,7 @@ describe.skipIf(chromiumPath === undefined)(
       },
     )
 
-    it('rejects a call if the proxy disallows the deadline header and also strips the query string from the URL', async () => {
+    it('rejects a call if the proxy strips the query string that carries the entity ID', async () => {
       const { deposit } = await pageBehind({
         allow: OF_0_2,
         expose: '',

@@ -43,7 +43,7 @@ it('troupe dev loses no update of its edge clients when a node is killed', async
   expect(await closeOf({ headers: { host: 'other.example' } })).toMatch(/^4401 .*foreign Host/)
 })
 
-it('troupe start keeps synced edge updates across SIGKILL, and stops cleanly while a client is connected', async () => {
+it("troupe start keeps an edge client's synced updates across SIGKILL", async () => {
   const folder = project()
   await using first = await troupeStart(folder)
   await using edge = await openEdge(first.url, { storage: memoryStorage() })

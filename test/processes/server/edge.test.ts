@@ -110,7 +110,7 @@ describe('serveEdge', () => {
 
 describe('the storage folder of an edge client', () => {
   it(
-    "can be opened by only one client at a time, and keeps a client's updates after its process is killed",
+    "keeps the client's updates after the client's process is killed",
     { tags: 'long' },
     async () => {
       await using own = await ownServer()
@@ -138,7 +138,7 @@ describe('the storage folder of an edge client', () => {
     },
   )
 
-  it('keeps its replica ID when reopened, and no updates are lost when the folder is copied or restored from a backup', async () => {
+  it('can be copied or restored from a backup without losing an update', async () => {
     await using own = await ownServer()
     const [storage, copy, backup] = [folder(), folder(), folder()]
     const id = await count(own.url, storage, 1)
@@ -150,7 +150,7 @@ describe('the storage folder of an edge client', () => {
     expect(own.node.data.read(Views)?.value).toBe(1_111)
   })
 
-  it('can be opened in format version 1, but is rejected and left unmodified if it is damaged or has a newer format', async () => {
+  it('is rejected and left unmodified if it is damaged or has a newer format version', async () => {
     await using own = await ownServer()
     const storage = join(folder(), 'device')
     mkdirSync(storage)
@@ -190,7 +190,7 @@ describe('openEdge', () => {
     },
   )
 
-  it('needs at most 25 kB of gzipped bundle in a client that uses one counter', async () => {
+  it('bundles to at most 25 kB gzipped for a client that uses one counter', async () => {
     const contents = `import { GCounterKey, openEdge } from 'troupe/edge'
       const edge = await openEdge(location.origin, { storage: 'ads' })
       await edge.update(GCounterKey.create('views'), (views) => views.increment())`

@@ -43,7 +43,7 @@ async function embed(server: Server, ofGateway?: UpgradeOptions, ofLive?: Upgrad
 }
 
 it(
-  'the liveness probe fails after an embedded node is downed, and passes once a new node is attached to the same HTTP server',
+  'the liveness probe fails from the downing of an embedded node until a new node is attached to the HTTP server',
   { tags: 'long' },
   async () => {
     const server = new Server()
@@ -184,7 +184,7 @@ it('an embedded node accepts an upgrade that the app forwards with a Duplex stre
   expect(await client.status()).toBe(101)
 })
 
-it('an embedded node drops a WebSocket upgrade request with a body when running on Node.js 26 or later, but accepts it on earlier versions', async () => {
+it('an embedded node drops a WebSocket upgrade request that has a body on Node.js 26 or later, but not on earlier versions', async () => {
   const { url } = await embed(new Server())
   const client = new Stranger(Number(new URL(url).port))
   onTestFinished(() => void client.socket.destroy())
@@ -203,7 +203,7 @@ it('serveLive throws if its exclusive option is not a boolean, and ignores unkno
   expect(() => [new Server()].forEach(serveLive.bind(null, node))).not.toThrow()
 })
 
-it('on a server with an embedded node, a POST with "Upgrade: h2c" is served as plain HTTP by both the app\'s routes and the gateway', async () => {
+it('a server with an embedded node serves a POST with "Upgrade: h2c" as plain HTTP, on app and gateway routes', async () => {
   const server = new Server((request, response) => {
     response.write(`${request.headers.upgrade} `)
     request.pipe(response)
@@ -227,7 +227,7 @@ it('connect() suggests { exclusive: true } when its WebSocket upgrade gets a 404
 })
 
 it.each(['h2c', 'websocket'])(
-  "an embedded node removes the Upgrade header from an unhandled %s upgrade request, and passes the request to the app's routes",
+  "an embedded node passes an unhandled %s upgrade request to the app's routes without its Upgrade header",
   async (offer) => {
     const server = new Server(({ headers, headersDistinct, rawHeaders }, response) => {
       // Hono reads the raw headers.
@@ -273,7 +273,7 @@ it("an embedded node leaves an upgrade request to a listener that the app had re
   expect(routes).not.toHaveBeenCalled()
 })
 
-it('an embedded node closes the connection after 30 s if no listener handles its upgrade request, even if the connection was reused', async () => {
+it("an embedded node closes a reused connection after 30 s if no listener handles the connection's upgrade request", async () => {
   const server = new Server((_, response) => response.end()).on('upgrade', () => {})
   const { url } = await embed(server)
   const client = new Stranger(Number(new URL(url).port))

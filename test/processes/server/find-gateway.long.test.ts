@@ -6,7 +6,7 @@ import { all } from '../../troupe/app/conformance/backend.ts'
 import { ids, type shop } from '../../troupe/app/conformance/indexes.ts'
 import { sampleFolder, troupeDev } from '../support/troupe-command.ts'
 
-it('under troupe dev, an index can be queried with find() right away, and appears in troupe inspect, troupe status and the metrics', async () => {
+it('under troupe dev, a connect() client can query a new index with find() right after startup', async () => {
   const folder = sampleFolder()
   onTestFinished(() => rmSync(folder, { recursive: true }))
   writeFileSync(

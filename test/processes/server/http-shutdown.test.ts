@@ -81,7 +81,7 @@ describe('an HTTP server registered with closeWithSystem', () => {
     await expect(ask()).rejects.toThrow()
   })
 
-  it('keeps replying with "Connection: close" for drainMs after shutdown begins, so that keep-alive clients see no reset', async () => {
+  it('keeps serving requests, with "Connection: close", for drainMs after shutdown begins', async () => {
     await using kit = ActorTestKit.create()
     const server = createServer((_request, response) => response.end('ok'))
     closeWithSystem(kit.system, server, { drainMs: 8_000 })

@@ -92,7 +92,7 @@ it.each([
   },
 )
 
-it("a call's first attempt without a deadline header is still deduplicated when it arrives 23 hours after the retry", async () => {
+it("a first attempt without a deadline header is deduplicated if it arrives 23 hours after the call's retry", async () => {
   const { control, requests, client, balance } = await bank()
   control.holdsNext = true
   control.dropped = ['troupe-deadline', 'troupe-time']
@@ -105,7 +105,7 @@ it("a call's first attempt without a deadline header is still deduplicated when 
 })
 
 it.each([5 * HOUR_MS, -5 * HOUR_MS])(
-  "a client whose clock differs from the gateway's by %i ms retries its first call once, and needs no retry for the next call",
+  'a client whose clock is off by %i ms retries its first call once, but not its second call',
   async (aheadMs) => {
     const { requests, client } = await bank(aheadMs)
 
@@ -118,7 +118,7 @@ it.each([5 * HOUR_MS, -5 * HOUR_MS])(
   },
 )
 
-it('if a request that was rejected for a too distant deadline is delivered again later, its call is not applied twice', async () => {
+it('a call is not applied twice if an attempt that was rejected for a too distant deadline is redelivered later', async () => {
   const { control, requests, client, balance } = await bank(-5 * HOUR_MS)
   await client.account('ada').deposit(100)
 
@@ -153,7 +153,7 @@ it.each(['CALL_EXPIRED', 'CALL_TIMED_OUT'] as const)(
   },
 )
 
-it('the gateway accepts a deadline header without a call ID, but rejects a deadline that is non-numeric, expired or too distant', async () => {
+it('the gateway rejects a troupe-deadline header that is non-numeric, expired or too far in the future', async () => {
   const { url, balance } = await bank()
   const statusFor = async (deadline: unknown) => {
     const init = { method: 'POST', body: '[100]', headers: { 'troupe-deadline': String(deadline) } }

@@ -108,7 +108,7 @@ describe.skipIf(chromiumPath === undefined)('live updates in Chromium under trou
     expect(await ann.locator('img').count()).toBe(0)
   })
 
-  it("the chat example never shows a signed-out user's data to the next user, even with a slow connection and a killed node", async () => {
+  it("the chat example does not show a signed-out user's messages to the next user of the page", async () => {
     const dev = await startExample('chat')
     const { room } = connect<typeof chat>(dev.url)
     const [asAnn, asBob] = [{ as: { id: 'ann' } }, { as: { id: 'bob' } }]
@@ -149,7 +149,7 @@ describe.skipIf(chromiumPath === undefined)('live updates in Chromium under trou
     expect(await page.evaluate('[window.wasLoaded, window.hasShownSecret]')).toEqual([true, false])
   })
 
-  it('the agent example shows a complete response after a page reload and a node kill, and its Stop button cancels a response', async () => {
+  it("the agent example shows the model's complete response after a page reload and a node kill", async () => {
     const dev = await startExample('agent', GATED_AGENT)
     const gate = join(dev.folder, 'gate')
     const page = await open(await otherOrigin('agent', dev.url))

@@ -46,7 +46,7 @@ async function raw(token: string | undefined, path = 'live') {
 }
 
 describe('a client with a user token', () => {
-  it('can call methods, watch queries and follow streams, and a followed stream fails with FORBIDDEN when access is revoked', async () => {
+  it("follows a stream until the user's access is revoked, and then fails with FORBIDDEN", async () => {
     await service.room('a/../b').members(['ann', 'bob'])
     const [ann, bob] = [user('ann'), user('bob')]
     const online = bob.room.watch('a/../b').online()[Symbol.asyncIterator]()
@@ -216,7 +216,7 @@ describe('a WebSocket connection to the live endpoint', () => {
   })
 
   it(
-    'gets errors for the calls and subscriptions that exceed the per-connection limits, and replies for the rest',
+    'gets errors only for the calls and subscriptions that exceed the per-connection limits',
     { tags: 'long' },
     async () => {
       await service.room('limits').members(['ann'])
@@ -242,7 +242,7 @@ describe('a WebSocket connection to the live endpoint', () => {
   )
 
   it(
-    'receives at most 16 frames of stream entries if its client acknowledges none, and does not slow down another client',
+    'receives at most 16 frames of stream entries while its client acknowledges none',
     { tags: 'long' },
     async () => {
       await service.room('slow').members(['ann'])

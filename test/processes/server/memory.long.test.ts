@@ -90,7 +90,7 @@ describe.each([process.execPath, ...node24])(
       return { url, doc, unrelated, survives, open: () => process.kill(server.pid!, 'SIGUSR2') }
     }
 
-    it('stores 120 MB of entity state, and rejects some of the watches on that state with TOO_MANY_SUBSCRIPTIONS', async () => {
+    it('rejects some watches with TOO_MANY_SUBSCRIPTIONS when clients watch 120 MB of entity state', async () => {
       const { doc, unrelated, survives } = await serve()
       await survives(inParallel(1_200, (id) => doc(id).fill()))
       const stop = new AbortController()
@@ -136,7 +136,7 @@ describe.each([process.execPath, ...node24])(
       expect(await unrelated()).toEqual([200, 'pong'])
     })
 
-    it('keeps serving while one entity has a long queue, and survives a flood of large requests, replying to each with 200 or 429', async () => {
+    it('survives a flood of large requests, and replies to each with status 200 or 429', async () => {
       const { url, unrelated, survives, open } = await serve()
       await fetch(`${url}/newsletter`)
       expect(await unrelated()).toEqual([200, 'pong'])

@@ -131,7 +131,7 @@ it.each(['http', 'websocket'] as const)(
   },
 )
 
-it('the metric troupe_app_failures_total starts at 0 for every error code, so that rate() sees the first failure', async () => {
+it('the metric troupe_app_failures_total is exported with the value 0 per error code before the first failure', async () => {
   const { node, url } = await serve()
   const source = readFileSync(join(root, 'packages/troupe/src/errors.ts'), 'utf8')
   const codes = Array.from(source.matchAll(/\| '(\w+)'/g), ([, code]) => code)
@@ -157,7 +157,7 @@ it.skipIf(!hasHistory).each([
   ['0.3.0', '26f12ded', { token, transport: 'websocket' }],
   ['0.3.0', '26f12ded', { userToken: 'ann' }],
 ])(
-  'a client of an older release waits for an overload to end, and each call is applied once (release %s, commit %s, options %j)',
+  'a client of an older release waits out an overload, and its calls are applied once (release %s, commit %s, options %j)',
   async (_, commit, options) => {
     const released = await releasedClient(commit)
     const { app, url, fill } = await serve()
@@ -196,7 +196,7 @@ async function releasedClient(commit: string): Promise<typeof import('troupe/cli
 }
 
 it.skipIf(spawnSync('prometheus', ['--version']).error)(
-  "the project template's Grafana queries return data from Prometheus for an entity app, and its actor queries also do for an actor app",
+  "the project template's Grafana queries return data from a real Prometheus server",
   async () => {
     const gate = EntityType.create('gate', () => Behaviors.ignore)
     const shop = await serve()

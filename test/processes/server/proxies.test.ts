@@ -94,7 +94,7 @@ describe('the entity ID in a gateway URL', () => {
     },
   )
 
-  it('is encoded by entityPath so that the parsing rule of release 0.2.0 (id parameter, or else path segment) recovers it', () => {
+  it('is encoded by entityPath in a form that the parsing rule of release 0.2.0 can read', () => {
     const read = IDS.map((id) => {
       const { searchParams, pathname } = new URL(entityPath('user', id, 'who'), 'http://localhost')
       return searchParams.get('id') ?? decodeURIComponent(pathname.split('/')[3]!)
@@ -164,14 +164,14 @@ describe('GatewayClient behind a proxy that returns errors', () => {
     await expect(who(url, 'ada', options)).rejects.toMatchObject({ name: 'TimeoutError' })
   })
 
-  it('reports that the call may have been applied if a retry gets a 404, but not if the first attempt gets the 404', async () => {
+  it('reports "may have been applied" for a 404 on a retry, but not for a 404 on the first attempt', async () => {
     await expect(who((await proxy([[502], [404]])).url, 'ada')).rejects.toThrow(
       'may have been applied',
     )
     await expect(who((await proxy([[404]])).url, 'ada')).rejects.toThrow(/check the URL$/)
   })
 
-  it('does not retry an error that comes from the gateway itself, even in the error format of release 0.2.0', async () => {
+  it('does not retry a MAILBOX_FULL or CALL_ENDS_NODE error that comes from the gateway itself', async () => {
     const failing = echo(() => Promise.reject(new TroupeError('CALL_ENDS_NODE', 'no')))
     const { url, seen } = await proxy([[429, '{"error":{"code":"MAILBOX_FULL"}}']], failing)
     await expect(who(url, 'ada')).rejects.toMatchObject({ code: 'MAILBOX_FULL' })

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { runSimulation } from '@troupe/testkit/simulator'
 import { expect, it, onTestFinished } from 'vitest'
 
-it('runSimulation stops virtual time during real fetch calls, and completes them in the order in which they were made', async () => {
+it('runSimulation stops virtual time during real fetch calls, and completes the calls in the order in which they were made', async () => {
   const server = createServer(({ url = '' }, response) => {
     if (url === '/reset') response.destroy()
     else {
@@ -45,7 +45,7 @@ it.each([
     expect.stringContaining('Date.now() was called'),
   ],
 ])(
-  'while a real fetch is pending, runSimulation denies simulated code the real clock, but does not restrict other code: %s',
+  'while a real fetch is pending, runSimulation forbids the real clock only to simulated code: %s',
   async (_, afterFirst, message) => {
     let [hasSecond, hasResumed] = [false, false]
     const server = createServer(({ url }, response) => {

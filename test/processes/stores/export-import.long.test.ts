@@ -201,7 +201,7 @@ function snapshotOf(setting: string): unknown {
 }
 
 describe.each(DIRECTIONS)('exporting from %s and importing into %s', (from, to) => {
-  it("copies all data, but not the source cluster's fencing epochs, leases and store identity", async () => {
+  it("copies the stored data, but not the source's fencing epochs, leases or store identity", async () => {
     const source = await sampleStore(from)
     const file = await exported(source)
     const target = await imported(await newStore(to), file)
@@ -363,7 +363,7 @@ describe.each(KINDS)('export and import on a %s store', (kind) => {
     expect(snapshotOf(store)).toEqual(before)
   })
 
-  it('after an interrupted import, starting a node and exporting both fail until a later import succeeds', async () => {
+  it('an interrupted import blocks node startup and export until a later import succeeds', async () => {
     const store = await newStore(kind)
     await expect(imported(store, largeFile(), failLate)).rejects.toThrow('No node starts')
     const advice = /import .*has not finished.*run troupe import again/
@@ -391,7 +391,7 @@ describe.each(KINDS)('export and import on a %s store', (kind) => {
     expect(contentOf(await exported(store))).toEqual(contentOf(files[winner]!))
   })
 
-  it('if another process assigns the store to an app while an import is running, either the import or that process fails', async () => {
+  it('if troupe migrate --rename-app runs during an import, exactly one of the two fails', async () => {
     for (const phase of ['Checking', 'Importing']) {
       const store = await newStore(kind)
       let stderr: string | undefined
@@ -486,7 +486,7 @@ it('troupe export and troupe import copy the data of a running app to a new, ind
 })
 const TOKEN = 'a-token-that-is-long-enough'
 
-it('a folder store has exactly the LMDB tables listed in this test, so that a new table is not forgotten in export and import', async () => {
+it('a folder store has exactly the LMDB tables that this test lists as known to export and import', async () => {
   const folder = await sampleStore('folder')
   const file = open({ path: join(folder, 'state.mdb'), ...lmdbLayout.MODE, readOnly: true })
   onTestFinished(() => file.close())
@@ -542,7 +542,7 @@ describe.skipIf(programs === undefined)('export and import with PostgreSQL', () 
       '"a|1" does not fit: in a folder, its id and the tag "ttt',
     ],
   ])(
-    'import rejects an entity whose ID, tag or due time the target store cannot hold, and names the entity (case %#)',
+    'import rejects an entity whose ID, tag or due time the target store cannot hold (case %#)',
     async (from, to, id, change, message) => {
       const file = await exported(await write(await newStore(from), [writeOf(id, change)]))
       const target = await newStore(to)
@@ -561,7 +561,7 @@ describe.skipIf(programs === undefined)('export and import with PostgreSQL', () 
     )
   })
 
-  it('the database schema has exactly the columns listed in this test, and export refuses a schema with a newer version', async () => {
+  it('export refuses a database whose schema version is newer than the current code supports', async () => {
     const store = await newStore('postgres')
     await claim(store)
     const rows = await sql(

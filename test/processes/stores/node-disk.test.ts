@@ -45,7 +45,7 @@ describe('the disk API of nodePlatform', () => {
     expect(readdirSync(join(folder, 'data'))).toEqual(['a'])
   })
 
-  it('ignores the temporary file that a crash left during a replace, and removes it on the next replace', async () => {
+  it('ignores a temporary file left by a crashed replace, and removes that file on the next replace', async () => {
     const disk = diskIn('data')
     await disk.replace('a', bytes('old'))
     writeFileSync(join(folder, 'data/a.new'), 'half of the ne')

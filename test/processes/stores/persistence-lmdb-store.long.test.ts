@@ -159,7 +159,7 @@ it('lmdbStore keeps no data for an entity ID that was only read, or that was wri
 })
 
 it.each(setsOf('persistence'))(
-  'lmdbStore can add entity rows to a file written by release %s, and the rows survive a later write in the old format',
+  'entity rows that lmdbStore adds to a file from release %s survive a later write in the old format',
   async (release) => {
     const path = join(unpack(release, 'persistence').folder, 'state.mdb')
     const store = await opened(path)

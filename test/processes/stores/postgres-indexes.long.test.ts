@@ -52,7 +52,7 @@ describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
     expect((await indexes.missing('t|i', '', 9)).ids).toEqual(['t|a', 't|b'])
   })
 
-  it('cannot be rebuilt while a write in the format of release 0.2.0, which bypasses the index, is uncommitted', async () => {
+  it('cannot start a rebuild while a write in the format of release 0.2.0 is uncommitted', async () => {
     const [writer, filler] = [await connected('race'), await connected('race')]
     await writer.client.query(`begin; ${oldWrite('race', 't|a', 0)}`)
     expect(await begun(filler.indexes, 't|i')).toBeUndefined()
@@ -60,7 +60,7 @@ describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
     expect(await begun(filler.indexes, 't|i')).toBeDefined()
   })
 
-  it('a write in the format of release 0.2.0 fails with a serialization error if its transaction snapshot predates an index rebuild', async () => {
+  it('a write in the format of release 0.2.0 fails if its transaction snapshot predates an index rebuild', async () => {
     const [writer, filler] = [await connected('snapshot'), await connected('snapshot')]
     await writer.client.query('begin isolation level repeatable read; select 1')
     await completed(filler.indexes, 't|i')
@@ -69,7 +69,7 @@ describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
     })
   })
 
-  it('the index trigger runs only for writes that change an index entry, and SQL DELETE and TRUNCATE also remove index entries', async () => {
+  it('the index trigger runs for a write that changes an index entry, but not for a write that keeps it', async () => {
     const { client, store, indexes, value } = await connected('plain')
     await client.query(migrationSql({ schema: 'plain' }))
     await completed(indexes, 't|i')

@@ -89,7 +89,7 @@ async function started(store: string) {
 }
 
 describe.skipIf(programs === undefined)('the PostgreSQL stores and synchronous_commit', () => {
-  it('lose no confirmed write in a server crash even if the server has synchronous_commit = off', async () => {
+  it('with synchronous_commit = off on the server, lose no confirmed write in a server crash', async () => {
     await sql(
       'alter system set synchronous_commit = off',
       "alter system set wal_writer_delay = '10s'",
@@ -128,7 +128,7 @@ describe.skipIf(programs === undefined)('the PostgreSQL stores and synchronous_c
     ['remote_write', 'remote_write'],
     ['remote_apply', 'remote_apply'],
   ])(
-    "use a durable synchronous_commit value through PgBouncer, without changing it for other clients (role's value: %s, value used: %s)",
+    "commit durably through PgBouncer without changing synchronous_commit for other clients (role's value: %s, value used: %s)",
     async (setting, used) => {
       const schema = `commit_${setting}`
       await sql(`alter role postgres set synchronous_commit = ${setting}`)
@@ -178,7 +178,7 @@ describe.skipIf(programs === undefined)('a node that starts on PostgreSQL', () =
     expect(warnings).toEqual([])
   })
 
-  it('warns about fsync = off, about a synchronous_commit value that does not wait for standbys, and about a low connection limit', async () => {
+  it('warns about fsync = off, synchronous_commit = local with a standby, and a low connection limit', async () => {
     const risky = await startPostgres(programs as string, 'off')
     onTestFinished(() => risky.stop())
     const admin = postgresPool(risky.url)
@@ -208,7 +208,7 @@ describe.skipIf(programs === undefined)('a node that starts on PostgreSQL', () =
   })
 
   it.each(['LATIN1', 'SQL_ASCII'])(
-    'stores Unicode state in a database with the encoding %s, and rejects an ID or tag only if the encoding cannot represent it',
+    'stores entity state with arbitrary Unicode text in a database with the encoding %s',
     async (encoding) => {
       await sql(`create database "${encoding}" encoding '${encoding}' template template0`)
       const { client, warnings } = await started(urlOf(encoding))
@@ -281,7 +281,7 @@ describe.skipIf(programs === undefined)(
 )
 
 it.skipIf(programs === undefined)(
-  'postgresStore suggests a remedy for common TLS connection failures, and the URL options that it suggests work',
+  'postgresStore suggests a remedy in the errors for common TLS connection failures',
   async () => {
     const [port] = await freePorts(1)
     const secure = await startPostgres(programs as string, 'off', '127.0.0.1', port)
@@ -361,7 +361,7 @@ it.skipIf(programs === undefined)(
 )
 
 it.skipIf(programs === undefined)(
-  "the PostgreSQL store's peek() returns only the requested first bytes of a state, but the whole state if the app wraps the store",
+  "peek() truncates a state to the requested length on the PostgreSQL store, but not on a user's wrapper around that store",
   async () => {
     const inner = await opened({ url, schema: 'heads' })
     await inner.load('a', 0)

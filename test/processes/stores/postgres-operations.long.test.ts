@@ -91,7 +91,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
   it('keep large numbers exact even if the server is set to round floats (extra_float_digits = 0)', () =>
     expectBothWork({ url: urlWith('extra_float_digits=0'), schema: 'floats' }))
 
-  it("can use the application's connection pool without closing it or leaving session state on its connections", async () => {
+  it("can use the application's connection pool without leaving session state on the pool's connections", async () => {
     const left: unknown[] = []
     const pool = intercepted(async (client, text, values) => {
       const result = await client.query(text, values)
@@ -196,7 +196,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     await expect(loaded(options)).rejects.toThrow('role "app" lacks DELETE on replica_records')
   })
 
-  it('explain why they fail to open on a newer schema, with a wrong user, database or host, or on a read-only database', async () => {
+  it('explain the cause when opening fails: newer schema, wrong user, wrong database, wrong host or read-only database', async () => {
     await expectBothWork({ url, schema: 'newer' })
     await admin.query(
       'insert into newer.migrations values (9); insert into newer.replica_migrations values (9)',
@@ -216,7 +216,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     }
   })
 
-  it('the store of durable keys migrates tables that have no schema version, and a delayed old write cannot overwrite a newer write', async () => {
+  it('in the store of durable keys, a delayed write cannot overwrite a newer write', async () => {
     await admin.query(`create schema late;
       create table late.replicas (node text primary key, opening bigint not null);
       create table late.replica_records (node text, id bigint, bytes bytea not null, primary key (node, id));
@@ -265,7 +265,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     },
   )
 
-  it("the entity store's load, write, events, ids and due each read fewer than 120 pages on large tables, with stale or fresh statistics", async () => {
+  it("the entity store's queries read fewer than 120 database pages each on tables with 50,000 rows", async () => {
     const pages: number[] = []
     const pool = intercepted(async (client, text, values) => {
       if (text.startsWith('select * from')) {

@@ -165,7 +165,7 @@ describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
     expect(await run('dev', '--port', '0', '--store', store)).toContain('authentication failed')
   })
 
-  it("can be passed to start() as storePasswordFile, and a pg_dump of the app's data can be restored under another database role", async () => {
+  it('can be passed to start() as storePasswordFile', async () => {
     const { logger } = new CapturedLogs()
     {
       await using node = await start(app, { store, storePasswordFile: file, logger })
@@ -194,7 +194,7 @@ describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
     )
   })
 
-  it('may have CRLF line endings or a byte order mark, and overrides any password in the URL', async () => {
+  it('may have CRLF line endings or a byte order mark, and overrides the password in the URL', async () => {
     const wide = () => Buffer.from(`\ufeff${FIRST}\r\n`, 'utf16le')
     for (const content of [FIRST, `\ufeff${FIRST}\r\n`, `${FIRST}\n \n`, wide(), wide().swap16()]) {
       writeFileSync(file, content)
@@ -208,7 +208,7 @@ describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
       await expect(open(url)).resolves.toBeUndefined()
   })
 
-  it('makes openStore fail with the path and the reason if the file is unusable, even if the server needs no password', async () => {
+  it("makes openStore fail with the file's path and the reason if the file is unusable", async () => {
     const fails = (reason: string) =>
       expect(open(asAdmin(store))).rejects.toThrow(`password file ${file}: ${reason}`)
     for (const [content, reason] of [

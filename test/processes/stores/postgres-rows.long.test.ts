@@ -85,7 +85,7 @@ async function expectRowsWork(store: PersistenceStore) {
 }
 
 describe.skipIf(server === undefined)('epoch fencing of entity groups in PostgreSQL', () => {
-  it("a load with a newer epoch waits for the old epoch's uncommitted creation of the entity, and then returns that entity", async () => {
+  it('a load with a newer epoch waits for an uncommitted creation from the old epoch, and returns the created entity', async () => {
     const store = await opened({ url, schema: 'creating' })
     await store.load('other', 1, READING)
     const loaded = await overlap(
@@ -99,7 +99,7 @@ describe.skipIf(server === undefined)('epoch fencing of entity groups in Postgre
   })
 
   it.each([0, 1])(
-    "a write that creates an entity waits for a concurrent load that raises the group's epoch, and returns Fenced (old epoch: %i)",
+    "an entity creation that races with a load that raises the group's epoch returns Fenced (old epoch: %i)",
     async (epoch) => {
       const schema = `raising${epoch}`
       const store = await opened({ url, schema })
@@ -114,7 +114,7 @@ describe.skipIf(server === undefined)('epoch fencing of entity groups in Postgre
     },
   )
 
-  it('a retried entity creation waits for a concurrent removal, and then returns Conflict instead of undoing the removal', async () => {
+  it("a retried entity creation that races with the entity's removal returns Conflict", async () => {
     const store = await opened({ url, schema: 'removing' })
     await store.write(change('a', 0, { fence }))
     const outcome = await overlap(
@@ -126,7 +126,7 @@ describe.skipIf(server === undefined)('epoch fencing of entity groups in Postgre
     expect(outcome).toEqual({ type: 'Conflict', revision: 0, generation: 1 })
   })
 
-  it('a load with claimsId: true waits for a concurrent removal of the entity, and then returns an empty record of the next generation', async () => {
+  it("a load with claimsId: true that races with the entity's removal returns an empty record of the next generation", async () => {
     const store = await opened({ url, schema: 'claiming' })
     await store.write(change('a', 0, { fence }))
     await store.load('other', 2, READING)
@@ -143,7 +143,7 @@ describe.skipIf(server === undefined)('epoch fencing of entity groups in Postgre
     })
   })
 
-  it("locking a group's row does not block updates of its entities, and locking an entity's row does not block creating other entities", async () => {
+  it("a lock on a group's row does not block updates of the group's existing entities", async () => {
     const store = await opened({ url, schema: 'locked' })
     const elsewhere = { fence: { group: 'h', generation: 0 } }
     await store.write(change('a', 0, { fence }))
@@ -217,7 +217,7 @@ describe.skipIf(server === undefined)('epoch fencing of entity groups in Postgre
 })
 
 describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
-  it('the entity, event, row, tag and expiry tables keep no data for an ID that was only read, was removed, or was deleted with SQL', async () => {
+  it('reading, removing or SQL-deleting an entity leaves no rows in the entity, event, row, tag and expiry tables', async () => {
     const store = await opened({ url, schema: 'clean' })
     await store.load('read', 1, READING)
     await store.write(full('a'))
@@ -244,7 +244,7 @@ describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
     for (const write of large) expect(await write).toEqual(WRITTEN)
   })
 
-  it('a load with an unchanged epoch writes nothing, and updates of an entity are heap-only tuple (HOT) updates', async () => {
+  it('a load with an unchanged epoch writes nothing to the database', async () => {
     const client = await connected()
     const pool = poolOf((text, values) => client.query(text, values))
     const store = await opened({ pool, schema: 'quiet' })
@@ -280,7 +280,7 @@ describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
     await expect(opened({ url, schema: 'newer' })).rejects.toThrow('run a newer release')
   })
 
-  it('loads, writes and row queries each read fewer than 120 database pages on large tables, with stale or fresh statistics', async () => {
+  it('loads, writes and row queries read fewer than 120 database pages each on tables with 50,000 rows', async () => {
     const client = await connected()
     const pages: number[] = []
     const pool = poolOf(async (text, values) => {
@@ -355,7 +355,7 @@ describe.skipIf(programs === undefined)('the PostgreSQL migration to schema 4', 
     },
   )
 
-  it("still allows writes in the format of release 0.2.0 with that release's database grants, but the current code needs new grants", async () => {
+  it("lets a role with the grants of release 0.2.0 keep writing in that release's format", async () => {
     const old = await restore('0.2.0', 'persistence', programs as string)
     const owner = await connected(old.url)
     await owner.query(`create role app login; grant usage on schema troupe to app;

@@ -134,7 +134,7 @@ describe.skipIf(server === undefined)('postgresStore', () => {
   })
 
   it.each(['lone', 'untuned'])(
-    'rejects an unbatched write with a stale epoch, revision or generation (schema: %s; only "lone" has the SQL function write_state)',
+    'rejects an unbatched write with a stale epoch, revision or generation (schema: %s)',
     async (schema) => {
       // pool.end() resolves before its connections close. If the server stops then, the pool emits an error.
       const pooled = postgresPool(url)

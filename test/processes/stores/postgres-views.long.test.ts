@@ -137,7 +137,7 @@ describe.skipIf(programs === undefined)('the SQL views of entity data', () => {
     })
   })
 
-  it('omit deleted entities, records that are not app entities, and rows that were deleted or trimmed', async () => {
+  it('omit deleted entities, deleted or trimmed rows, and records that are not app entities', async () => {
     const { put, contents } = await created('visible')
     await put('a|x|y', '{"troupe":1,"outbox":[{"state":1}],"state":null}')
     await put('a-b|}', '{"troupe":1,"state":2}')
@@ -174,7 +174,7 @@ describe.skipIf(programs === undefined)('the SQL views of entity data', () => {
     })
   })
 
-  it('do not raise a cast error for rows of other entity types when a query filters by type and casts a value', async () => {
+  it("let a query filter by entity type and cast a value without a cast error from other types' rows", async () => {
     const { sql, put } = await created('conditions')
     await put('other|1', ...whole('"text"'))
     await put('shop|1', whole('5')[0], [

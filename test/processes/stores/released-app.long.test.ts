@@ -62,7 +62,7 @@ describe.each(setsOf('app'))("an app's data written by release %s", (release) =>
 })
 
 describe.each(setsOf('ad-admin'))('an ad server folder written by release %s', (release) => {
-  it('keeps its catalog, spend and working click links under the current code', async () => {
+  it('keeps its catalog and spend under the current code, and old click links still work', async () => {
     const { folder, expected } = unpack(release, 'ad-admin')
     const server = await startAdServer(root, folder)
     onTestFinished(() => server.stop())
@@ -101,7 +101,7 @@ describe.each(setsOf('ad-takedowns'))(
       [RELOADING_NODE, { 'paused-at-start': 'Active', 'removed-by-reload': 'Active' }],
       ['other', { 'paused-at-start': 'Active' }],
     ])(
-      "a node's catalog file reactivates a campaign that only an earlier file paused, but not one paused by the API (node: %s, reactivated: %o)",
+      'a new catalog file reactivates a campaign paused by an earlier file, but not one paused through the API (node: %s, reactivated: %o)',
       async (name, undone) => {
         const { folder, expected } = unpack(release, 'ad-takedowns')
         expect(expected).toEqual({ 'paused-at-start': 'Paused', 'paused-by-api-too': 'Paused' })

@@ -40,7 +40,7 @@ describe.each(setsOf('calls'))(
             expect(await client.account('service').add()).toBe(3)
           })
 
-          it('calls repeated 23 hours later are still deduplicated, and the pending work that had been failing completes', async () => {
+          it('calls that are repeated 23 hours later are still deduplicated', async () => {
             const { till, expected, client } = await reopen(23 * 3_600_000)
             expect(await till.payAsUser()).toEqual(expected.userReplies)
             expect(await client.account('user').count()).toBe(1)

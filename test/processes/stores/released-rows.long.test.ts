@@ -26,7 +26,7 @@ import { postgresPrograms } from '../support/postgres-server.ts'
 const programs = postgresPrograms()
 const POLL = { timeout: 50_000 }
 
-it('an app resumes with its entity rows intact from a copy of its store folder that was taken while the app was running', async () => {
+it("an app resumes with its entity rows intact from a copy of a running app's store folder", async () => {
   const scratch = mkdtempSync(join(tmpdir(), 'troupe-rows-'))
   onTestFinished(() => rmSync(scratch, { recursive: true }))
   const [live, folder] = [join(scratch, 'live'), join(scratch, 'copy')]

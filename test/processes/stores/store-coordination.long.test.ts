@@ -59,7 +59,7 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
   (kind) => {
     const newStore = async () => (kind === 'a folder' ? join(folder, `${++stores}`) : newDatabase())
 
-    it('lets two plain actor systems form a cluster with storeArbiter, and removes a node that stops responding', async () => {
+    it('lets two plain actor systems form a cluster with storeArbiter', async () => {
       const store = await newStore()
       async function member() {
         const arbiter = await storeArbiter(store)
@@ -105,7 +105,7 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
       await Promise.all(nodes.map((each) => each.stop()))
     })
 
-    it('refuses to start an app whose name differs from the name in the store, until troupe migrate --rename-app is run', async () => {
+    it('refuses to start an app under a new name until troupe migrate --rename-app is run', async () => {
       const store = await newStore()
       const first = await node(store)
       await first.client.counter('a').add()
@@ -181,7 +181,7 @@ describe.skipIf(!programs)('start() on PostgreSQL', () => {
   )
 
   it.each(['applied', 'printed'])(
-    'works with only the privileges granted by troupe migrate --role, and fails if one is revoked (the grant SQL is %s)',
+    'works for a role that has only the privileges from troupe migrate --role (the grant SQL is %s)',
     async (how) => {
       const url = await newDatabase()
       const { code, output } = await migrate(

@@ -82,11 +82,11 @@ async function survivesCrashes(store: string) {
 }
 
 describe('troupe start without seeds', () => {
-  it('forms one cluster on a folder store, survives the crash of two of three nodes, and keeps a durable key after the third crashes', () =>
+  it('forms a cluster through a folder store, and survives the crash of two of three nodes', () =>
     survivesCrashes('data'))
 
   it.skipIf(!programs || !pgBouncer())(
-    'forms one cluster through PgBouncer, survives the crash of two of three nodes, and keeps a durable key after the third crashes',
+    'forms a cluster through PostgreSQL behind PgBouncer, and survives the crash of two of three nodes',
     async () => {
       const server = await startPostgres(programs!)
       cleanUps.push(() => server.stop())
@@ -120,7 +120,7 @@ describe('troupe start without seeds', () => {
     expect((await (await node(folder)).stop()).output).not.toContain('evicted')
   })
 
-  it('reloads changed TLS certificates for inbound and outbound links, and keeps the current ones if the new files are invalid', async () => {
+  it('reloads changed TLS certificate files, but keeps the current certificates if the new files are invalid', async () => {
     const folder = project()
     const install = (files: object) =>
       Object.entries(files).forEach(([name, pem]) => writeFileSync(join(folder, name), pem))

@@ -81,7 +81,7 @@ describe.skipIf(programs === undefined)('running nodes on PostgreSQL', () => {
     ])
   })
 
-  it('survive a database crash and a failover to a synchronous standby, and stop renewing leases on the old primary after the promotion', async () => {
+  it('survive a database crash and a failover to a synchronous standby', async () => {
     const servers = await running()
     const { url, nodes, ada } = servers
     await servers.stop('primary')

@@ -109,7 +109,7 @@ describe('a large LMDB persistence file that takes many event loop turns to chec
     await Promise.all([store.close(), file.close()])
   })
 
-  it("can be closed during the damage check, and the time spent checking does not count toward an entity load's timeout", async () => {
+  it('an entity load does not time out while it waits for the damage check', async () => {
     const { path, file } = large()
     await file.close()
     const store = lmdbStore({ path })
@@ -136,7 +136,7 @@ it('the LMDB persistence store rejects a file that has a newer format or holds d
   await expectRefused(keys, (path) => fill.persistence(path), 'holds durable keys')
 })
 
-it('the LMDB persistence store upgrades a format 1 file, and keeps its index of due times correct even if older code writes to the file again', async () => {
+it('the LMDB persistence store keeps its index of due times correct when format 1 code also writes to the file', async () => {
   const path = newPath()
   const file = open({ path, overlappingSync: false, maxDbs: 16 })
   const heads = file.openDB({ name: 'heads' })

@@ -57,7 +57,7 @@ describe.concurrent('npm run bench', () => {
     expect(code).toBe(2)
   })
 
-  it('prints one JSON object per line with --json, including each performance goal and whether it was met', async () => {
+  it("prints a case's result as JSON with --json, including whether its performance goal was met", async () => {
     const { code, out, err } = await bench(
       'local',
       '--case',
@@ -185,7 +185,7 @@ describe('the benchmark harness', () => {
     },
   )
 
-  it('reports the measured value for each performance goal, and exits with code 0 even if a goal is missed', async () => {
+  it('reports whether each performance goal was met, and exits with code 0 even if one was missed', async () => {
     const goals = JSON.stringify(join(root, 'test/bench/harness/goals.ts'))
     const { code, out } = await runSuite(
       `await (async () => {

@@ -4,7 +4,7 @@ import { overloadTests } from '../../acceptance/overload.ts'
 import { processTests } from '../../acceptance/processes.ts'
 
 // The run checks the stored counts itself. Its speed depends on the machine, so only `npm run acceptance` judges it.
-it('in a short run of the overload acceptance test, some calls succeed and no rejected call is applied', async () => {
+it('a short run of the overload acceptance test passes, and some of its calls succeed', async () => {
   const test = overloadTests.find(({ name }) => name === 'overload') as Played
   const { shares } = await test.play(1)
 

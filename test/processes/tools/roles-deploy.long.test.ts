@@ -11,7 +11,7 @@ const token = 'the-token-of-the-roles-test'
 const ROLES = ['api', 'worker', 'api', 'worker']
 
 it.skipIf(programs === undefined)(
-  'no call fails during a rolling deploy of two API nodes and two worker nodes, and tasks run only on the worker nodes',
+  'no call fails during a rolling deploy of two API nodes and two worker nodes',
   { timeout: 240_000 },
   async () => {
     const folder = sampleFolder('roles-sample.ts')

@@ -43,7 +43,7 @@ afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 it('a project created by troupe init works on the current Node.js version and on those listed in TROUPE_TEST_NODES', () =>
   expectToWork(shop, otherNodes))
 
-it('the API reference documents every entry point under its import name, with all exported values that are not @internal', async () => {
+it('the API reference documents each entry point of the troupe package and its public value exports', async () => {
   const folder = project(join(scratch, 'reference'))
   const read = (file: string) => JSON.parse(readFileSync(join(folder, file), 'utf8'))
   await succeed(folder, [...INSTALL, tarball, 'vitest@4', '@opentelemetry/api@1'])
@@ -86,7 +86,7 @@ it('the API reference documents every entry point under its import name, with al
   ])
 })
 
-it('troupe init --example creates each example as a project that type-checks, and adds the pg dependency for back-office', async () => {
+it('troupe init --example creates each example as a project that type-checks', async () => {
   const programs = postgresPrograms()
   const server = programs === undefined ? undefined : await startPostgres(programs)
   onTestFinished(() => server?.stop())

@@ -22,7 +22,7 @@ function runningNode(t: Pick<Harness, 'nodes'>): NodeContext {
   return t.nodes.find(({ isRunning }) => isRunning) as NodeContext
 }
 
-describe('docs/recipes.md', async () => {
+describe('the recipes in docs/recipes.md, under injected faults', async () => {
   const payment = await manualApp('recipes', 'self.deps.charge(cents, self.callId)')
   const keys = new Set<string>()
   const charge = async (_cents: number, key: string) => `charge-${keys.add(key).size}`
@@ -323,7 +323,7 @@ describe('docs/recipes.md', async () => {
   )
 })
 
-describe('the code in the guides', async () => {
+describe('the code in the guides, under injected faults', async () => {
   const tutorial = await manualApp('tutorial', 'carrier.book(')
   survives(
     'the order in tutorial.md is shipped once it is paid',
@@ -483,7 +483,7 @@ describe('the code in the guides', async () => {
   )
 })
 
-describe('the template and example projects', () => {
+describe('the template and example projects, under injected faults', () => {
   survives(
     'the project template cancels an unpaid order, but not a paid order',
     template,
