@@ -196,10 +196,10 @@ describe('CampaignEntity', () => {
   })
 
   it.each([
-    ['the journal is ignored while the node keeps reporting', 'reports', 1_000],
-    ["the journal is used when the node's reports stop", 'silent', 3_000],
-    ['the journal is used at once when the node leaves the cluster', 'lost', 3_000],
-    ['the journal is used when the day ends', 'midnight', 3_000],
+    ['it is ignored while the node keeps sending spend reports', 'reports', 1_000],
+    ["it is charged when the node's spend reports stop", 'silent', 3_000],
+    ['it is charged when the node leaves the cluster', 'lost', 3_000],
+    ['it is charged when the day ends', 'midnight', 3_000],
   ])(
     'decides when to charge the spend that a node recorded in the spend journal: %s',
     async (_, event, expectedMicros) => {

@@ -61,8 +61,8 @@ it('after a campaign changes, a node runs a new auction for every site, two auct
 })
 
 it.each([
-  ['it moves gradually to the new prices', 4e6, Array(250).fill(4e6)],
-  ['it ends up empty if the bids are below the floor price', 1_000, []],
+  ['valid bids replace the old prices', 4e6, Array(250).fill(4e6)],
+  ['bids below the floor price empty the index', 1_000, []],
 ])(
   'when all bids change at once, the serve index is updated within four seconds: %s',
   async (_, maxCpmMicros, expected) => {

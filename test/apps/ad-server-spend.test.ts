@@ -76,8 +76,8 @@ it(
 )
 
 it.each([
-  ['is still active', { status: 'Active', outstandingMicros: 1 }, 0],
-  ['has an open lease', { outstandingMicros: 6_000 }, 4],
+  ['is still active, so no ad is served', { status: 'Active', outstandingMicros: 1 }, 0],
+  ['has an open lease, so the leased amount is unavailable', { outstandingMicros: 6_000 }, 4],
 ] as const)(
   "a campaign's spending under a new advertiser is restricted while the old advertiser's campaign entity %s",
   async (_, reply, served) => {

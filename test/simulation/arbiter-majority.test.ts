@@ -67,7 +67,7 @@ async function started({ cluster, clock, random: randomFor }: Simulation) {
 }
 
 simulation(
-  'when nodes are cut off from their peers and the store, confirmed majority writes survive (none is issued in the first 1.5 s)',
+  'no confirmed majority write is lost when some nodes lose their peers and the store, if writes pause for the first 1.5 s',
   { ...FIVE, seeds: seeds(16) },
   async (world) => {
     const { t, names, random, load, check, doubt } = await started(world)

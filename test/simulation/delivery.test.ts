@@ -35,7 +35,7 @@ it.each<[string, DeliveryOptions]>([
 })
 
 simulation(
-  "every message in a producer's durable queue is consumed, although producer and consumer crash repeatedly",
+  "every message that a producer's durable queue confirmed as stored is consumed, although producer and consumer crash repeatedly",
   { ...WORLD, seeds: seeds(100) },
   (world) => noReceiptIsBroken(world),
 )
@@ -55,7 +55,7 @@ it('the delivery simulation detects a durable queue that loses unconfirmed messa
 })
 
 simulation(
-  'every job sent to workers is done and is confirmed to its producer exactly once, even if workers crash repeatedly',
+  'while workers crash repeatedly, every job is done at least once and confirmed to the producer exactly once',
   { ...WORLD, nodes: 3, seeds: seeds(100) },
   (world) => allWorkIsDone(world),
 )

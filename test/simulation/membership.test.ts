@@ -52,7 +52,7 @@ simulation(
 )
 
 simulation(
-  'when a node restarts while joining and both incarnations are admitted, only the live incarnation becomes Up',
+  'a node that restarts while joining becomes a member, and its two incarnations are never Up at the same time',
   { nodes: 4, seeds: seeds(50) },
   restartWhileJoining,
 )

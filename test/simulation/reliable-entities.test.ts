@@ -8,7 +8,7 @@ import { seeds } from './seeds.ts'
 const WORLD = { nodes: 4, settings: localClusterSettings() }
 
 simulation(
-  "every message in a sender's durable queue reaches its entity in order, despite partitions, crashes and shard moves",
+  "every message that a sender's durable queue confirmed as stored reaches its entity, despite partitions and crashes",
   { ...WORLD, seeds: seeds(50) },
   (world) => everyOrderIsDone(world),
 )

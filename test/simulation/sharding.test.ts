@@ -72,8 +72,8 @@ const SPLITS: readonly FaultKind[] = ['Partition']
 
 it.each(
   mutants([
-    ['says that a shard has stopped before it has', { plant: saysStoppedTooEarly }],
-    ['takes every removed node for a stopped one', { plant: trustsRemoval, kinds: SPLITS }],
+    ['it reports a shard as stopped too early', { plant: saysStoppedTooEarly }],
+    ['it assumes that a removed node has stopped', { plant: trustsRemoval, kinds: SPLITS }],
   ] as const),
 )(
   'the sharding simulation detects two live instances of an entity when a node is faulty: %s',
@@ -101,13 +101,13 @@ simulation(
 const CALM_WORLD = { nodes: 4, settings: localClusterSettings() }
 
 simulation(
-  'without link failures, every message is handled once and in order, or counted as dropped, while shards move',
+  'while shards move and no link fails, every message is either handled once or counted as dropped',
   { ...CALM_WORLD, seeds: seeds(100) },
   (world) => nothingIsLost(world),
 )
 
 simulation(
-  'with rememberEntities, every message is handled once and in order, or counted as dropped, while shards move',
+  'with rememberEntities, every message is either handled once or counted as dropped while shards move',
   { ...CALM_WORLD, seeds: seeds(50) },
   (world) => nothingIsLost(world, { rememberEntities: true }),
 )

@@ -161,10 +161,10 @@ describe('the causal trace of a message that spawns a child', () => {
   const reader: Child = (sink) => starting(() => sink.tell('Read'))
 
   it.each<[string, Child]>([
-    ['its setup', reader],
-    ['the setup of its own child', (sink) => starting((context) => context.spawn(reader(sink)))],
+    ["the child's setup", reader],
+    ["a grandchild's setup", (sink) => starting((context) => context.spawn(reader(sink)))],
     [
-      'its setup after a resource has opened',
+      "the child's setup after a resource has opened",
       (sink) =>
         Behaviors.withResource({ open: async () => 1, close: () => {} }, () => reader(sink)),
     ],

@@ -51,7 +51,7 @@ describe('the HTTP server on the cluster port', () => {
     ['without an upgrade', 'GET /troupe HTTP/1.1\r\nHost: x\r\n\r\n', 426],
     ['to another path', upgrade({ path: '/' }), 404],
     ['to the link path with a query', upgrade({ path: '/troupe?x' }), 404],
-    ['for a role-reversed WebSocket handshake on a wrong path', reversal('/'), 404],
+    ['to swap the WebSocket roles on a wrong path', reversal('/'), 404],
     ['from a browser', upgrade({ more: 'Origin: https://evil.example\r\n' }), 403],
     ['from a page with a null origin', upgrade({ more: 'Origin: null\r\n' }), 403],
     ['without a subprotocol', upgrade({ protocol: '' }), 400],
@@ -92,7 +92,10 @@ describe('the HTTP server on the cluster port', () => {
       'pipelined behind other requests',
       `${'GET / HTTP/1.1\r\nHost: x\r\nExpect: x\r\n\r\n'.repeat(5)}${reversal()}`,
     ],
-    ['with a late body', reversal().replace('\r\n', '\r\nContent-Length: 2\r\n')],
+    [
+      'with a body that arrives after the response',
+      reversal().replace('\r\n', '\r\nContent-Length: 2\r\n'),
+    ],
   ])(
     'closes the connection after a malformed request to swap the WebSocket client and server roles (%s)',
     async (_, request) => {

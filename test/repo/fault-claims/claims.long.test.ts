@@ -293,7 +293,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
 
   const deadline = await manualApp('recipes', "entity('deadline'")
   survives(
-    'the deadline recipe expires a cart once its deadline has passed',
+    "the deadline recipe expires a cart after the cart's deadline",
     deadline.app,
     { needsAllFaults: true },
     async (t: Untyped, faults) => {
@@ -326,7 +326,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
 describe('the code in the guides, under injected faults', async () => {
   const tutorial = await manualApp('tutorial', 'carrier.book(')
   survives(
-    'the order in tutorial.md is shipped once it is paid',
+    'the order in tutorial.md gets a parcel booked after it is paid',
     tutorial.app,
     {},
     async (t: Untyped, faults) => {

@@ -56,12 +56,12 @@ it('BackfillRun skips no entity when it resumes after an interrupt or an outage'
 
 it.each([
   [
-    'it stops at the first entity of an outage',
+    'stops at an outage, in which all calls time out',
     (id: number) => id >= 5,
     { after: '4', failed: 0, stop: { type: 'Failed' } },
   ],
   [
-    'it continues past single entities that time out',
+    'continues past isolated timeouts',
     (id: number) => id % 10 === 9,
     { after: '19', failed: 2, stop: undefined },
   ],

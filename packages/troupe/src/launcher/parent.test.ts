@@ -8,8 +8,8 @@ it("hasParent returns true for the id of the running parent process, and false f
 })
 
 it.each([
-  ['ESRCH means no, even if process.ppid is unchanged', 'ESRCH', false],
-  ['EPERM means yes', 'EPERM', true],
+  ['ESRCH means that the parent has exited', 'ESRCH', false],
+  ['EPERM means that the parent is running', 'EPERM', true],
 ])('hasParent interprets the error code of process.kill: %s', (_, code, isRunning) => {
   vi.spyOn(process, 'kill').mockImplementation(() => {
     throw Object.assign(new Error(code), { code })

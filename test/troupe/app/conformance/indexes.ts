@@ -123,7 +123,7 @@ export function indexes(backend: Backend, slow: TestOptions) {
     expect(await ids(t.client.tuple.find('byCustomer', ['a'], { to: 'z' }))).toEqual([])
   })
 
-  it('an index accepts an entity id and an index key of maximum length, but a call that produces an invalid key fails and changes nothing', async () => {
+  it('a call that produces an invalid or oversized index key fails with INVALID_KEY and changes nothing', async () => {
     await using t = await testApp(shop, await backend())
     const noise = (length: number) =>
       String.fromCodePoint(...range(length).map((i) => 0x800 + ((i * i * 7_919) % 0xc000)))

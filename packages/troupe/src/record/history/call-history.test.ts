@@ -406,8 +406,12 @@ describe('CallHistory with sequence-numbered client calls', () => {
   )
 
   it.each([
-    ['rejects the retry if it joined after the last write', false, { code: 'CALL_EXPIRED' }],
-    ['returns the stored reply if it was a member at the last write', true, CHANGE.reply],
+    [
+      'the node joined after the last write, and rejects the retry',
+      false,
+      { code: 'CALL_EXPIRED' },
+    ],
+    ['the node was a member at the last write, and returns the stored reply', true, CHANGE.reply],
   ])(
     'does not rerun a retried call after failover to a node that ignores stored client sessions (%s)',
     (_, isMember, reply) => {

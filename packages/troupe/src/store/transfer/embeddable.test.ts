@@ -44,7 +44,7 @@ it.each([
   ['invalid UTF-8', Buffer.of(0x22, 0xff, 0x22)],
   ['a lone surrogate', Buffer.from(JSON.stringify('\uD800'))],
   ['deep nesting', Buffer.from('['.repeat(50_000) + ']'.repeat(50_000))],
-  ['extra fields after the value', Buffer.from('1,"id":"other"')],
+  ['a JSON value followed by another object field', Buffer.from('1,"id":"other"')],
 ])(
   'isEmbeddable rejects JSON text that is unsafe to embed in a line of an export file: %s',
   (_, bytes) => expect(isEmbeddable(bytes)).toBe(false),
