@@ -15,8 +15,8 @@ export function onlinePlan({ clients, requests, seed }: PlanOptions): readonly S
 }
 
 /**
- * Plans a round in which up to two clients start offline. The first client reconnects after 60% of the requests, and
- * the second at the end.
+ * Plans a round in which up to two clients start offline. One of them reconnects after 60% of the requests, and the
+ * other at the end.
  */
 export function offlinePlan({ clients, requests, seed }: PlanOptions): readonly Step[] {
   const below = lots(seed)

@@ -33,8 +33,8 @@ function adsWithContracts(round: Round): Derived<ReadonlyORSet<string>> {
 }
 
 /**
- * Withdraws each ad once this node sees its views reach the limit. Every node does this, which is safe because removal
- * is idempotent.
+ * Withdraws each ad once its view count on this node reaches the limit. Every node does this, which is safe because
+ * removal is idempotent.
  */
 function enforceLimit(data: DistributedData, round: Round): void {
   for (const id of round.adIds) {

@@ -2,7 +2,6 @@
 export interface Round {
   readonly name: 'online' | 'offline'
   readonly adIds: readonly string[]
-  /** The view count at which an ad is withdrawn. */
   readonly limit: number
 }
 

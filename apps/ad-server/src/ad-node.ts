@@ -138,7 +138,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     refOf(this, ServeIndex).tell({ type: 'Remove', scope: {} })
   }
 
-  /** Whether this node is a member, has received the replicated data, and is not shutting down. */
+  /** Whether this node's status is `Up`, it has received the replicated data, and it is not shutting down. */
   get isReady(): boolean {
     return (
       this.cluster.selfMember?.status === 'Up' &&
@@ -229,7 +229,8 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   forgetDeparted(): void {
     this.#statsReplica.forgetGone((uid) => this.isMember(uid), this.moment().wallMs)
     const today = Math.floor(this.moment().clockMs / DAY_MS)
-    // Keep a removed campaign's record until its last day ends, so that the day's spend metrics are complete.
+    // Keep a removed campaign's record until the record's `day` has ended, so that the spend metrics of that day are
+    // complete.
     this.#records.forgetOutdated(
       ({ campaignId, status, day }) =>
         status === 'Ended' && day < today && this.catalog.campaign(campaignId) === undefined,

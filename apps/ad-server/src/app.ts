@@ -33,7 +33,8 @@ export default defineApp({
     readyWhenCutOff: readyWhenCutOff(),
     replicator: {
       expireAfterMs: {
-        // `*` covers the ad index's buckets, whose names share no prefix. A bucket must outlive its entries.
+        // `*` covers the ad index's buckets, whose names share no prefix. A bucket's key must outlive the bucket's
+        // entries.
         '*': CANDIDATE_TTL_MS + 3_600_000,
         campaigns: Infinity,
         takedowns: Infinity,

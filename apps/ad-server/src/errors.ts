@@ -1,4 +1,3 @@
-/** The codes of `AdServerError`. */
 export type AdServerErrorCode =
   | 'DATA_FOLDER_UNUSABLE'
   | 'INVALID_SCENARIO'

@@ -27,8 +27,8 @@ export interface Settings {
 }
 
 /**
- * Reads `AD_READY_WHEN_CUT_OFF`. If true, a cut-off node stays ready, and may serve ads that other nodes have taken
- * down.
+ * Reads `AD_READY_WHEN_CUT_OFF`. If true, a node that is cut off from its cluster stays ready, and may serve ads that
+ * were paused or removed elsewhere.
  */
 export function readyWhenCutOff(): boolean {
   const text = process.env['AD_READY_WHEN_CUT_OFF'] || 'true'

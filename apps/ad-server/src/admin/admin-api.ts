@@ -54,8 +54,8 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
     () => node.copies.list(),
   )
   api.hono.use(async ({ req }, next) => {
-    // Refresh the catalog only for a GET, or if the path has an unknown `advertiser|campaign` id. Writes read the
-    // latest catalog themselves, and pauses and removals must not be delayed.
+    // Refresh the catalog only for a GET, or if the path has an unknown `advertiser|campaign` id. Other requests need
+    // no refresh, because writes read the latest catalog themselves. A refresh would also delay pauses and removals.
     const isUnknown = (id: string): boolean => id.includes('|') && !node.catalog.campaign(id)
     if (req.method === 'GET' || req.path.split('/').some(isUnknown)) await sync.refresh()
     await next()
@@ -277,7 +277,7 @@ function spendOf(node: AdNode, campaign: CampaignData): z.output<typeof spend> {
 
 /**
  * Returns a removed campaign's spend, for billing. Prefers the figures from the campaign's retired entities, because
- * the reports may lag behind them.
+ * the daily reports may lag.
  */
 async function removedSpend(
   node: AdNode,

@@ -14,7 +14,6 @@ interface Operation<Body, Query> {
   readonly body?: z.ZodType<Body>
   readonly query?: z.ZodType<Query> & z.ZodObject
   readonly returns: z.ZodType
-  /** An alternative content type that the handler may return. */
   readonly alsoAs?: 'text/csv'
   readonly status?: 201
 }

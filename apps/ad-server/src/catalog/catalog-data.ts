@@ -1,7 +1,6 @@
 /** The content of a catalog: campaigns, and the sites that show them. `catalog/schema.ts` validates it. */
 export interface CatalogData {
   readonly name: string
-  /** A human-readable note on where the catalog's data comes from. */
   readonly source: string
   readonly campaigns: readonly CampaignData[]
   readonly sites: readonly SiteData[]

@@ -3,7 +3,6 @@ import { refuseUntilUpgraded } from './mixed-cluster.ts'
 import type { Part } from './parts.ts'
 import type { Retired } from './retired.ts'
 
-/** The metadata of one catalog version. */
 export interface Head {
   readonly revision: number
   /** The keys of the catalog's parts, in order. */
@@ -15,8 +14,8 @@ export interface Head {
   /** The ids of the latest takedowns (pauses and removals), so that each is applied once. */
   readonly takedowns: readonly string[]
   /**
-   * Hashes of recently removed items. A production node's startup import restores such an item only if it is also in
-   * `fileTakedowns`.
+   * Hashes of recently removed items. A production node's startup import may restore such an item only if
+   * `fileTakedowns` also lists the item.
    */
   readonly removed?: readonly string[]
   /**
@@ -32,13 +31,12 @@ export interface Head {
 }
 
 /**
- * A pause or removal made by a catalog file, not by the API. `item` is the item's hash. If `node` is null, any node's
- * startup import may undo the change. If a reload on `node` made the change, other nodes may not undo it at startup,
- * because their files may be outdated.
+ * A pause or removal made by a catalog file, not by the API. `item` is the item's hash. `node` names the node whose
+ * reload made the change. Other nodes may not undo that change at startup, because their files may be outdated. If
+ * `node` is null, any node's startup import may undo the change.
  */
 export type FileTakedown = readonly [item: string, node: string | null]
 
-/** The last import of a catalog file. */
 export interface Imported {
   readonly parts: readonly string[]
   readonly node: string

@@ -26,8 +26,8 @@ export async function readCatalog(file: string, current?: CatalogData): Promise<
 }
 
 /**
- * The hash of the last file that the worker accepted. Reloading that file usually changes nothing, so the reload needs
- * less heap.
+ * The hash of the last file that the parser worker accepted. Reloading that file usually leaves the catalog unchanged,
+ * and so needs less heap.
  */
 let lastSum: string | undefined
 /** The heap limit as reported by the parser worker; infinite until a worker has run. */
@@ -100,7 +100,7 @@ function parseExactly(file: string, text: string, heldBytes: number): CatalogDat
   const anchors = new Set<string | undefined>()
   visit(document, {
     Collection: (_, { anchor }) => void anchors.add(anchor),
-    // `categories:` without a value is the same as no `categories`.
+    // Treat a key without a value, such as `categories:`, as absent.
     Pair: (_, { value }) =>
       isNode(value) && 'value' in value && value.value === null ? visit.REMOVE : undefined,
     Alias(_, node, path) {

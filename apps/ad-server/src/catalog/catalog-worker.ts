@@ -1,6 +1,7 @@
 /**
- * The worker that parses a large catalog file. Each message holds the catalog or an error text, plus the heap limit.
- * Only the last message counts, so the worker sends an out-of-memory error before parsing, in case it crashes.
+ * The worker that parses a large catalog file. Each of its messages holds the catalog or an error text, plus the heap
+ * limit. The main thread uses only the last message. So the worker sends an out-of-memory error in advance, in case it
+ * crashes while parsing.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { AdServerError } from '../errors.ts'
@@ -26,7 +27,8 @@ const { file, bytes, heldBytes } = workerData as {
 // Decode the text in the worker: Node.js keeps a large decoded string off the heap, but not a string sent from another
 // thread.
 const text = decodeText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
-// Use `JSON.parse` only for large files, because unlike the YAML path it accepts duplicate keys and ambiguous amounts.
+// Use `JSON.parse` only for large files, because it accepts duplicate keys and ambiguous amounts, which the YAML
+// parsing rejects.
 const isLargeJson = text.length > 100_000 && /^\s*[{[]/.test(text)
 // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port has no origin
 const send = (outcome: CatalogData | string): void => parentPort?.postMessage([outcome, HEAP_BYTES])

@@ -77,7 +77,7 @@ export class Catalog {
     return { site: this.#sites.get(siteId)?.hash, campaigns: this.#campaignsHash }
   }
 
-  /** Replaces the catalog with `data`, which must be validated, and calls the listeners. */
+  /** Replaces the catalog with the already validated `data`, and calls the listeners. */
   load(data: CatalogData, retired: readonly Retired[] = []): void {
     this.data = data
     for (const map of [this.#campaigns, this.#creatives, this.#sites, this.#retired]) map.clear()

@@ -62,7 +62,8 @@ export function applyChange(catalog: CatalogData, change: Change): void {
     for (const list of lists) if (list.includes(item)) list.splice(list.indexOf(item), 1)
     return
   }
-  // Old hourly bids would override a new bid, and an old MIME type could contradict a new asset, so drop them.
+  // Drop the old hourly bids, which would override a new bid, and the old MIME type, which could contradict a new
+  // asset.
   if ('maxCpmMicros' in value) delete item['cpmMicrosByHour']
   if ('assetUrl' in value) delete item['mime']
   for (const [field, each] of Object.entries(value)) {
@@ -86,7 +87,7 @@ export function validated(catalog: unknown): CatalogData {
   throw new UserError('CONFLICT', error.issues.slice(0, 3).map(describeIssue).join('; '))
 }
 
-/** Returns a name for an item that is unique in the catalog. */
+/** Returns a name that uniquely identifies an item in the catalog. */
 export function nameOf({ kind, parent, id }: Target): string {
   return `${kind}|${kind === 'campaign' || kind === 'site' ? undefined : parent}|${id}`
 }
@@ -110,8 +111,8 @@ export function targetsOf({ campaigns, sites }: CatalogData): Map<string, Target
 }
 
 /**
- * Returns the hashed names of the items in `before` but not in `after`, omitting those whose campaign or site was
- * removed too.
+ * Returns the hashed names of the items that are in `before` but not in `after`. Omits an item if its parent campaign
+ * or site was removed too.
  */
 export function removedItems(before: CatalogData, after: CatalogData): string[] {
   const kept = targetsOf(after)

@@ -16,8 +16,8 @@ export function mayFitAsJson(text: string, heapBytes: number = HEAP_BYTES): bool
 
 /**
  * Estimates from the text's tokens whether parsing it as YAML fits in the heap. On 23 measured file layouts, the
- * estimate was 80 to 100% of the real use. The length of comments and unquoted strings is ignored, since they share the
- * text's memory.
+ * estimate was 80 to 100% of the actual heap use. The length of comments and unquoted strings is ignored, since they
+ * share the text's memory.
  */
 export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): boolean {
   // Add a margin, because V8 runs out of memory slightly before the heap is full.
@@ -89,8 +89,8 @@ export function heapRefusal(problem: string, cure: string, heapBytes: number = H
 }
 
 /**
- * V8's old-generation limit, in bytes. On the main thread, this value also includes the young generation, whose size
- * only a worker can read.
+ * V8's old-generation limit, in bytes. On the main thread, this value also includes the young generation, because only
+ * a worker can read the young generation's size.
  */
 export const HEAP_BYTES: number =
   getHeapStatistics().heap_size_limit - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * 2 ** 20
@@ -101,8 +101,8 @@ const NODE_BYTES = 27_000_000
 const OBJECT_BYTES = 400
 const LIST_BYTES = 32
 /**
- * The estimated heap bytes per item. The figures are below what release 0.9.0 needs, so that catalogs that it could
- * import are still accepted.
+ * The estimated heap bytes per item. The figures are below what release 0.9.0 needs, so that any catalog that fit in
+ * that release is still accepted.
  */
 const ITEM_BYTES = new Map(Object.entries({ creatives: 985, sites: 1_280, pages: 865, slots: 545 }))
 const CHARACTER_BYTES = 4.5

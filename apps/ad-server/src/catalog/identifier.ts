@@ -1,4 +1,3 @@
-/** The maximum length of any id. */
 export const ID_LENGTH_MAX = 128
 /** The maximum length of a page, asset or landing page URL. */
 export const URL_LENGTH_MAX = 1_024

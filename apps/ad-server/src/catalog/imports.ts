@@ -1,4 +1,3 @@
-/** Pure functions that compute the changes made by importing a catalog file. */
 import { isDeepStrictEqual } from 'node:util'
 import type { CatalogData } from './catalog-data.ts'
 import type { FileTakedown, Head } from './catalog-entity.ts'
@@ -49,8 +48,8 @@ export function importEdit(
   const hasReloaded = [...fileTakedowns.values()].includes(node)
   const isLatest = id === files.at(-1)
   if (isRestart && isLatest && !hasReloaded) return 'Unchanged'
-  // At startup, a file from before the latest import is outdated. The exception is the node that made the latest
-  // import: there, the user must have reverted the file.
+  // At startup, treat a file from an earlier import as outdated, unless this node made the latest import. In that case,
+  // the user must have reverted the file.
   if (isRestart && !isLatest && files.includes(id) && head.imported?.node !== node)
     return 'Outdated'
   const paused = new Set(pausedIn(catalog))
@@ -128,8 +127,8 @@ function keepingTakedowns(
 }
 
 /**
- * Performs a three-way merge: applies to `current` the differences between the previous imported file and the next. So
- * changing a bid in the file does not undo a pause, and a removed item stays removed.
+ * Performs a three-way merge: applies to `current` the differences between the imported files `previous` and `next`. So
+ * changing a bid in the file does not undo a pause made through the API, and a removed item stays removed.
  */
 function merged(previous: unknown, next: unknown, current: unknown, field = ''): unknown {
   if (isDeepStrictEqual(previous, next)) return current

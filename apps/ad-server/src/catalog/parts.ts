@@ -101,8 +101,8 @@ const PART_BYTES = 200_000
 /** An item's size limit, since the part that holds it must fit in one entity call. */
 const ITEM_BYTES_MAX = 900_000
 /**
- * The most parts per catalog. The limit exists because one transaction may have to delete all parts of both a catalog
- * and an imported file.
+ * The most parts per catalog. One transaction may have to delete all parts of both a catalog and an imported file, so
+ * their number is limited.
  */
 const PARTS_MAX = 4_000
 const BYTES_MAX = 64_000_000

@@ -25,7 +25,7 @@ function withoutComments(text: string, comments: RegExp): string {
   return text.replaceAll(comments, (match, quoted?: string) => quoted ?? match.replaceAll(/./g, ''))
 }
 
-/** Wraps a regex so that quoted strings match first, as group 1, and the caller can leave them unchanged. */
+/** Extends a regex to match quoted strings first, as group 1, so that the caller can leave those strings unchanged. */
 function outsideQuotes({ source }: RegExp): RegExp {
   return new RegExp(String.raw`((?<!\w)(?:"(?:[^"\\\n]|\\.)*"|'[^'\n]*'))|${source}`, 'gm')
 }
@@ -33,7 +33,10 @@ function outsideQuotes({ source }: RegExp): RegExp {
 const FENCED = /^(\s*)(`{3,}|~{3,})[^\n]*(\n[^]*\n)[^\S\n]*\2\s*$/
 const SPACES = outsideQuotes(/(?<=^|[-:,[{])[^\S\n]+|(?<!\s)[^\S\n]+(?=[:,\]}#/]|$)/)
 const JSON_COMMENTS = outsideQuotes(/(?=\/)(?<=^|[\s,"[\]{}]|": *[\d.]+)(?:\/\/.*|\/\*[^]*?\*\/)/)
-/** Matches JavaScript comments in YAML, except after unquoted text, where `//` may be part of the value. */
+/**
+ * Matches JavaScript comments in YAML. After most unquoted values, `//` is not matched, because it may be part of the
+ * value.
+ */
 const YAML_COMMENTS = outsideQuotes(
   /(?=\/)(?<=^ *|(?:^ *|[-:] +)(?:["'[{].*)?["'\]}],? +|(?:Micros|width|height): +[\d_.]+,? +|: +(?=\/\/ ))(?:\/\/.*|\/\*[^]*?\*\/)/,
 )

@@ -24,8 +24,8 @@ export function retiredAfter(
 }
 
 /**
- * How long a retired campaign is kept. One day is too short, because a lease open at midnight is charged to the next
- * day.
+ * How long a campaign entity stays in the retired list. One day is too short, because a lease that is open at midnight
+ * is charged to the next day.
  */
 const KEPT_MS = 2 * DAY_MS
 /**

@@ -56,8 +56,8 @@ const campaign = z.strictObject({
   advertiserId: id.max(100, 'expected at most 100 characters').default('house'),
   name: z
     .string()
-    // Use `refine`, because `regex` would appear in the OpenAPI document, and non-JavaScript validators lack these
-    // character classes.
+    // Use `refine`, because a `regex` pattern would appear in the OpenAPI document, and non-JavaScript validators lack
+    // these character classes.
     .refine(
       (text) => /^[^\p{Cc}\p{Cs}\uFFFE\uFFFF]{1,200}$/u.test(text),
       'expected one line of up to 200 characters',
@@ -260,8 +260,8 @@ function withAsset(input: z.output<typeof creative>) {
 }
 
 function withSlotsOnPages({ slots, ...rest }: z.output<typeof site>) {
-  // Skip slots that a page already lists: `GET /sites` lists each slot under both its site and its page, and its output
-  // must be valid input.
+  // Skip slots that a page already lists. The output of `GET /sites` must be valid input, and it lists each slot under
+  // both its site and its page.
   const listed = new Set(rest.pages.flatMap((each) => each.slots.map((one) => JSON.stringify(one))))
   for (const { pageUrl, ...added } of slots) {
     if (listed.has(JSON.stringify(added))) continue

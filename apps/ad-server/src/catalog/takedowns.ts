@@ -9,8 +9,8 @@ import { applyTakedown, type Change } from './changes.ts'
 const KEY = LWWMapKey.create<string, Change>('takedowns')
 
 /**
- * The pauses and removals that this node's copy of the stored catalog does not include yet. They are replicated data,
- * so they take effect on each node that they reach, even if the catalog entity is unavailable.
+ * The pauses and removals that this node's copy of the stored catalog does not include yet. They are replicated, so
+ * each node applies them on receipt, even if the catalog entity is unavailable.
  */
 export class Takedowns {
   readonly pending: Map<string, Change> = new Map()

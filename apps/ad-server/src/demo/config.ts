@@ -1,6 +1,5 @@
 import { parseArgs } from 'node:util'
 
-/** The parsed options of `npm start`. */
 export interface Config {
   readonly nodes: number
   /**
@@ -18,7 +17,7 @@ export interface Config {
   /** A JSON or YAML catalog, instead of the built-in scenario. */
   readonly catalogFile: string | undefined
   readonly adminToken: string | undefined
-  /** Page views per second, averaged over a scenario day. */
+  /** Page views per second at the mean traffic volume. */
   readonly rate: number
   /** The ratio of scenario time to real time. */
   readonly speed: number

@@ -4,9 +4,9 @@ import { targets } from '../shared/campaign-record.ts'
 import { Row, type ServeTable, type TableCampaign } from './table/serve-table.ts'
 
 /**
- * Finds fallback campaigns that lost an ad slot's auction. The ad index holds only the highest bids, so when those
- * campaigns are all throttled or out of budget, a request searches this node's catalog. Even a slot with few index
- * entries can need this search, because a store outage can leave gaps in the index.
+ * Finds fallback campaigns that lost an ad slot's auction. The ad index holds only the highest bidders, so when they
+ * are all throttled or out of budget, a request searches this node's catalog for other campaigns. Even a slot with few
+ * index entries can need this search, because a store outage can leave gaps in the index.
  */
 export class OutbidCampaigns {
   readonly #table: ServeTable
@@ -15,7 +15,7 @@ export class OutbidCampaigns {
    * some auction winners may have been removed.
    */
   readonly #crowd: number
-  /** Active campaigns by creative size, highest bid first. */
+  /** Active campaigns by creative size, highest `maxCpmMicros` first. */
   #bySize = new Map<string, TableCampaign[]>()
   /** Caches the eligible campaigns by site, size and page categories. */
   readonly #byPlace = new Map<string, readonly TableCampaign[]>()
@@ -26,7 +26,9 @@ export class OutbidCampaigns {
     this.#crowd = candidatesMax / 2
   }
 
-  /** Yields each eligible campaign's candidate rows, highest bid first. `bidOf` returns 0 to skip a campaign. */
+  /**
+   * Yields each eligible campaign's candidate rows, highest `maxCpmMicros` first. `bidOf` returns 0 to skip a campaign.
+   */
   *rowsFor(
     place: Place,
     clockMs: number,

@@ -28,8 +28,8 @@ export class ServePath {
   readonly #outbid: OutbidCampaigns
   readonly #pacing: Pacing
   /**
-   * By campaign: `#request` if the campaign may bid on the current request, or `-#request` if not. Other values are
-   * stale.
+   * Whether each campaign may bid on the current request: `#request` means yes, `-#request` means no, and any other
+   * value means undecided.
    */
   readonly #gates = new Float64Array(CAMPAIGNS_MAX)
   /** Each candidate's row offset, by its position in `#sampling`. */
@@ -100,8 +100,8 @@ export class ServePath {
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
-        // Trying a campaign that has no lease triggers a lease request. To limit such requests, later groups skip
-        // campaigns without leased money, unless every campaign tried so far has refused a lease.
+        // Trying a campaign that has no lease triggers a lease request. To limit such requests, later groups of
+        // candidates skip campaigns without leased money, unless every campaign tried so far has refused a lease.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)
@@ -234,7 +234,7 @@ export interface Moment {
 export interface ServedAd {
   readonly creative: TableCreative
   readonly site: number
-  /** The version of the ad's index entry. */
+  /** The version of the ad's index entry; 0 for a fallback ad from outside the index. */
   readonly version: number
   /** A unique id for the ad. The first ad's id identifies the response in beacon tokens. */
   readonly requestId: string

@@ -4,7 +4,7 @@ type State<Bids> =
   | { readonly type: 'Writing'; readonly pass: Pass<Bids>; repricedAt?: number }
   | { readonly type: 'Pausing'; readonly pass: Pass<Bids> }
 
-/** One pass that writes an auction's results for each of the site's pages. It can span several `AuctionQueue` turns. */
+/** One pass over a site's pages to write an auction's results. A pass can span several `AuctionQueue` turns. */
 type Pass<Bids> = { kind: 'First' | 'FirstWithDeferred' | 'Second'; bids: Bids; pagesLeft: number }
 
 export type AuctionEvent<Bids> =
@@ -25,9 +25,9 @@ export type AuctionStep<Bids> =
  * The state machine for one site's auctions. It writes results one page at a time, so that ad requests are served in
  * between.
  *
- * Hourly bid changes can reprice every index entry, and writing them all at full speed would delay heartbeats and lease
- * requests. So if a page has many price changes, the first pass usually skips them. A second pass writes them, pausing
- * after each such page.
+ * Hourly bid changes can reprice every index entry, and writing all entries at full speed would delay heartbeats and
+ * lease requests. So if a page has many price changes, the first pass usually skips those changes. A second pass writes
+ * them, and pauses after each such page.
  */
 export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
@@ -50,9 +50,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns whether to postpone a page's price changes to the second pass. `repriced` is the number of changes.
-   * Frequent catalog edits can keep the second pass from running, so at most `PAUSE_FACTOR` pages are postponed in a
-   * row.
+   * Returns whether to postpone a page's price changes to the second pass. `repriced` is the number of changes. At most
+   * `PAUSE_FACTOR` pages are postponed in a row, because frequent catalog edits can keep the second pass from running.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'
@@ -121,8 +120,8 @@ export class AuctionMachine<Bids> {
     this.#state = this.#due || pass ? { type: 'Queued', pass } : { type: 'Idle' }
     if (this.state === 'Queued')
       return [{ type: 'EndTurn' }, { type: 'JoinQueue', isUrgent: this.#due?.isUrgent ?? false }]
-    // Apply the waiting price changes now, because the auction skips entries whose campaign did not reply or whose slot
-    // got no bid.
+    // Apply the waiting price changes now, because an auction does not update an index entry if its campaign did not
+    // reply or its slot got no bid.
     const campaignIds = [...(this.#waitingPrices ?? [])]
     this.#waitingPrices = undefined
     if (campaignIds.length === 0) return [{ type: 'EndTurn' }]

@@ -3,8 +3,8 @@ import type { ActorRef } from 'troupe/actor'
 type Auctioneer = ActorRef<{ readonly type: 'TurnStarted' }>
 
 /**
- * Limits a node to two active auctioneers. One campaign change can trigger an auction on every site, and that many
- * simultaneous bid requests would time out.
+ * Limits a node to two active auctioneers. One campaign change can trigger an auction on every site, and bid requests
+ * would time out if all those auctions ran at once.
  */
 export class AuctionQueue {
   readonly #running = new Set<Auctioneer>()

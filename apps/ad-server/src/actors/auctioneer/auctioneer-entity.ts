@@ -26,7 +26,6 @@ type Message =
   | AuctioneerCommand
   | { readonly type: 'PeriodicReauction' | 'Reauction' | 'CatalogChanged' }
   | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
-  // Messages that advance a running auction.
   | { readonly type: 'TurnStarted' }
   // `BidsReused` means that no bid request was sent. Its separate name lets the dashboard's timeline filter it out.
   | { readonly type: 'BidsCollected' | 'BidsReused'; readonly bids: Bids }
@@ -54,8 +53,8 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
     const open = (): (() => void)[] => [
       parts.directory.onChange((change) => self.tell({ type: 'CampaignChanged', change })),
       parts.catalog.onLoad(() => self.tell({ type: 'CatalogChanged' })),
-      // If a campaign was paused only briefly, another node may remove its ads although this node saw no catalog
-      // change. Rerun the auction to restore those ads.
+      // If a campaign was paused only briefly, another node may remove the campaign's ads although this node saw no
+      // catalog change. Rerun the auction to restore those ads.
       parts.replica.onRemoteRemoval(entity.id, (slot, view) => {
         if (parts.catalog.allows(entity.id, slot, view)) self.tell({ type: 'Reauction' })
       }),
@@ -127,8 +126,8 @@ function auctioneer(
   function collectBids(): void {
     if (catalog.data !== undefined) run({ type: 'RemoveDisallowed' })
     const site = catalog.site(entity.id)
-    // The site may be missing only because this node's catalog is stale, so `RunAuction` callers keep waiting for a
-    // later auction.
+    // The site may be missing only because this node's catalog is stale, so let `RunAuction` callers wait for a later
+    // auction.
     if (site === undefined) return drive({ type: 'SiteMissing' })
     const callers = waitingCallers.splice(0)
     const { hasAsked, bids: collected } = offers.collect(site, callers.length > 0)
@@ -145,7 +144,7 @@ function auctioneer(
   function rank(site: SiteData, page: PageData, slot: SlotData, { responses }: Bids): Ranked {
     const candidates = runAuction(site, page, slot, responses, countsOf, rotation, candidatesMax)
       .map((candidate) => {
-        // Cap the price at the campaign's current bid, or a bid collected earlier would overwrite a price cut.
+        // Cap the price at the campaign's current bid, so that a bid collected earlier cannot overwrite a price cut.
         const cpmMicros = directory.recordOf(candidate.campaignId)?.maxCpmMicros ?? Infinity
         return cpmMicros < candidate.cpmMicros ? { ...candidate, cpmMicros } : candidate
       })
@@ -230,7 +229,10 @@ function auctioneer(
 
 type Ranked = { readonly slot: string; readonly candidates: Candidate[] }
 
-/** The delay that batches changes into one auction. This delay and those below are in real time, not scenario time. */
+/**
+ * The delay that batches changes into one auction. It is in real time, not scenario time, as are the retry delays
+ * below.
+ */
 const DEBOUNCE_MS = 200
 const RETRY_MS = 2_000
 const RETRY_MAX_MS = 32_000

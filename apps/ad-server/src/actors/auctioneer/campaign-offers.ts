@@ -11,8 +11,8 @@ import { REAUCTION_MS, termsOf } from './auction.ts'
 
 export interface Bids {
   /**
-   * The replies that bid at least the site's lowest floor price, highest first, so that an auction can skip low bids
-   * early.
+   * The replies whose bid reaches the site's lowest floor price. They are sorted highest bid first, so that an auction
+   * can skip low bids early.
    */
   readonly responses: readonly CampaignBidResponse[]
   /** Campaigns that did not reply in time. Their existing index entries are kept. */
@@ -32,7 +32,7 @@ interface OfferParts {
 interface Offer {
   /** The hash of the campaign's catalog entry when the bid was requested. */
   readonly hash: number
-  /** Resolves when the campaign replies or times out. */
+  /** Resolves when the campaign replies or the request times out. */
   readonly asked: Promise<void>
   reply?: CampaignBidResponse
   /** Whether the reply matched the campaign's directory record and catalog entry. */
@@ -107,8 +107,8 @@ export class CampaignOffers {
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    // Include one targeted category from the directory record and one from the catalog, because after an edit the
-    // campaign entity may be using either version.
+    // Request one targeted category from the campaign's directory record and one from its catalog entry. After a
+    // catalog edit, the campaign entity may be using either version.
     const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {
@@ -129,7 +129,7 @@ export class CampaignOffers {
     return offer
   }
 
-  /** Limits concurrent requests, so that none times out behind hundreds of others. */
+  /** Limits concurrent bid requests, so that they do not time out while queued behind hundreds of others. */
   async #inTurn(send: () => Promise<void>): Promise<void> {
     if (this.#inFlight < IN_FLIGHT_MAX) this.#inFlight++
     else await new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -177,7 +177,7 @@ const IN_FLIGHT_MAX = 64
 const BID_MS = 550
 const WAIT_MS = 1_000
 /**
- * How long a timeout or an outdated reply is cached. It is shorter than the auction's retry delay, so that a retry
- * sends a new request.
+ * How long a timeout or an outdated reply is cached. This is shorter than the auction's retry delay, so that a retried
+ * auction requests a new bid.
  */
 const PAUSE_MS = 1_500

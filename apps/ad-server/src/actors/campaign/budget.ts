@@ -60,7 +60,6 @@ export class Budget {
     this.#assertCovered()
   }
 
-  /** The day number that `spentMicros` covers. */
   get day(): number {
     return this.#day
   }
@@ -155,13 +154,14 @@ export class Budget {
     lease.isReported = true
     if (report.isFinal) this.#close(lease)
     const outcome = this.#written(reply)
-    // A non-final report can be stored later, because it leaves the free budget unchanged.
+    // An interim report can be stored later, because it leaves the free budget unchanged.
     return report.isFinal ? outcome : { reply, write: 'Later' }
   }
 
   /**
    * Charges each open lease with the spend that `spendOf` finds in the spend journal. Returns whether the spend
-   * increased. The argument `isReported` tells `spendOf` whether the lease was reported since the previous call.
+   * increased. `isReported` tells `spendOf` whether the lease's node has reported since the previous `chargeLeases`
+   * call.
    */
   chargeLeases(
     spendOf: (
@@ -180,7 +180,10 @@ export class Budget {
     return this.#spentMicros > before
   }
 
-  /** Reclaims the unspent money in departed nodes' leases, `recoveryDelayMs` after they expire. Call it regularly. */
+  /**
+   * Reclaims the unspent money in departed nodes' leases, `recoveryDelayMs` after each lease expires. Call it
+   * regularly.
+   */
   recoverLeases(now: number, isLive: (nodeId: string) => boolean): BudgetOutcome<LeasesRecovered> {
     let recoveredMicros = 0
     let leases = 0
@@ -206,8 +209,8 @@ export class Budget {
       this.#day = day
       this.#spentMicros = 0
     } else if (day < this.#day - 1) {
-      // The clock had jumped ahead and was corrected. Return to the earlier day, or daily resets would stop until the
-      // clock caught up.
+      // The clock had jumped ahead and was corrected, so return to the earlier day. Without this, no daily reset would
+      // happen until the clock caught up.
       this.#day = day
     }
     return this.#day !== before
@@ -222,9 +225,9 @@ export class Budget {
   }
 
   /**
-   * Returns the size limit of a node's reserve lease, so that all reserves total about half of the remaining budget. A
-   * crashed node's reserve stays locked for minutes. So the limit shrinks as other nodes' reserves grow, which keeps
-   * repeated crashes from locking the whole budget.
+   * Returns the size limit of a node's reserve lease, so that all reserves total at most about half of the remaining
+   * budget. The limit shrinks as other nodes' reserves grow. This keeps repeated crashes from locking the whole budget,
+   * since a crashed node's reserve stays locked for minutes.
    */
   #reserveShare(nodeId: string, nodes: number): number {
     const leftMicros = this.#budgetMicros - this.#spentMicros
@@ -356,7 +359,6 @@ interface Lease extends LeaseState {
   readonly isReserve: boolean
   isReported: boolean
   readonly booked: Line[]
-  /** Each spend line's index in `booked`, by creative and site. */
   readonly positions: Map<string, number>
   /** The time by which the node must have stopped spending from this lease. */
   readonly expiresAt: number

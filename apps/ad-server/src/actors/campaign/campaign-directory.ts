@@ -40,7 +40,6 @@ export class CampaignDirectory {
   }
 }
 
-/** A campaign change that affects auctions. */
 export type CampaignChange =
   | { readonly type: 'CampaignStarted'; readonly campaignId: string }
   /** The campaign was paused, ended or deleted. */

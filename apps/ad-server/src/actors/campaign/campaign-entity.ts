@@ -67,7 +67,10 @@ export type CampaignCommand =
 type Message =
   | CampaignCommand
   | { readonly type: 'Tick' }
-  /** The outcome of sending a batch of charges to the report entity: the batch's number, or undefined on failure. */
+  /**
+   * The outcome of sending a batch of charges to the report entity. `number` identifies the batch, or is undefined on
+   * failure.
+   */
   | { readonly type: 'Reported'; readonly number: number | undefined }
   /** The spend under one of the campaign's former advertisers. `info` is absent on failure. */
   | { readonly type: 'FormerReplied'; readonly retired: Retired; readonly info?: SpendInfo }
@@ -95,7 +98,7 @@ type Next = Effect<Stored, Stored>
  * Owns one campaign's status and money. Its id is `advertiser|campaign`.
  *
  * A change is stored before it is confirmed, so it survives the loss of all nodes. If two nodes briefly own the
- * campaign, the store refuses the older owner's write, so that owner sends no confirmation.
+ * campaign, the store refuses the older owner's write, and the older owner sends no confirmation.
  */
 export const CampaignEntity = EntityType.create<CampaignCommand>('campaign', (entity) =>
   Behaviors.setup(({ system }) =>
@@ -254,7 +257,8 @@ class CampaignOwner {
     const day = Math.floor(scenarioNow / DAY_MS)
     const isCharged = budget.chargeLeases((leaseId, known, nodeId, isReported) => {
       const isLost = !this.#parts.isMember(nodeId)
-      // Reading the journal is costly, so skip it for a node that is still reporting, unless the day has ended.
+      // Reading the spend journal is costly, so skip the read if the lease's node is still reporting, unless the day
+      // has ended.
       if (isReported && !isLost && day === budget.day) return undefined
       return this.#parts.journal.spendOf(leaseId, known, isLost)
     })
@@ -356,8 +360,8 @@ const TICK_MS = 500
 /** How long a removed campaign's entity waits before it passivates, so that its leases can be settled. */
 const LINGER_MS = 900_000
 /**
- * Caps a non-reserve lease at this fraction of the budget, or at 20 impressions if that is more. The cap is low because
- * a crashed node's lease stays locked for minutes.
+ * Caps an ordinary lease at this fraction of the budget, or at the cost of 20 impressions if that is more. The cap is
+ * low because a crashed node's lease stays locked for minutes.
  */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }

@@ -10,7 +10,7 @@ import type { CampaignData } from '../../catalog/catalog-data.ts'
 import type { BidRequest, CampaignBidResponse, SpendInfo } from './campaign-protocol.ts'
 import { campaignIdOf, type CampaignRecord, targets } from '../../shared/campaign-record.ts'
 
-/** The stored part of a campaign. Its configuration is in the catalog. */
+/** A campaign's stored state. The campaign's configuration is in the catalog. */
 export interface CampaignState {
   readonly status: CampaignRecord['status']
   readonly epoch: number
@@ -145,7 +145,10 @@ export class Campaign {
     return { type: 'SpendInfo', status: this.#status, epoch: this.#epoch, day, ...money, history }
   }
 
-  /** Builds the campaign record to replicate. `owner` is the sharded entity's epoch, not the campaign's. */
+  /**
+   * Builds the campaign record to replicate. `owner` is the entity's ownership epoch, which is unrelated to the
+   * campaign's `epoch`.
+   */
   record(scenarioMs: number, owner: number, revision: number): CampaignRecord {
     return {
       campaignId: this.#id,

@@ -4,7 +4,7 @@ import type { SpendInfo } from './campaign-protocol.ts'
 /**
  * Tracks a campaign's spend under its former advertisers, each of which has its own campaign entity.
  *
- * An entity's reply counts only if its status is `Ended`, because the entity then grants no more leases.
+ * A former entity's reply counts only if it has the status `Ended`, because that entity then grants no more leases.
  */
 export class FormerSpend {
   #formers: Former[] = []
@@ -25,8 +25,8 @@ export class FormerSpend {
   }
 
   /**
-   * Sets the entities to track. An entity that was reactivated and then retired again is queried again, since it may
-   * have spent more.
+   * Sets the former campaign entities to track. An entity that was reactivated and then retired again is queried again,
+   * since it may have spent more.
    */
   follow(retired: readonly Retired[]): void {
     this.#formers = retired.map((each) => this.#find(each) ?? { retired: each })

@@ -1,4 +1,4 @@
-/** Remembers up to `idsMax` ids for `windowMs` each, at a constant cost for each id. */
+/** Remembers up to `idsMax` ids for `windowMs` each, in amortized constant time. */
 export class RecentIds {
   readonly #windowMs: number
   readonly #idsMax: number
@@ -24,7 +24,7 @@ export class RecentIds {
     return at !== undefined && now - at < this.#windowMs
   }
 
-  /** Whether `add` would evict an unexpired id. */
+  /** Returns whether adding a new id would evict an unexpired id. */
   isFull(now: number): boolean {
     this.expire(now)
     return this.size >= this.#idsMax

@@ -8,7 +8,7 @@ export class WriteSchedule {
   #startedAt = 0
   readonly #waiting: (() => void)[] = []
 
-  /** `phase` staggers different campaigns' writes, so that no request waits behind all of them. */
+  /** `phase` staggers different campaigns' writes, so that a request does not wait behind a burst of writes. */
   constructor(phase: number) {
     this.#phaseMs = phase % REPORT_MS
   }
@@ -20,8 +20,8 @@ export class WriteSchedule {
   }
 
   /**
-   * Makes a write due at most five seconds after the previous one. Spend can wait that long, because the spend journal
-   * also records it.
+   * Makes a write due at most five seconds after the previous write. Storing the spend can wait that long, because the
+   * spend journal also records it.
    */
   later(): void {
     const waitMs = LATER_MS - ((this.#startedAt + this.#phaseMs) % LATER_MS)

@@ -2,8 +2,8 @@ import { namespaceOf, placeOf } from './serve-index.ts'
 import type { ServeView } from '../../shared/serve-view.ts'
 
 /**
- * Holds each slot's ads in one array, because the replica splits a slot into up to 32 maps, which are slow to read. The
- * arrays hold the replica's own `ServeView` objects, including expired ones.
+ * Holds each slot's ads in one array, because the replicated index splits a slot into up to 32 maps, which are slow to
+ * read. The arrays hold the same `ServeView` objects as those maps, including expired ones.
  *
  * A change replaces the slot's array, so readers can cache by array identity.
  */
@@ -39,7 +39,7 @@ export class FlatIndex {
     )
   }
 
-  /** Sets a creative's entry in a slot, or removes it if `view` is undefined. */
+  /** Sets a creative's entry in a slot, or removes the entry if `view` is undefined. */
   set(namespace: string, creativeId: string, view: ServeView | undefined): void {
     const [site, slot] = placeOf(namespace)
     const before = this.read(site, slot)

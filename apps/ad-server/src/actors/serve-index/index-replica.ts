@@ -32,7 +32,6 @@ export class IndexReplica {
   readonly versions: VersionClock = new VersionClock()
   readonly #data: DistributedData
   readonly #listeners = new Map<string, (slot: string, view: ServeView) => void>()
-  /** `ctrStats` objects by hash, shared between entries to save memory. */
   readonly #counts = new Map<number, CreativeCounts>()
   readonly #tombstones = new TombstoneSchedule()
   #memberIds = ''
@@ -89,13 +88,14 @@ export class IndexReplica {
   }
 
   /**
-   * Prunes the tombstones of removed index entries. Call it every second on every node. Early pruning is safe: the
-   * index is not persisted, so only a running node can resurrect an entry. Even then, an ad that the catalog disallows
-   * is not served, and the next auction removes it.
+   * Prunes the tombstones of removed index entries. Call it every second on every node.
+   *
+   * Early pruning is safe: the index is not persisted, so only a running node can resurrect an entry. A resurrected ad
+   * is not served if the catalog disallows it, and the next auction removes it again.
    */
   forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // Postpone pruning while a node runs an older release, which would resend tombstones, or is unreachable and may
-    // lack them. Also postpone it after a membership change, so that all nodes resume pruning together.
+    // Postpone pruning if a node runs an older release, which would resend tombstones, or if a node is unreachable and
+    // may lack them. Also postpone after a membership change, so that all nodes resume pruning together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
     if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)

@@ -67,7 +67,6 @@ type Message =
 
 interface Removal {
   readonly namespaces: readonly string[]
-  /** The number of entries removed so far. */
   readonly entries: number
   readonly replyTo: ActorRef<RemoveReply> | undefined
 }
@@ -213,7 +212,8 @@ class IndexWriter {
     const { clock, replica } = this.#parts
     const now = this.#now()
     // The TTL is in scenario (simulated) time. With a fast scenario clock, entries must still last a real minute, to
-    // outlive the gap between auctions. With a slow clock, entries must expire before their replicated keys do.
+    // outlive the gap between auctions. With a slow clock, entries must expire before the replicated keys that hold
+    // them.
     const ttlMs = Math.max(CANDIDATE_TTL_MS * Math.min(1, clock.speed), 60_000 * clock.speed)
     return { now, ttlMs, version: replica.versions.next(now) }
   }

@@ -24,7 +24,7 @@ export interface BucketEntries {
   values(): Iterable<ServeView>
 }
 
-/** Buckets by number. Empty ones may be omitted. */
+/** Buckets by number. Empty buckets may be omitted. */
 export type Buckets = ReadonlyMap<number, BucketEntries>
 
 /** One bucket's edits. Unchanged buckets do not appear in a plan. */
@@ -37,7 +37,6 @@ export interface BucketEdit {
 export interface PutOptions {
   readonly now: number
   readonly ttlMs: number
-  /** The new entries' version, from a `VersionClock`. */
   readonly version: number
   /** Restricts the plan to this bucket, which `current` must hold. Default: all. */
   readonly bucket?: number | undefined
@@ -80,9 +79,9 @@ export function bucketOf(creativeId: string): number {
  * Plans the replacement of a slot's entries with `candidates`. `current` holds all the slot's buckets, or just
  * `options.bucket`.
  *
- * Empty `candidates` change nothing. A candidate is skipped if its campaign epoch is older than its entry's, because it
- * then predates a pause or removal. To reduce replication, an unchanged entry is rewritten only after half its
- * lifetime.
+ * An empty `candidates` list changes nothing. A candidate is skipped if the existing entry has a higher campaign epoch,
+ * because the candidate then predates a pause or removal. To reduce replication, an unchanged entry is rewritten only
+ * after half its lifetime.
  */
 export function planPut(
   current: Buckets,
@@ -141,8 +140,8 @@ export function planUpdateCpm(
 }
 
 /**
- * Plans the removal of the entries in `versionsSeen`, unless their version has risen. So a retried removal keeps
- * entries that an auction has rewritten meanwhile, even under clock skew.
+ * Plans the removal of the entries in `versionsSeen`, except those whose version has risen since. A retried removal
+ * therefore keeps entries that an auction has rewritten meanwhile, even under clock skew.
  */
 export function planRemove(
   current: Buckets,

@@ -15,8 +15,8 @@ export class TombstoneSchedule {
   #waitUntilMs = 0
 
   /**
-   * Tracks a bucket with a new tombstone, and schedules its pruning at once, because the tombstone may be an old one
-   * resent by a slower node.
+   * Tracks a bucket that received a tombstone. The bucket is due for pruning at once, because the tombstone may be an
+   * old one that a slower node resent.
    */
   add(name: string): void {
     this.#names[secondOf(name)]?.add(name)

@@ -50,8 +50,8 @@ function signalled(): AbortSignal {
 }
 
 /**
- * Returns whether the parent still runs. It also probes the pid, because on Windows `process.ppid` does not change when
- * the parent exits.
+ * Returns whether the parent process still runs. Also probes the pid, because on Windows `process.ppid` does not change
+ * when the parent exits.
  */
 function hasParent(pid: number): boolean {
   try {

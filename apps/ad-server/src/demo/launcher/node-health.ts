@@ -23,8 +23,8 @@ type LogLine = { level: number; msg?: string; err?: Error; reason?: string }
 export function errorIn(line: string): string | undefined {
   try {
     const { level, msg, err, reason } = JSON.parse(line) as LogLine
-    // Keep only the innermost cause, which comes last in the message. A narrow terminal would cut it off in the full
-    // text.
+    // Keep only the innermost cause, which comes last in the error message and would otherwise be cut off on a narrow
+    // terminal.
     const cause = String(err?.message ?? reason ?? '')
       .split(': Error: ')
       .at(-1)

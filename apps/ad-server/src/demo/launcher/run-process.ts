@@ -30,11 +30,11 @@ export interface Display {
    * for an 80-column terminal.
    */
   prepared(drive: Drive, pageUrl: string, access: string, links: readonly string[]): void
-  /** Shows the current figures, about twice a second. */
+  /** Called about twice a second with the current figures. */
   summary(event: PageEvent): void
-  /** Shows an event. `at` is the time since the load began. */
+  /** Called for each notice. `at` is the time since the load began. */
   notice(text: string, at: string): void
-  /** Shows the final report, after all nodes have stopped. */
+  /** Called with the final report, after all nodes have stopped. */
   finished(report: Readonly<Record<string, unknown>>): void
 }
 

@@ -1,8 +1,8 @@
 /**
  * Computes how many page views are due, from the rate and the hour's traffic volume.
  *
- * The load is open-loop: waiting for responses would send fewer requests to a slow server, and hide its latency. Views
- * over `LATE_MS` late are skipped instead of being sent in a burst.
+ * The load is open-loop, because a generator that waited for responses would send fewer requests to a slow server and
+ * hide its latency. Views that are more than `LATE_MS` late are skipped, not sent in a burst.
  */
 export class DueViews {
   readonly #ratePerMs: number
@@ -35,5 +35,5 @@ export class DueViews {
   }
 }
 
-/** The longest stall whose page views the load generator still sends afterwards. Older page views are skipped. */
+/** The longest that a page view may be overdue and still be sent. */
 const LATE_MS = 100

@@ -5,7 +5,6 @@ export interface LoadFigures {
   /** Ad requests sent, one per page view. */
   readonly requests: number
   readonly served: number
-  /** The number of ads in the served responses. */
   readonly ads: number
   readonly noContent: Readonly<Record<string, number>>
   /** Failed requests and beacons, by reason. */

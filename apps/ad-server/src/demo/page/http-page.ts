@@ -49,7 +49,7 @@ export class HttpPage {
       .get('/landing/:campaignId', (c) =>
         c.html(landingPage(c.req.param('campaignId')), 200, PAGE_HEADERS),
       )
-      // The page calls `/ad` and `/beacon` to show sample ads. Release 0.1.0 had the same routes.
+      // The page calls `/ad` and `/beacon` to show sample ads.
       .get('/ad', async (c) => {
         const [path, startedAt] = [load.nextPath(), performance.now()]
         const query = new URLSearchParams(path)
@@ -126,6 +126,9 @@ export class HttpPage {
 const RECENT_AUCTION =
   '/_troupe/#timeline?type=auctioneer&name=BidsCollected&open=CampaignBidResponse,WriteLocal'
 
-/** Shown until the nodes are up. It reloads by script, because a `Refresh` header does not reload URLs with `#`. */
+/**
+ * The page shown until the nodes are up. It reloads by script, because a `Refresh` header does not reload URLs with
+ * `#`.
+ */
 const STARTING_PAGE =
   '<!doctype html><p>The nodes are starting.</p><script>setTimeout(() => location.reload(), 1000)</script>'

@@ -21,7 +21,7 @@ export interface Frame {
   readonly timesOf: string
   readonly hint: string
   readonly links?: readonly string[]
-  /** The number of non-empty lines to fit into. Campaigns are omitted first, then older notices. */
+  /** The most non-empty lines that fit on the screen. To fit, campaigns are omitted first, and then older notices. */
   readonly room?: number
 }
 

@@ -121,7 +121,10 @@ function ageOf(earlier: Observation | undefined, now: Observation): number {
   return now.nowMs - (earlier?.nowMs ?? now.nowMs)
 }
 
-/** Builds a summary. Rates are measured since `before`, and latencies since `beforeThat` or the start of the run. */
+/**
+ * Builds a summary. Rates are measured since `before`. Latencies are measured since `beforeThat`, or since the start of
+ * the run if that is undefined.
+ */
 function summaryOf(
   now: Observation,
   before: Observation,

@@ -1,4 +1,3 @@
-/** A semantic text style, which a terminal maps to a color. */
 export type Tone = 'plain' | 'strong' | 'quiet' | 'good' | 'bad'
 
 /** Styles text without changing its visible width. */

@@ -9,7 +9,7 @@ export interface AdvertiserFigures {
   readonly cpmMicrosByHour: readonly number[]
   /** The mean bid over all days, which determines the daily budget. */
   readonly meanCpmMicros: number
-  /** Mean share of impressions that are clicked. */
+  /** The mean share of impressions that are clicked. */
   readonly clickRate: number
 }
 
@@ -19,10 +19,10 @@ export interface Demand {
 }
 
 /**
- * Creates two campaigns per advertiser: one targets certain categories, the other any page.
+ * Creates two campaigns per advertiser: one targets certain categories, and the other targets any page.
  *
- * At the mean bids, the budgets together pay for at most the share `FILL` of the day's ad slots, so that pacing has an
- * effect and budgets can run out. Higher bidders get a larger share.
+ * At the mean bids, all budgets together buy at most the fraction `FILL` of the day's ad slots, so that pacing has an
+ * effect and budgets can run out. The budgets of higher bidders cover more slots.
  */
 export function campaignsOf(
   advertisers: readonly AdvertiserFigures[],

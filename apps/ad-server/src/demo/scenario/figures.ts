@@ -4,9 +4,9 @@ export const SOURCE: string =
   'realTweets (MIT); pages: Apache access log of the Elastic examples (Apache-2.0)'
 
 /**
- * Each ad exchange's means per hour of the day, 2011-07-01 to 09-07. `cpmByHour` is the price of 1,000 impressions in
- * thousandths of a dollar. `clickRateByHour` is clicks per million impressions, derived from the impression and click
- * prices.
+ * Each ad exchange's mean price and click rate for each hour of the day, from 2011-07-01 to 2011-09-07. `cpmByHour` is
+ * the price of 1,000 impressions in thousandths of a dollar. `clickRateByHour` is clicks per million impressions,
+ * derived from the impression and click prices.
  */
 export const EXCHANGES = [
   {

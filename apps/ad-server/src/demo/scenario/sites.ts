@@ -5,7 +5,6 @@ import { categoryScoresOf } from './page-categories.ts'
 import type { PagePlace } from './traffic.ts'
 import type { PageViews } from './weblog.ts'
 
-/** The three slots of each generated page. */
 export const SLOT_SIZES = [
   { name: 'top', width: 728, height: 90 },
   { name: 'side', width: 300, height: 250 },

@@ -6,15 +6,16 @@ export interface Sample {
 /**
  * Evenly spaced recorded values, repeated endlessly.
  *
- * A recording of up to six days is padded to whole days. A longer one is padded to whole weeks, so that weekdays stay
- * aligned. Padding copies the previous week or day. A gap within the recording repeats the previous value.
+ * A recording of up to six days is padded to whole days. A longer recording is padded to whole weeks, so that weekdays
+ * stay aligned. The padding copies values from a week or a day earlier. A gap within the recording is filled with the
+ * previous value.
  */
 export class TimeSeries {
   readonly #firstMs: number
   readonly #stepMs: number
   readonly #values: Float64Array
 
-  /** Takes at least one sample, in any order. If several fall in one `stepMs` interval, the first wins. */
+  /** Takes at least one sample, in any order. If several samples fall in one `stepMs` interval, the first is used. */
   constructor(samples: readonly Sample[], stepMs: number) {
     const times = samples.map((sample) => sample.at)
     // Align the start to a step boundary, so that each sample covers its own interval.

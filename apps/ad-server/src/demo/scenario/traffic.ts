@@ -12,11 +12,10 @@ export interface Drive {
   readonly remarks: readonly string[]
 }
 
-/** The simulated pattern of visits and clicks. */
 export interface Traffic {
   /**
-   * The scenario time at which a run begins, in Unix milliseconds. A new run starts at midnight, since budgets are
-   * daily.
+   * The scenario time at which a run begins, in Unix milliseconds. Unless it resumes an earlier run, a run starts at
+   * midnight, since budgets are daily.
    */
   readonly startMs: number
   /** Returns the page view rate at a time, relative to the mean. */

@@ -12,7 +12,7 @@ export interface RecordedVolume {
  * Combines recordings of traffic volume per 5 minutes into one series with mean 1.
  *
  * Each file's values are divided by their mean, so that all files weigh the same. Bursts are capped at `VOLUME_MAX`,
- * since larger ones would overload the load generator. Returns undefined if a file has no usable row.
+ * since larger bursts would overload the load generator. Returns undefined if a file has no usable row.
  */
 export function readVolume(
   files: readonly { readonly text: string; readonly tally: RowTally }[],

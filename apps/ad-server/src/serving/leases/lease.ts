@@ -11,8 +11,8 @@ import { OUTAGE_MS, Reserve } from './reserve.ts'
  *
  * A reserve is an extra lease that lasts for minutes and pays only when no ordinary lease can.
  *
- * Times are monotonic. A lease's lifetime counts from the first request for it, so it expires on this node earlier than
- * at the campaign entity.
+ * Times are monotonic. This node counts a lease's lifetime from when it first requested the lease, so the lease expires
+ * here earlier than at the campaign entity.
  */
 export class Leases {
   readonly #nodeId: string
@@ -55,7 +55,6 @@ export class Leases {
 
   /** Keeps a lease ready, so that the first ad request after an idle period can be filled. */
   prepare(campaignId: string, amountMicros: number, now: number, leastMicros = 0): void {
-    // `amountMicros` only estimates an impression's cost, to size the lease.
     const wantMicros = Math.max(leastMicros, amountMicros * this.#settings.impressionsFirst)
     const purse = this.#purses.get(campaignId) ?? newPurse(campaignId, wantMicros, 1)
     this.#purses.set(campaignId, purse)
@@ -89,7 +88,10 @@ export class Leases {
     return spent
   }
 
-  /** Returns the lease ids of campaigns that have not replied to a request or final report for two seconds. */
+  /**
+   * Returns the ids of the leases whose campaign entity has left a request or a final report unanswered for two
+   * seconds.
+   */
   unanswered(now: number): Set<string> {
     const leaseIds = new Set<string>()
     for (const purse of this.#purses.values())
@@ -137,8 +139,8 @@ export class Leases {
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
     if (request === purse.reserveRequest) {
-      // A reserve also counts as partly granted if its lifetime is too short, as it is when the campaign entity runs
-      // release 0.2.0.
+      // Treat a reserve lease as only partly granted if its lifetime is too short. That happens when the campaign
+      // entity runs release 0.2.0.
       const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
       replaceReserve(purse, block, isWhole, now)
     } else {
@@ -223,8 +225,8 @@ export class Leases {
   }
 
   #report(purse: Purse, now: number, effects: LeaseEffect[]): void {
-    // Skip interim reports to an unresponsive campaign entity, where they would pile up. The spend still reaches it
-    // through the spend journal.
+    // Skip interim reports while the campaign entity is unresponsive, because they would pile up. The entity can still
+    // read the spend from the spend journal.
     if (!isUnanswered(purse, now))
       for (const block of openOf(purse)) this.#reportOpen(block, now, effects)
     for (const block of purse.closing) {
@@ -335,7 +337,10 @@ export interface Grant {
 export interface LeaseSettings {
   /** The minimum size of the first lease request, in impressions. */
   readonly impressionsFirst: number
-  /** The size at which `#adapt` stops growing lease requests, because a node crash locks the leased money. */
+  /**
+   * The size at which `#adapt` stops growing lease requests. The size is limited because a node crash locks the leased
+   * money.
+   */
   readonly wantMicrosMax: number
   /** How long before its expiry a lease is replaced. */
   readonly renewMs: number
@@ -375,7 +380,6 @@ export interface Block {
   readonly purse: Purse
   /** The spend per creative and site. Lines are replaced, not mutated. */
   readonly lines: Line[]
-  /** Each spend line's index in `lines`, by creative and site. */
   readonly linePositions: Map<string, number>
   lineBytes: number
   expiresAt: number
@@ -396,7 +400,7 @@ interface Request {
 /** This node's lease state for one campaign. */
 interface Purse {
   readonly campaignId: string
-  /** The open leases, oldest first. */
+  /** The open ordinary leases, oldest first. */
   blocks: Block[]
   /** The closed leases that await settlement. */
   readonly closing: Block[]
@@ -439,8 +443,8 @@ function openOf({ blocks, reserveBlock }: Purse): readonly Block[] {
 }
 
 /**
- * Adds an impression to a lease's spend lines. Once the lines near the message size limit, all new (creative, site)
- * pairs share one line with empty ids.
+ * Adds an impression to a lease's spend lines. Once the lines are close to the message size limit, all new (creative,
+ * site) pairs share one line with empty ids.
  */
 function addLine(block: Block, creativeId: string, siteId: string, amountMicros: number): void {
   const key = `${creativeId}|${siteId}`

@@ -15,9 +15,9 @@ export interface ServingParts {
   readonly clock: ScenarioClock
   readonly directory: CampaignDirectory
   campaign(campaignId: string): { tell(command: CampaignCommand): void }
-  /** Counts the live serving nodes, including this one. */
+  /** Returns the number of cluster members that are `Up`, at least 1. */
   servingNodes(): number
-  /** Updates `leases` with the serving thread's ads, and with failed payments. */
+  /** Records the serving thread's ads, and any failed payments, in `leases`. */
   collect(): void
   /**
    * Returns true if ads were requested since the last call, or if there is a serving thread. After a false result, the
@@ -80,7 +80,7 @@ class ServingDriver {
     switch (message.type) {
       case 'Spent':
       case 'Tick': {
-        // Keep ticking while busy, so that spend is journaled once per tick instead of once per ad.
+        // Keep ticking while ads are requested, so that spend is journaled once per tick instead of once per ad.
         const isBusy = this.#parts.takeActivity()
         if (isBusy) this.#context.timers.startSingleTimer('tick', { type: 'Tick' }, TICK_MS)
         journal.write('memory', leases.spentByLease())
@@ -117,8 +117,8 @@ class ServingDriver {
     const { leases, journal, clock } = this.#parts
     const spends = leases.spentByLease()
     const wallMs = this.#context.system.platform.clock.wallMs()
-    // Near midnight, journal every lease's spend per creative and site. Without that detail, a restarted campaign
-    // entity would wait for the lease reports, and charge the spend to the next day.
+    // Near midnight, journal every lease's spend per creative and site. A restarted campaign entity that finds only
+    // totals in the journal waits for lease reports, and could then charge the spend to the next day.
     const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
     journal.write('memory', spends)
     journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))

@@ -8,7 +8,6 @@ import { isFirstUse, type UsedBeacons } from './used-beacons.ts'
 
 export type Click = Omit<ClickTarget, 'landingUrl'> & { readonly requestId: string }
 
-/** What the public routes need from the thread that runs them. */
 export interface AdHost {
   readonly table: ServeTable
   readonly isReady: boolean

@@ -35,8 +35,8 @@ export class BeaconTokens {
   }
 
   /**
-   * Returns a response's impression and click token prefixes; append an ad's digest or payload to complete one.
-   * `digests` concatenates the ads' `describeAd` digests.
+   * Returns the prefixes of a response's impression and click tokens. To complete a token, append the ad's digest
+   * (impression) or payload (click). `digests` concatenates the ads' digests from `describeAd`.
    */
   sign(responseId: string, digests: string, now: number): Record<BeaconEvent, string> {
     const signed = `${Math.floor(now / 1_000)}.${responseId}.${digests}`

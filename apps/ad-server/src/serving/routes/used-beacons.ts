@@ -16,9 +16,9 @@ export function usedBeacons(): UsedBeacons {
 }
 
 /**
- * Records a beacon, and returns whether it is new. If two threads get the same beacon at once, one of them detects the
- * repeat, because both atomically swap the fingerprint into the same array element. About one new beacon in 100 million
- * is mistaken for a repeat.
+ * Records a beacon, and returns whether it is new. If two threads get the same beacon at once, one thread detects the
+ * repeat, because both atomically swap the beacon's fingerprint into the same array element. About one new beacon in
+ * 100 million is mistaken for a repeat.
  */
 export function isFirstUse(used: Int32Array, requestId: string): boolean {
   const digest = hash('sha256', requestId, 'buffer')

@@ -3,16 +3,15 @@ import type { Random } from './random.ts'
 /**
  * Samples Beta distributions exactly.
  *
- * A Beta sample is X / (X + Y) for two Gamma samples. These come from normal samples by rejection (Marsaglia and Tsang
- * 2000, "A simple method for generating gamma variables"). Normal samples use a ziggurat of 128 equal-area layers
- * (Marsaglia and Tsang 2000), which rarely needs to evaluate the density. Layer, sign and position use different bits
- * of one random number.
+ * A Beta sample is X / (X + Y) for two Gamma samples X and Y. Gamma samples come from normal samples by rejection
+ * (Marsaglia and Tsang 2000, "A simple method for generating gamma variables"). Normal samples use a ziggurat of 128
+ * equal-area layers (Marsaglia and Tsang 2000), which rarely needs to evaluate the density. Layer, sign and position
+ * use different bits of one random number.
  */
 export class BetaSampler {
   readonly #random: Random
   /** Each ziggurat layer's right edge. The first is widened to include the tail's area, and the last is 0. */
   readonly #ends = new Float64Array(LAYERS + 1)
-  /** The density at each layer's right edge. */
   readonly #heights = new Float64Array(LAYERS + 1)
   readonly #pair = new Float64Array(2)
 
@@ -93,6 +92,6 @@ function bell(x: number): number {
 const LAYERS = 128
 /** Where the base layer's rectangle ends and the tail begins. */
 const TAIL_START = 3.442619855899
-/** Area of each layer, the base layer's tail included. */
+/** The area of each ziggurat layer. The base layer's area includes the tail. */
 const LAYER_AREA = 9.91256303526217e-3
 const SIGN = 128

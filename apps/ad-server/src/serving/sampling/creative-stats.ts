@@ -22,7 +22,10 @@ export class CreativeStats {
     this.#own(creativeId, minuteOf(now), IMPRESSIONS)
   }
 
-  /** Counts a click in the current minute, because the minute of the impression may have left the one-hour window. */
+  /**
+   * Counts a click in the current minute. The minute of the ad's impression is not used, because it may have left the
+   * one-hour window.
+   */
   click(creativeId: string, now: number): void {
     this.#own(creativeId, minuteOf(now), CLICKS)
   }

@@ -2,8 +2,8 @@ import type { CreativeCounts } from '../../shared/serve-view.ts'
 import type { OwnMinute } from './creative-stats.ts'
 
 /**
- * Sums all nodes' counts for `minute` under the map key `place`. Keys are reused hourly, so entries for another minute
- * are skipped.
+ * Sums the counts that the maps in `nodes` hold for `minute` under the key `place`. Keys are reused hourly, so entries
+ * for another minute are skipped.
  */
 export function sumAt(
   place: string,

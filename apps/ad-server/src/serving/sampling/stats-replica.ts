@@ -5,7 +5,7 @@ import { placeOf, placesOf, sumAt, type MinuteCounts } from './shared-counts.ts'
 
 /**
  * Replicates creatives' impression and click counts. Each node writes its own map and reads the other nodes' maps. Map
- * keys are reused hourly. A creative's entries are removed when no node has shown it for an hour.
+ * keys are reused hourly. A creative's entries are removed after an hour without impressions or clicks on any node.
  */
 export class StatsReplica {
   readonly #data: DistributedData

@@ -57,7 +57,7 @@ export interface TableSlot {
   readonly site: number
   readonly place: Place
   candidates: Candidates
-  /** The revision of the catalog against which the candidates were checked. */
+  /** The table's `revision` when the candidates were last checked against the catalog. */
   checkedAt: number
 }
 
@@ -136,7 +136,6 @@ export class ServeTable {
     for (const site of update.sites) this.#putSite(site)
   }
 
-  /** Returns an update that copies this catalog into an empty table. */
   snapshot(): CatalogUpdate {
     return {
       type: 'Catalog',

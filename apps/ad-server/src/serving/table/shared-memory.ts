@@ -5,7 +5,7 @@
 export interface SharedMemory {
   /** Counters and flags, indexed by `Control`. Both threads write. */
   readonly control: Int32Array
-  /** The monotonic time at which the serving thread stops serving ads, unless the main thread extends it. */
+  /** The monotonic deadline after which the serving thread stops serving ads. The main thread keeps extending it. */
   readonly servesUntil: Float64Array
   /** Each campaign's fields, at the offsets in `Campaign`. Both threads write `unpublishedMicros`. */
   readonly campaigns: Float64Array
@@ -52,8 +52,8 @@ export const Campaign = {
 export const Status = { stopped: 0, exhausted: 1, active: 2 } as const
 
 /**
- * The shared memory capacities. They exceed the catalog's limits, since a replaced item keeps its index while ad
- * decisions may still use it.
+ * The numbers of campaigns and creatives that fit in shared memory. They exceed the catalog's limits, since a replaced
+ * item keeps its index while ad decisions may still use it.
  */
 export const CAMPAIGNS_MAX = 8_192
 export const CREATIVES_MAX = 524_288

@@ -8,7 +8,7 @@ export type Book = (cell: number, creative: number, site: number, micros: number
  * response is written, so a thread crash loses no charge.
  *
  * The serving thread increments the counter `STEP` before and after each ad decision, so `STEP` is odd during a
- * decision. After the main thread changes shared state, the next even value shows that no decision uses the old state.
+ * decision. After the main thread changes shared state, an even `STEP` shows that no decision still uses the old state.
  */
 export class AdRing {
   readonly memory: Int32Array

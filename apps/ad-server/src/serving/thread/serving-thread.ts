@@ -64,8 +64,8 @@ export class ServingThread {
   #lastStep = 0
   #silentSeconds = 0
   /**
-   * Whether to start the thread without Node.js preloaded modules. Set after a start fails for a reason other than the
-   * serving port, because a preloaded tracing agent may fail in a worker.
+   * Whether to start the thread without the modules that Node.js preloads, since a preloaded tracing agent may fail in
+   * a worker. Set after a start fails for a reason other than the serving port.
    */
   #skipsPreloads = false
 
@@ -105,8 +105,8 @@ export class ServingThread {
   }
 
   /**
-   * Terminates the thread if it hangs. Call this once a second. It counts calls instead of time, so a process pause is
-   * not mistaken for a hang.
+   * Terminates the thread if it hangs. Call this once a second. The method counts calls instead of elapsed time, so a
+   * process pause is not mistaken for a hang.
    */
   checkAlive(): void {
     const { step } = this.#node.serving.parts.ring
