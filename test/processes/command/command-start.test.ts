@@ -87,3 +87,14 @@ it.each([
   })
   expect(packages).toEqual(new Set(expected))
 })
+
+it.each(['start', 'export', 'work retry a b c'])(
+  'troupe %s hides the password when it quotes a mistyped flag',
+  async (command) => {
+    const flags = ['--stor=postgres://shop:hunter2@127.0.0.1/shop']
+    if (command === 'export') flags.push('--store', 'a', '--out', 'b')
+    const { stderr } = await troupe('', ...command.split(' '), ...flags).catch((error) => error)
+    expect(stderr).toContain("unknown option '--stor=postgres://shop:")
+    expect(stderr).not.toContain('hunter2')
+  },
+)

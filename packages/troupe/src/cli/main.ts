@@ -15,6 +15,8 @@ const program = new Command('troupe')
       'Start with node_modules/troupe/docs/one-page.md.',
   )
   .version(installation().version)
+  // Mask passwords in usage errors, which quote a mistyped flag's value.
+  .configureOutput({ outputError: (text, write) => write(withoutPasswords(text)) })
   .showHelpAfterError('(add --help for usage)')
 
 program
@@ -169,8 +171,6 @@ program
     'leave out a TYPE, TYPE.NAME, NAME or finding code; can be repeated',
     (name: string, names?: readonly string[]) => [...(names ?? []), name],
   )
-  // Mask passwords in this command's usage errors, which quote a mistyped flag's value.
-  .configureOutput({ outputError: (text, write) => write(withoutPasswords(text)) })
   // Usage errors exit with code 2, because code 1 means that the check found problems.
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   .action(async (file: string, options) =>
