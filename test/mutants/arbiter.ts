@@ -6,7 +6,7 @@ const app = ['test/troupe/app/arbiter']
 const simulated = ['test/simulation/arbiter-majority']
 const lostZone = {
   tests: simulated,
-  simulation: 'no confirmed majority write is lost when some nodes are cut off',
+  simulation: 'no confirmed majority write is lost when some nodes lose their peers',
 }
 const shortCuts = {
   tests: simulated,

@@ -4,7 +4,7 @@ const at = (file: string): string => `packages/sharding/src/delivery/${file}.ts`
 const protocol = ['packages/sharding/src/delivery']
 const cluster = ['test/sharding/reliable-delivery.test']
 const simulations = ['test/simulation/reliable-entities.test']
-const onDisk = "every message in a sender's durable queue reaches its entity in order"
+const onDisk = "every message that a sender's durable queue confirmed as stored reaches its"
 const once = 'without link failures or crashes, every message reaches its entity once and'
 
 /** Reliable delivery to entities. */

@@ -12,7 +12,7 @@ export const entityMutants: readonly Mutant[] = [
     search: '    if (this.#open.get(shard)?.leavesBy === undefined) this.#starts.add(id, shard)\n',
     replacement: '    this.#starts.add(id, shard)\n',
     tests: ['test/simulation/sharding.test'],
-    simulation: 'with rememberEntities, every message is handled once and in order, or counted',
+    simulation: 'with rememberEntities, every message is either handled once or counted as dropped',
   },
   {
     name: 'a shard moves before it is stored who has asked to end',
@@ -20,7 +20,7 @@ export const entityMutants: readonly Mutant[] = [
     search: '!open.memory.isIdle && this.#now()',
     replacement: '!open.memory.isIdle && Infinity * this.#now()',
     tests: ['test/simulation/sharding.test'],
-    simulation: 'with rememberEntities, every message is handled once and in order, or counted',
+    simulation: 'with rememberEntities, every message is either handled once or counted as dropped',
   },
   {
     name: 'late news of who is remembered changes nothing',

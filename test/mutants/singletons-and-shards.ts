@@ -10,7 +10,7 @@ const tests = ['test/simulation/sharding.test']
 const oneInstance = 'an entity never has two live instances under faults, and replies again'
 const minorityEnds =
   "entities on a partition's minority side stop before the majority restarts them"
-const nothingLost = 'without link failures, every message is handled once and in order, or'
+const nothingLost = 'while shards move and no link fails, every message is either handled'
 
 /** What there may be only one of, and what is said to it meanwhile. */
 export const singletonAndShardMutants: readonly Mutant[] = [
