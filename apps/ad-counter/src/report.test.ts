@@ -64,7 +64,7 @@ const counted = (...counts: number[]): Played => ({
 })
 
 describe("the ad counter's round report", () => {
-  it("totals the ad views that were shown, counted, and over an ad's view limit", () => {
+  it("gives each ad's number of views shown, number counted, and number over its limit", () => {
     expect(roundReport(round, played)).toMatchObject({
       requests: 5,
       shown: 4,

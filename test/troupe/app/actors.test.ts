@@ -187,7 +187,7 @@ describe('the app runtime', () => {
     expect(t.clock.now() - leftAt).toBeLessThan(10_000)
   })
 
-  it("does not start a singleton on a second node while the oldest member's slow setup() is about to start that singleton", async () => {
+  it('does not start a singleton on a second node when the oldest member starts it late, after a slow setup()', async () => {
     const byHand = defineApp({
       name: 'shop',
       entities: {},

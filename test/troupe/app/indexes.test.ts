@@ -204,7 +204,7 @@ describe('find() on an entity type with a migrate function', () => {
     return (await all(t.client.item.find('byPrice', [], { from }))).map(({ state }) => state.price)
   }
 
-  it('returns the migrated states in index order, and still returns the original states after a rollback', async () => {
+  it('returns the migrated states in index order, and the original states after a rollback to the previous release', async () => {
     const store = await storeWith(3, indexed)
     expect(await prices(indexed, store)).toEqual([1, 2, 3])
     const negated = migrating(({ price }) => ({ price: -price }))
