@@ -7,7 +7,6 @@ import { publish } from './program.ts'
 import { type AdCounterReport, roundReport, type RoundReport, type Visit } from './report.ts'
 import { namesOf, type Round, roundsOf } from './round.ts'
 
-/** A running `adCounterApp` and its clients. */
 export interface Deployment {
   readonly nodes: readonly NodeContext[]
   openClient(name: string): Promise<Edge>

@@ -6,7 +6,6 @@ export interface AdCounterConfig {
   /** View requests in each of the two rounds. */
   readonly requests: number
   readonly nodes: number
-  /** The pause between view requests, in milliseconds. */
   readonly pauseMs: number
   readonly seed: number
   readonly json: boolean

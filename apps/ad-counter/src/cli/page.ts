@@ -4,7 +4,6 @@ import { basename, extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Round } from '../round.ts'
 
-/** Bundles the demo page in `browser/`, and returns a request listener that serves it from memory. */
 export async function pageRoutes(
   round: Round,
   devices: readonly string[],

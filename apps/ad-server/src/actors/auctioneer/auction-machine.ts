@@ -32,16 +32,16 @@ export type AuctionStep<Bids> =
 export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
   /**
-   * The next auction, if one is due. Further triggers merge into it. At the site's next turn, this auction replaces any
-   * unfinished pass.
+   * The next auction, if one is due. Further triggers merge into it. It replaces any unfinished pass at the next
+   * `TurnStarted`.
    */
   #due: { readonly isUrgent: boolean } | undefined
   /** The next page to write, round-robin, so that frequent auctions cannot starve the last pages. */
   #nextPage = 0
   #deferredPages = 0
   /**
-   * The campaigns whose new price is left for the auction to write. While this is undefined, a price change is written
-   * at once.
+   * The campaigns whose price change waits for the auction to write it. While this is undefined, a price change is
+   * written at once.
    */
   #waitingPrices: Set<string> | undefined
 
@@ -50,8 +50,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns whether to postpone a page's price changes to the second pass. `repriced` is the number of changes. At most
-   * `PAUSE_FACTOR` pages are postponed in a row, because frequent catalog edits can keep the second pass from running.
+   * Returns whether to postpone a page's `repriced` price changes to the second pass. Frequent catalog edits can keep
+   * that pass from running, so at most `PAUSE_FACTOR` pages are postponed in a row.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'
@@ -120,8 +120,8 @@ export class AuctionMachine<Bids> {
     this.#state = this.#due || pass ? { type: 'Queued', pass } : { type: 'Idle' }
     if (this.state === 'Queued')
       return [{ type: 'EndTurn' }, { type: 'JoinQueue', isUrgent: this.#due?.isUrgent ?? false }]
-    // Apply the waiting price changes now, because an auction does not update an index entry if its campaign did not
-    // reply or its slot got no bid.
+    // Write the waiting price changes now, because the auction skips campaigns that did not reply and slots that got no
+    // bid.
     const campaignIds = [...(this.#waitingPrices ?? [])]
     this.#waitingPrices = undefined
     if (campaignIds.length === 0) return [{ type: 'EndTurn' }]

@@ -95,8 +95,8 @@ export function turnAt(scenarioMs: number): number {
 }
 
 /**
- * Returns a sort key that breaks ties between equal bids. The key changes only with `turn`, so that repeated auctions
- * cause no needless index writes.
+ * Returns a sort key that breaks ties between equal bids. The key depends only on the arguments, so rerunning an
+ * auction with the same `turn` causes no needless index writes.
  */
 export function tieBreak(name: string, turn: number): number {
   // Keep only 30 bits of the mixed hash, so that V8 stores it as a small integer.

@@ -157,7 +157,7 @@ function auctioneer(
     const repriced = new Set<Candidate>()
     const puts = slots.map(({ slot, candidates }) => {
       const held = replica.flat.read(entity.id, slot)
-      // If the slot already has entries, add new creatives with `Append`, so that `Put` writes only the remaining
+      // If the slot already has entries, send new creatives with `Append`. The `Put` below then writes only the other
       // changes.
       const views = new Map(held.map((view) => [view.creativeId, view]))
       for (const candidate of held.length > 0 ? candidates : []) {

@@ -32,7 +32,7 @@ interface OfferParts {
 interface Offer {
   /** The hash of the campaign's catalog entry when the bid was requested. */
   readonly hash: number
-  /** Resolves when the campaign replies or the request times out. */
+  /** Resolves when the campaign replies, or `BID_MS` after the request is sent. */
   readonly asked: Promise<void>
   reply?: CampaignBidResponse
   /** Whether the reply matched the campaign's directory record and catalog entry. */
@@ -119,7 +119,7 @@ export class CampaignOffers {
     }
     const send = async (): Promise<void> => {
       const owner = this.#parts.campaign(record.campaignId)
-      // A bid that arrives after `BID_MS` can miss this auction, but is cached for the next one.
+      // A bid that is up to `PAUSE_MS` late can miss this auction, but is cached for the next one.
       const replied = request(owner, ask, { timeoutMs: BID_MS + PAUSE_MS }).then(settle, () => {})
       await this.#within(BID_MS, replied)
       if (offer.reply === undefined) settle()
@@ -178,6 +178,6 @@ const BID_MS = 550
 const WAIT_MS = 1_000
 /**
  * How long a timeout or an outdated reply is cached. This is shorter than the auction's retry delay, so that a retried
- * auction requests a new bid.
+ * auction normally requests a new bid.
  */
 const PAUSE_MS = 1_500

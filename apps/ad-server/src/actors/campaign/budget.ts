@@ -144,7 +144,7 @@ export class Budget {
 
   /**
    * Applies a node's cumulative spend report; a final report closes the lease permanently. Reports may be lost,
-   * duplicated or late, so only increases count.
+   * duplicated or late, so a lower total is ignored.
    */
   settleLease(report: LeaseReport): BudgetOutcome<LeaseSettled> {
     const reply: LeaseSettled = { type: 'LeaseSettled', leaseId: report.leaseId }
@@ -154,7 +154,7 @@ export class Budget {
     lease.isReported = true
     if (report.isFinal) this.#close(lease)
     const outcome = this.#written(reply)
-    // An interim report can be stored later, because it leaves the free budget unchanged.
+    // A non-final report can be stored later, because it frees no money for new leases.
     return report.isFinal ? outcome : { reply, write: 'Later' }
   }
 
@@ -225,9 +225,9 @@ export class Budget {
   }
 
   /**
-   * Returns the size limit of a node's reserve lease, so that all reserves total at most about half of the remaining
-   * budget. The limit shrinks as other nodes' reserves grow. This keeps repeated crashes from locking the whole budget,
-   * since a crashed node's reserve stays locked for minutes.
+   * Returns the size limit of a node's reserve, a long lease that covers store outages. All reserves total at most
+   * about half the remaining budget. A crashed node's reserve stays locked for minutes, so the limit shrinks as other
+   * nodes' reserves grow. Otherwise repeated crashes could lock the whole budget.
    */
   #reserveShare(nodeId: string, nodes: number): number {
     const leftMicros = this.#budgetMicros - this.#spentMicros
@@ -332,8 +332,8 @@ export function freshBudget(
 }
 
 /**
- * Returns the index in `booked` of the line for the same creative and site, or the next free index. The index `guess`
- * is usually right, because successive reports list their lines in the same order.
+ * Returns the index of the `booked` entry with the same creative and site as `line`, or the next free index. `guess` is
+ * usually right, because successive spend reports use the same order.
  */
 function positionOf({ booked, positions }: Lease, line: Line, guess: number): number {
   const known = booked[guess]

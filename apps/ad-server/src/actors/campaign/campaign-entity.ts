@@ -51,7 +51,7 @@ export type CampaignCommand =
       readonly report: LeaseReport
       readonly replyTo: ActorRef<LeaseAnswer>
     }
-  /** Counts a click once, even if several nodes receive it. */
+  /** Counts a click, unless any node has recently reported the same `requestId`. */
   | {
       readonly type: 'RecordClick'
       readonly requestId: string
@@ -357,11 +357,11 @@ function isAmount(amountMicros: number): boolean {
 }
 
 const TICK_MS = 500
-/** How long a removed campaign's entity waits before it passivates, so that its leases can be settled. */
+/** The minimum time before a removed campaign's entity passivates, so that its leases can be settled. */
 const LINGER_MS = 900_000
 /**
- * Caps an ordinary lease at this fraction of the budget, or at the cost of 20 impressions if that is more. The cap is
- * low because a crashed node's lease stays locked for minutes.
+ * Caps a non-reserve lease at this fraction of the budget, but not below `leastMicros` or the cost of 20 impressions.
+ * The cap is low because a crashed node's lease stays locked for minutes.
  */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }
