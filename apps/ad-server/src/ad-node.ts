@@ -177,7 +177,10 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     return this.thread ? this.counters.plus(this.thread.counters) : this.counters
   }
 
-  /** Sends a click to its campaign entity, which deduplicates it. */
+  /**
+   * Sends a click to its campaign entity, which deduplicates it. Drops the click if the campaign is unknown or too many
+   * clicks are pending.
+   */
   click({ campaignId, creativeId, siteId, requestId }: Click): void {
     if (this.catalog.campaign(campaignId) === undefined) return
     if (this.#openClicks.size >= OPEN_CLICKS_MAX) return this.counters.add('lostClicks')

@@ -54,8 +54,8 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
     () => node.copies.list(),
   )
   api.hono.use(async ({ req }, next) => {
-    // Refresh the catalog only for a GET, or if the path has an unknown `advertiser|campaign` id. Other requests need
-    // no refresh, because writes read the latest catalog themselves. A refresh would also delay pauses and removals.
+    // Refresh the catalog only for a GET, or if the path has an unknown `advertiser|campaign` id. Other handlers read
+    // the latest catalog themselves when they need it, and a refresh here would delay pauses and removals.
     const isUnknown = (id: string): boolean => id.includes('|') && !node.catalog.campaign(id)
     if (req.method === 'GET' || req.path.split('/').some(isUnknown)) await sync.refresh()
     await next()
@@ -276,8 +276,8 @@ function spendOf(node: AdNode, campaign: CampaignData): z.output<typeof spend> {
 }
 
 /**
- * Returns a removed campaign's spend, for billing. Prefers the figures from the campaign's retired entities, because
- * the daily reports may lag.
+ * Returns a removed campaign's spend, for billing. Prefers the figures from the campaign's entities (one per
+ * advertiser), because the daily reports may lag.
  */
 async function removedSpend(
   node: AdNode,

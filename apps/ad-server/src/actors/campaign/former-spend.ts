@@ -2,9 +2,8 @@ import type { Retired } from '../../catalog/retired.ts'
 import type { SpendInfo } from './campaign-protocol.ts'
 
 /**
- * Tracks a campaign's spend under its former advertisers, each of which has its own campaign entity.
- *
- * A former entity's reply counts only if it has the status `Ended`, because that entity then grants no more leases.
+ * Tracks a campaign's spend under its former advertisers, each of which has its own campaign entity. Only replies with
+ * the status `Ended` are used, because an ended entity grants no more leases.
  */
 export class FormerSpend {
   #formers: Former[] = []
@@ -25,8 +24,8 @@ export class FormerSpend {
   }
 
   /**
-   * Sets the former campaign entities to track. An entity that was reactivated and then retired again is queried again,
-   * since it may have spent more.
+   * Sets the former advertisers' entities to track. If the campaign returned to an advertiser and left again, that
+   * entity is queried again, since it may have spent more.
    */
   follow(retired: readonly Retired[]): void {
     this.#formers = retired.map((each) => this.#find(each) ?? { retired: each })

@@ -41,7 +41,6 @@ export class WriteSchedule {
     return periodOf(now) !== periodOf(this.#startedAt)
   }
 
-  /** Records a write's start. Returns the callbacks to run after it. */
   start(now: number): (() => void)[] {
     this.#dueAt = Infinity
     this.#startedAt = now

@@ -8,7 +8,6 @@ import type { ServeView } from '../../shared/serve-view.ts'
  * A change replaces the slot's array, so readers can cache by array identity.
  */
 export class FlatIndex {
-  /** Called with each slot that has changed. */
   onChange: ((namespace: string) => void) | undefined
   /** Ads by site and slot. Empty maps and arrays are removed. */
   readonly #sites = new Map<string, Map<string, readonly ServeView[]>>()
@@ -39,7 +38,6 @@ export class FlatIndex {
     )
   }
 
-  /** Sets a creative's entry in a slot, or removes the entry if `view` is undefined. */
   set(namespace: string, creativeId: string, view: ServeView | undefined): void {
     const [site, slot] = placeOf(namespace)
     const before = this.read(site, slot)

@@ -94,8 +94,8 @@ export class IndexReplica {
    * is not served if the catalog disallows it, and the next auction removes it again.
    */
   forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // Postpone pruning if a node runs an older release, which would resend tombstones, or if a node is unreachable and
-    // may lack them. Also postpone after a membership change, so that all nodes resume pruning together.
+    // Postpone pruning if a node runs a release before 0.7, which would resend tombstones, or if an unreachable node
+    // may have missed removals. Also postpone after a membership change, so that all nodes resume pruning together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
     if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)
@@ -117,8 +117,7 @@ export class IndexReplica {
     if (key === undefined) return
     for (const creativeId of changed) {
       const view = bucket.get(creativeId)
-      // Listeners are not called for this node's own removals: `write` has already removed those entries from `flat`,
-      // so `#reportRemoval` skips them.
+      // This node's own removals reach no listener, because `write` has already removed those entries from `flat`.
       if (isNotified && view === undefined) {
         this.#reportRemoval(key.namespace, creativeId)
         this.#tombstones.add(name)

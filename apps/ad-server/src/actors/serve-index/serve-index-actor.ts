@@ -211,9 +211,9 @@ class IndexWriter {
   #putOptions(): PutOptions {
     const { clock, replica } = this.#parts
     const now = this.#now()
-    // The TTL is in scenario (simulated) time. With a fast scenario clock, entries must still last a real minute, to
-    // outlive the gap between auctions. With a slow clock, entries must expire before the replicated keys that hold
-    // them.
+    // The TTL is in scenario (simulated) time. If that clock runs fast, entries must still last a real minute, to
+    // outlive the gap between auctions. If it runs slowly, entries must still expire before their replicated buckets,
+    // which expire in real time.
     const ttlMs = Math.max(CANDIDATE_TTL_MS * Math.min(1, clock.speed), 60_000 * clock.speed)
     return { now, ttlMs, version: replica.versions.next(now) }
   }

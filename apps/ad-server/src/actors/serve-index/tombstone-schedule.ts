@@ -15,8 +15,8 @@ export class TombstoneSchedule {
   #waitUntilMs = 0
 
   /**
-   * Tracks a bucket that received a tombstone. The bucket is due for pruning at once, because the tombstone may be an
-   * old one that a slower node resent.
+   * Tracks a bucket that received a tombstone. The next `takeDue` checks the bucket, because a slower node may have
+   * resent a tombstone that was already pruned.
    */
   add(name: string): void {
     this.#names[secondOf(name)]?.add(name)
@@ -33,7 +33,10 @@ export class TombstoneSchedule {
     this.#waitUntilMs = wallMs + TOMBSTONE_MS
   }
 
-  /** Returns the buckets due since the last call, each with its tombstone cutoff time. */
+  /**
+   * Returns the buckets due since the last call, or none while pruning is postponed. Tombstones older than `cutoffMs`
+   * may be pruned.
+   */
   takeDue(wallMs: number): [name: string, cutoffMs: number][] {
     const now = Math.floor(wallMs / 1_000)
     const isWaiting = wallMs < this.#waitUntilMs
