@@ -11,7 +11,7 @@ export interface PageEvent {
   readonly title: string
   readonly source: string
   readonly summary: Summary
-  /** The time since the measured traffic began; absent before then. */
+  /** How long the measured traffic has run; absent before it begins. */
   readonly elapsedMs?: number
   readonly speed: number
   readonly notices: readonly string[]

@@ -12,7 +12,7 @@ import { barText, type Cell, type Paint, tableLines, type Tone } from './text-ta
 
 export interface Frame {
   readonly title: string
-  /** The time since the measured traffic began; undefined before then. */
+  /** How long the measured traffic has run; undefined before it begins. */
   readonly elapsedMs: number | undefined
   readonly speed: number
   /** Recent events, oldest first. */
@@ -37,7 +37,7 @@ export function summaryLines(summary: Summary, frame: Frame, paint: Paint): stri
     ...trafficLines(summary, frame, paint),
     '',
   ]
-  // Reserve three lines for the campaign table's heading and total, and the hint.
+  // Reserve three lines: the campaign table's heading, its total, and the hint.
   const room = (frame.room ?? Infinity) - figures.filter(Boolean).length - 3
   const notices = frame.notices.slice(-Math.max(1, room))
   return [

@@ -18,7 +18,7 @@ export interface ObservedNode {
   readonly shards?: number
   readonly httpPort: number
   readonly stats?: NodeStats | undefined
-  /** The summed statistics of the node's processes before its last restart. */
+  /** The summed statistics of the node's earlier processes, which have exited. */
   readonly earlier?: Counted
   readonly errors?: NodeErrors
 }
@@ -122,8 +122,8 @@ function ageOf(earlier: Observation | undefined, now: Observation): number {
 }
 
 /**
- * Builds a summary. Rates are measured since `before`. Latencies are measured since `beforeThat`, or since the start of
- * the run if that is undefined.
+ * Builds a summary. Rates are measured since `before`, and latencies since `beforeThat`. Without `beforeThat`, all
+ * recorded latencies count.
  */
 function summaryOf(
   now: Observation,
@@ -210,7 +210,7 @@ function countedBy({ nodes }: Observation): Counted[] {
     .filter((each) => each !== undefined)
 }
 
-/** Returns each campaign's newest record among all nodes. */
+/** Returns each campaign's record with the highest revision on any node. */
 function campaignsOf({ nodes }: Observation): CampaignSummary[] {
   const newest = new Map<string, NodeStats['campaigns'][number]>()
   for (const campaign of nodes.flatMap(({ stats }) => stats?.campaigns ?? [])) {
@@ -235,7 +235,6 @@ function doReplicasAgree(nodes: readonly ObservedNode[]): boolean {
   )
 }
 
-/** Returns the quantiles of the latencies recorded between `before` and `now`. */
 function quantilesOf(
   now: readonly HistogramSnapshot[],
   before: readonly HistogramSnapshot[],
@@ -268,7 +267,8 @@ function sumOf<T>(items: readonly T[], figure: (item: T) => number): number {
 }
 
 /**
- * How long a node shows as failing after an error. The time is long because a failing actor logs only once per restart.
+ * How long a node shows as failing after its latest error. It is long because a failing actor logs only each time it
+ * restarts.
  */
 const FAILING_MS = 30_000
 const RATES_MS = 2_000

@@ -22,7 +22,7 @@ export interface Demand {
  * Creates two campaigns per advertiser: one targets certain categories, and the other targets any page.
  *
  * At the mean bids, all budgets together buy at most the fraction `FILL` of the day's ad slots, so that pacing has an
- * effect and budgets can run out. The budgets of higher bidders cover more slots.
+ * effect and budgets can run out. An advertiser's share of these slots is proportional to its mean bid.
  */
 export function campaignsOf(
   advertisers: readonly AdvertiserFigures[],
@@ -111,7 +111,10 @@ const PRODUCTS: readonly Product[] = [
   { name: 'night-train', categories: [] },
 ]
 
-/** Two creatives per size, with different click rates for the server to learn. */
+/**
+ * Each ad size has two creatives. `appeal` multiplies a creative's click rate, so that the server can learn which
+ * performs better.
+ */
 const VARIANTS = [
   { name: 'plain', appeal: 0.6 },
   { name: 'bold', appeal: 1.4 },

@@ -5,7 +5,7 @@ import { readValueRows } from './value-rows.ts'
 
 /** One ad exchange's recorded prices and click rates, by hour. */
 export interface Exchange {
-  /** The advertiser's id, such as `exchange-2`. */
+  /** The id of the exchange and its simulated advertiser, such as `exchange-2`. */
   readonly id: string
   /** Price of 1,000 impressions, in micro-dollars. */
   readonly cpmMicros: TimeSeries

@@ -4,7 +4,7 @@ export class RowTally {
   readonly file: string
   readonly #refused = new Map<string, number>()
   #used = 0
-  /** Warnings for the user, such as the first malformed row for each reason. */
+  /** Warnings for the user, such as one example of each kind of malformed row. */
   readonly problems: string[] = []
 
   constructor(file: string) {

@@ -12,8 +12,9 @@ export const SLOT_SIZES = [
 ] as const
 
 /**
- * Splits a recorded site into one site per section (`/blog/…` becomes `blog`), so that there are several entities to
- * distribute over the nodes. Small sections share a site. `places[i]` locates `pages[i]` in the result.
+ * Splits a recorded site into one site per first path segment (`/blog/…` becomes `blog`), so that there are several
+ * entities to distribute over the nodes. Rarely viewed or invalid segments share one site. `places[i]` locates
+ * `pages[i]` in the result.
  */
 export function sitesOf(pages: readonly PageViews[]): {
   readonly sites: readonly SiteData[]

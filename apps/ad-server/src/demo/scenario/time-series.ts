@@ -7,8 +7,8 @@ export interface Sample {
  * Evenly spaced recorded values, repeated endlessly.
  *
  * A recording of up to six days is padded to whole days. A longer recording is padded to whole weeks, so that weekdays
- * stay aligned. The padding copies values from a week or a day earlier. A gap within the recording is filled with the
- * previous value.
+ * stay aligned. The padding copies values from a week or a day earlier, if there are any. All other gaps are filled
+ * with the previous value.
  */
 export class TimeSeries {
   readonly #firstMs: number
@@ -18,7 +18,6 @@ export class TimeSeries {
   /** Takes at least one sample, in any order. If several samples fall in one `stepMs` interval, the first is used. */
   constructor(samples: readonly Sample[], stepMs: number) {
     const times = samples.map((sample) => sample.at)
-    // Align the start to a step boundary, so that each sample covers its own interval.
     this.#firstMs = Math.floor(least(times) / stepMs) * stepMs
     this.#stepMs = stepMs
     const days = Math.floor((most(times) - this.#firstMs) / DAY_MS) + 1

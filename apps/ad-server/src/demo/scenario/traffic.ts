@@ -31,7 +31,7 @@ export interface PagePlace {
   readonly page: number
 }
 
-/** A recorded file's row counts: `read = used + sum of refused`. */
+/** A recorded file's row counts. Every row read is either used or refused. */
 export interface RowCounts {
   readonly file: string
   readonly read: number

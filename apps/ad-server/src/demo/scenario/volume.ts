@@ -34,6 +34,6 @@ export function readVolume(
   return { volume: joint.map((value) => value / mean), capped }
 }
 
-/** The volume cap, as a multiple of the mean. A normal week peaks at about twice the mean. */
+/** The volume cap, as a multiple of the mean before capping. A normal week peaks at about twice the mean. */
 export const VOLUME_MAX = 5
 const STEP_MS = 300_000

@@ -69,7 +69,6 @@ function isBot(agent: string): boolean {
   return /^[a-z -]*$/i.test(agent) ? /bot|crawl|spider|curl|wget/i.test(agent) : isbot(agent)
 }
 
-/** Matches file extensions other than those of web pages. */
 const OTHER_FILE = /\.(?!x?html?$|php$|aspx?$|jsp$)[a-z0-9]{1,6}$/i
 const COLUMNS = [
   { names: ['time', ...TIME_NAMES] },
