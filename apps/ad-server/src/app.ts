@@ -33,8 +33,7 @@ export default defineApp({
     readyWhenCutOff: readyWhenCutOff(),
     replicator: {
       expireAfterMs: {
-        // `*` covers the ad index's buckets, whose names share no prefix. A bucket's key must outlive the bucket's
-        // entries.
+        // The ad index's keys share no prefix, so `*` matches them. Each key must outlive the ads stored under it.
         '*': CANDIDATE_TTL_MS + 3_600_000,
         campaigns: Infinity,
         takedowns: Infinity,

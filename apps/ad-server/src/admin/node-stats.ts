@@ -12,7 +12,7 @@ export function nodeStats(node: AdNode) {
     ...cluster.metrics.dropped,
     ...system.deadLetters.counts,
   ])
-  // Do not count a broken link's unconfirmed messages as dropped, since they usually arrived.
+  // `LinkBroken` counts messages that were unconfirmed when a link broke. Omit them, since they usually arrived.
   dropped.delete('LinkBroken')
   const served = node.allCounters()
   if (served.get('lostClicks') > 0) dropped.set('ClickNotRecorded', served.get('lostClicks'))

@@ -33,7 +33,7 @@ export interface CreativeData {
   readonly width: number
   readonly height: number
   readonly landingUrl: string
-  /** The true click rate, 0 to 1. Only the traffic simulator reads it. */
+  /** The true click rate, 0 to 1. Only the traffic simulator reads it. Default: 0.005. */
   readonly clickRate?: number
 }
 

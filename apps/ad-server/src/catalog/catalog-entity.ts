@@ -14,8 +14,8 @@ export interface Head {
   /** The ids of the latest takedowns (pauses and removals), so that each is applied once. */
   readonly takedowns: readonly string[]
   /**
-   * Hashes of recently removed items. A production node's startup import may restore such an item only if
-   * `fileTakedowns` also lists the item.
+   * Hashes of recently removed items. In production, a startup import may restore one only if `fileTakedowns` also
+   * lists it.
    */
   readonly removed?: readonly string[]
   /**
@@ -24,8 +24,8 @@ export interface Head {
   readonly fileTakedowns?: readonly FileTakedown[]
   readonly imported?: Imported
   /**
-   * The entities of campaigns that were recently removed or changed advertiser. Absent in a `Head` from release 0.8.0
-   * or earlier.
+   * The former entity ids of campaigns that were recently removed or changed advertiser. Absent in release 0.8.0 and
+   * earlier.
    */
   readonly retired?: readonly Retired[]
 }
@@ -87,8 +87,8 @@ export const catalogEntity = entity('catalog', {
       return true
     },
 
-    // During an upgrade, nodes on release 0.2.0 call `update` and `import`. These methods return a catalog in the old
-    // format, and refuse changes.
+    // During an upgrade, nodes on release 0.2.0 call `update` and `import`. Both refuse changes, and return the catalog
+    // only while it has the old format.
     update: ({ state }, _takedowns: unknown, change?: unknown) =>
       change === undefined && state.current.catalog ? state.current : refuseUntilUpgraded(),
     import: ({ state }, file: Uint8Array) =>

@@ -26,14 +26,17 @@ export async function readCatalog(file: string, current?: CatalogData): Promise<
 }
 
 /**
- * The hash of the last file that the parser worker accepted. Reloading that file usually leaves the catalog unchanged,
- * and so needs less heap.
+ * The hash of the last file that the parser worker accepted. Reloading that file needs less heap, because the catalog
+ * usually stays unchanged.
  */
 let lastSum: string | undefined
 /** The heap limit as reported by the parser worker; infinite until a worker has run. */
 let heapBytes = Infinity
 
-/** Throws INVALID_SCENARIO if the heap is too small to import `catalog` while the stored catalog is loaded. */
+/**
+ * Throws INVALID_SCENARIO if the heap is too small to import `catalog` while `stored` is loaded. Never throws before a
+ * parser worker has run.
+ */
 export function checkRoom(file: string, catalog: CatalogData, stored: CatalogData): void {
   const heldBytes = importBytes(stored)
   if (!mayFitImported(catalog, heldBytes, heapBytes))
@@ -45,7 +48,7 @@ function unreadable(file: string, cause: Error): AdServerError {
   return new AdServerError('INVALID_SCENARIO', message, { cause })
 }
 
-/** Parses in a thread with the same heap limit, so that a full heap ends only that thread. */
+/** Parses in a worker with the main thread's heap limit, so that running out of memory ends only the worker. */
 function parseInWorker(file: string, bytes: Buffer, heldBytes: number): Promise<CatalogData> {
   const script = new URL('../../dist/catalog/catalog-worker.js', import.meta.url)
   // Clear `execArgv` and `env`, so that the worker does not load preloaded modules. V8 flags still apply, being

@@ -43,7 +43,7 @@ export class CatalogSync {
   follow(client: CatalogClient): void {
     const [{ system, takedowns, copies }, store] = [this.#node, this.#store]
     takedowns.follow(() => this.#load())
-    // `watch` yields the current revision and then each newer one, and survives failovers.
+    // `watch` yields the latest revision, now and after changes. It survives failovers.
     keepRunning(system, 'follow-the-catalog', async () => {
       for await (const revision of client.watch('main').revision())
         if (revision > store.revision) await store.read(60_000)
@@ -53,7 +53,6 @@ export class CatalogSync {
     followOldOwner(system, copies, store)
   }
 
-  /** Loads the stored catalog at startup, and imports the node's catalog file, if any. */
   async open(
     file: CatalogData | undefined,
     isRestart: boolean,
@@ -107,7 +106,6 @@ export class CatalogSync {
 
   /** Pauses or removes an item. Throws UNCONFIRMED unless a majority of the nodes acknowledges the change. */
   async takeDown(takedown: Change): Promise<void> {
-    // Wait for a catalog refresh only if this node does not know the item yet.
     if (!hasItem(this.#store.catalog, takedown)) await this.refresh()
     itemOf(this.#store.catalog, takedown)
     // Do not wait for the ads' removal from the index, because the pending takedown already stops them from being

@@ -1,7 +1,7 @@
 /**
- * The worker that parses a large catalog file. Each of its messages holds the catalog or an error text, plus the heap
- * limit. The main thread uses only the last message. So the worker sends an out-of-memory error in advance, in case it
- * crashes while parsing.
+ * The worker that parses a catalog file that is large or may have YAML aliases. Each message holds the catalog or an
+ * error text, plus the heap limit. The main thread uses only the last message, so the worker sends an out-of-memory
+ * error in advance, in case it crashes.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { AdServerError } from '../errors.ts'

@@ -12,7 +12,7 @@ export interface CatalogCampaign {
 }
 
 /**
- * Hashes of a site's auction inputs: the site itself and all campaigns. `site` is undefined if the catalog lacks the
+ * Hashes of what a site's auctions depend on: the site itself and all campaigns. `site` is undefined for an unknown
  * site.
  */
 export interface CatalogHashes {
@@ -56,7 +56,7 @@ export class Catalog {
     return this.#campaigns.get(entityId)
   }
 
-  /** Lists the entities that a campaign had before a recent removal or change of advertiser. */
+  /** Lists the entity ids that a campaign had before a recent removal or change of advertiser. */
   retired(campaignId: string): readonly Retired[] {
     return this.#retired.get(campaignId) ?? []
   }

@@ -24,8 +24,8 @@ export interface Import {
 export const fileId = (file: CatalogData): string => digest(JSON.stringify(file))
 
 /**
- * Returns whether a startup import can be skipped: file `id` was the last one imported, and no reload on `node` has
- * paused or removed an item.
+ * Returns whether a startup import can be skipped: file `id` was the last one imported, and no catalog reload on `node`
+ * has paused or removed an item.
  */
 export function isSettled(
   { imported, fileTakedowns = [] }: Head,
@@ -48,8 +48,8 @@ export function importEdit(
   const hasReloaded = [...fileTakedowns.values()].includes(node)
   const isLatest = id === files.at(-1)
   if (isRestart && isLatest && !hasReloaded) return 'Unchanged'
-  // At startup, treat a file from an earlier import as outdated, unless this node made the latest import. In that case,
-  // the user must have reverted the file.
+  // At startup, treat a file from an earlier import as outdated. However, if this node made the latest import, the user
+  // must have reverted the file.
   if (isRestart && !isLatest && files.includes(id) && head.imported?.node !== node)
     return 'Outdated'
   const paused = new Set(pausedIn(catalog))
@@ -108,8 +108,8 @@ function keepingTakedowns(
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
-  // If the file moves a removed slot to another page, `merged` would restore it as a new slot. Delete the slot from
-  // `known`, so that the next loop keeps it removed.
+  // If the file moves a removed slot to another page, `merged` would restore it. Delete the slot from `known`, because
+  // the next loop keeps only unknown items removed.
   const existing = targetsOf(catalog)
   for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as CatalogData))
     if (kind === 'slot' && !existing.has(name)) known.delete(name)
