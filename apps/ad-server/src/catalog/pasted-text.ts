@@ -34,8 +34,8 @@ const FENCED = /^(\s*)(`{3,}|~{3,})[^\n]*(\n[^]*\n)[^\S\n]*\2\s*$/
 const SPACES = outsideQuotes(/(?<=^|[-:,[{])[^\S\n]+|(?<!\s)[^\S\n]+(?=[:,\]}#/]|$)/)
 const JSON_COMMENTS = outsideQuotes(/(?=\/)(?<=^|[\s,"[\]{}]|": *[\d.]+)(?:\/\/.*|\/\*[^]*?\*\/)/)
 /**
- * Matches JavaScript comments in YAML. After most unquoted values, `//` is not matched, because it may be part of the
- * value.
+ * Matches JavaScript comments in YAML. A `//` that follows an unquoted value usually does not match, because it may
+ * belong to that value.
  */
 const YAML_COMMENTS = outsideQuotes(
   /(?=\/)(?<=^ *|(?:^ *|[-:] +)(?:["'[{].*)?["'\]}],? +|(?:Micros|width|height): +[\d_.]+,? +|: +(?=\/\/ ))(?:\/\/.*|\/\*[^]*?\*\/)/,

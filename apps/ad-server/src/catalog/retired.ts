@@ -1,4 +1,4 @@
-/** Tracks the campaign entities that have left the catalog, since their spend still counts. */
+/** Tracks the entities of removed campaigns, since their spend still counts. */
 import { DAY_MS } from '../scenario-clock.ts'
 import { campaignEntityId } from '../shared/campaign-record.ts'
 import type { CatalogData } from './catalog-data.ts'
@@ -24,8 +24,8 @@ export function retiredAfter(
 }
 
 /**
- * How long a campaign entity stays in the retired list. One day is too short, because a lease that is open at midnight
- * is charged to the next day.
+ * The age after which a catalog change drops an entity from the retired list. One day is too short, because a budget
+ * lease that is open at midnight is charged to the next day.
  */
 const KEPT_MS = 2 * DAY_MS
 /**

@@ -31,8 +31,8 @@ export class Takedowns {
   }
 
   /**
-   * Applies a pause or removal on this node at once. Rejects with UNCONFIRMED unless a majority of the nodes stores the
-   * change.
+   * Applies a pause or removal on this node at once, or throws BUSY if too many are pending. Rejects with UNCONFIRMED
+   * unless a majority of the nodes stores the change.
    */
   add(takedown: Change): Promise<void> {
     if (this.pending.size >= PENDING_MAX)
@@ -43,8 +43,8 @@ export class Takedowns {
     const put = async (consistency: typeof writeLocal): Promise<boolean> =>
       (await this.#data.update(KEY, (map) => map.put(id, takedown), { consistency })).type ===
       'UpdateSuccess'
-    // Also try a local write, which needs only the store. Its outcome distinguishes a store outage from a missing
-    // majority.
+    // Also write locally, which needs no other node. If that write fails too, the error blames the store instead of a
+    // missing majority.
     let isStored = false
     return withMajority(this.#system, async (majority) => {
       if (!isStored) void put(writeLocal).then((isDone) => (isStored ||= isDone))
@@ -53,7 +53,7 @@ export class Takedowns {
     })
   }
 
-  /** Fetches every confirmed takedown with a majority read. */
+  /** Fetches every confirmed takedown with a majority read. Ignores a failed read. */
   async readConfirmed(): Promise<void> {
     await this.#data.get(KEY, { consistency: readMajority({ timeoutMs: 800 }) })
     this.#read()

@@ -40,7 +40,6 @@ export async function runNode(args: string[]): Promise<void> {
   await import(new URL(bin.troupe, manifest).href)
 }
 
-/** Passes `--host` and `--keep-alive-ms` to the serving thread through the environment. */
 function shareWithServingThread(args: string[]): void {
   const options = { host: { type: 'string' }, 'keep-alive-ms': { type: 'string' } } as const
   const { host, 'keep-alive-ms': keepAliveMs } = parseArgs({ args, options, strict: false }).values

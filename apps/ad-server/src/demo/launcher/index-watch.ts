@@ -6,7 +6,6 @@ export class IndexWatch {
   #entries = -1
   #since = -Infinity
 
-  /** Returns whether the index is filled, given each node's current entry count. */
   isFilled(entries: readonly number[], now: number): boolean {
     const [first = 0] = entries
     const areEqual = entries.every((count) => count === first)
@@ -19,5 +18,5 @@ export class IndexWatch {
 /** How long the index entry count must stay unchanged. It exceeds the polling interval. */
 const STEADY_MS = 700
 
-/** The wait before accepting an empty index, since a catalog may have no ads. */
+/** How long an index must stay empty to count as filled, since a catalog may have no ads. */
 const EMPTY_MS = 8_000

@@ -124,8 +124,7 @@ export class LocalNodes {
       }
       if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
     })
-    // Read the status on every poll while a node is fenced or cannot reach the store, since no event reports the
-    // recovery.
+    // While a node has one of these faults, read the status on every poll, since no event reports its recovery.
     const hasFault = this.observed.some(({ phase }) => phase === 'fenced' || phase === 'no store')
     if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)

@@ -17,7 +17,6 @@ export async function runMain(): Promise<number> {
     return 2
   }
   const { config } = asked
-  // Restore the terminal's cursor on every exit.
   if (process.stdout.isTTY) process.on('exit', () => process.stdout.write(SHOW_CURSOR))
   const display = config.json
     ? jsonDisplay(printLine(process.stdout), printLine(process.stderr))
@@ -42,7 +41,7 @@ function signalled(): AbortSignal {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop)
   // Stop when the output pipe closes (`npm start | head`).
   process.stdout.on('error', () => controller.abort())
-  // Under npm, stop when the parent exits, because the shell that npx uses forwards no signals.
+  // When started by npm or npx, stop when the parent process exits, because npx's shell forwards no signals.
   const parent = process.ppid
   if (process.env['npm_command'])
     setInterval(() => hasParent(parent) || controller.abort(), 500).unref()

@@ -158,7 +158,7 @@ class Run {
       )
       const kills = stop.aborted ? 0 : await this.#drive()
       await this.#load.stop()
-      // Wait a second, so that the last ads are charged.
+      // Unless interrupted, wait a second, so that the last ads are charged.
       await this.#until('ending', 1_000, () => false)
       await this.#until('ending', 30_000, ({ replicasAgree }) => replicasAgree)
       const summary = this.#show('over')
@@ -254,7 +254,7 @@ class Run {
     }
   }
 
-  /** Points ads at the demo's landing pages, except in a user's catalog. */
+  /** Replaces placeholder landing URLs with the demo's pages, except in a user's catalog. */
   #withLandingPages(scenario: CatalogData): CatalogData {
     return scenario.name === 'catalog' ? scenario : withLandingPages(scenario, this.#page.url)
   }

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import type { Drive } from '../scenario/traffic.ts'
 
 /**
- * Saves the scenario time in the data folder. Stored budgets belong to scenario days, so the next run must resume from
- * that time.
+ * Saves the scenario (simulated) time in the data folder. The next run must resume from that time, because budgets are
+ * stored per simulated day.
  */
 export class ScenarioTime {
   readonly #file: string

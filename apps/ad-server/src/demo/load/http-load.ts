@@ -28,7 +28,7 @@ interface Answer {
 
 /**
  * Simulates visitors: an open-loop load of ad requests, a beacon for each ad, and some clicks. After a connection
- * error, a request is retried on another node, as behind a load balancer.
+ * error, a request is retried, preferably on another node, as behind a load balancer.
  */
 export class HttpLoad {
   readonly tally = new LoadTally()
@@ -96,8 +96,8 @@ export class HttpLoad {
   }
 
   /**
-   * Sends a request, first to `preferred` if given. Retries on other nodes after connection errors, and returns
-   * undefined if no attempt succeeds.
+   * Sends a request, first to `preferred` if given. Retries after connection errors, preferring untried nodes. Returns
+   * undefined if no node responds.
    */
   async ask(path: string, preferred?: string): Promise<Answer | undefined> {
     const tried: string[] = []

@@ -17,7 +17,7 @@ export interface LoadFigures {
   readonly skipped: number
   /** Requests and beacons without a response when the run ended. */
   readonly unanswered: number
-  /** The latencies of ad requests, including retries. */
+  /** The latencies of ad requests that got status 200 or 204, including retries. */
   readonly httpMs: HistogramSnapshot
 }
 
