@@ -25,7 +25,6 @@ export type Report = z.output<typeof reportSchema>
 export type ReportRow = z.output<typeof row>
 
 const CAMPAIGN = ['advertiserId', 'campaignId', 'campaignName'] as const
-/** The columns that each choice of `groupBy` keeps. */
 const GROUPS = {
   day: ['date'],
   campaign: CAMPAIGN,
@@ -104,7 +103,6 @@ export async function readReport(
   return { from: dateOf(from), to: dateOf(to), rows: sorted, totals }
 }
 
-/** Lists the campaigns with a report, turning store errors into UNCONFIRMED. */
 async function* campaignIdsOf(client: ReportClient): AsyncGenerator<string> {
   try {
     yield* client.list()

@@ -11,8 +11,8 @@ import { Row, type ServeTable, type TableCampaign } from './table/serve-table.ts
 export class OutbidCampaigns {
   readonly #table: ServeTable
   /**
-   * With fewer eligible campaigns than this, the search is skipped. The value is only half of `candidatesMax`, because
-   * some auction winners may have been removed.
+   * The search is skipped if fewer campaigns than this are eligible. The value is only half of `candidatesMax`, the
+   * index's limit per slot, because some auction winners may have been removed.
    */
   readonly #crowd: number
   /** Active campaigns by creative size, highest `maxCpmMicros` first. */

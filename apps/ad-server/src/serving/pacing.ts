@@ -16,7 +16,7 @@ export const defaultPacingSettings: PacingSettings = { lead: 0.02 }
  */
 export class Pacing {
   readonly #settings: PacingSettings
-  /** The cumulative share of a day's traffic at the start of each hour. */
+  /** The share of a day's traffic that comes before each hour. */
   #before: readonly number[] = []
   #trafficByHour: readonly number[] | undefined
 

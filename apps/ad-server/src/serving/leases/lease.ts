@@ -36,7 +36,8 @@ export class Leases {
   book(block: Block, amountMicros: number, now: number, creativeId: string, siteId: string): void {
     block.leftMicros -= amountMicros
     addLine(block, creativeId, siteId, amountMicros)
-    // After `recall`, an ad recorded late must not trigger another lease request.
+    // `recall` sets `lastUsedAt` to -Infinity. Keep that value, or an ad recorded late would trigger another lease
+    // request.
     if (block.purse.lastUsedAt > -Infinity) block.purse.lastUsedAt = now
     block.purse.reserve.spent(amountMicros, now)
   }
@@ -99,7 +100,10 @@ export class Leases {
     return leaseIds
   }
 
-  /** Closes, reports and requests leases. Call it every 50 ms while serving, and otherwise once a second. */
+  /**
+   * Closes leases, reports spend, and requests new leases. Call it every 50 ms while serving, and otherwise once a
+   * second.
+   */
   tick(now: number): LeaseEffect[] {
     const effects: LeaseEffect[] = []
     for (const purse of this.#purses.values()) {
@@ -113,7 +117,10 @@ export class Leases {
     return effects
   }
 
-  /** Handles a granted lease. If no matching request is pending, the lease is given back at once. */
+  /**
+   * Handles a granted lease. A duplicate grant is ignored. Any other lease without a pending request is given back at
+   * once.
+   */
   granted(campaignId: string, grant: Grant, now: number): LeaseEffect[] {
     const purse = this.#purseOf(campaignId, 1)
     if (purse.known.has(grant.leaseId)) return []
@@ -211,7 +218,6 @@ export class Leases {
     return leftOf(purse.blocks) < newest.grantedMicros / 2
   }
 
-  /** Closes leases that are expired, idle, or too small to pay for an impression. */
   #closeUseless(purse: Purse, now: number): void {
     const isIdle = now - purse.lastUsedAt >= this.#settings.idleMs
     if (purse.reserveBlock && (isIdle || purse.reserveBlock.expiresAt <= now)) closeReserve(purse)
@@ -337,26 +343,23 @@ export interface Grant {
 export interface LeaseSettings {
   /** The minimum size of the first lease request, in impressions. */
   readonly impressionsFirst: number
-  /**
-   * The size at which `#adapt` stops growing lease requests. The size is limited because a node crash locks the leased
-   * money.
-   */
+  /** Lease requests stop doubling at this size. The size is limited because a node crash locks the leased money. */
   readonly wantMicrosMax: number
-  /** How long before its expiry a lease is replaced. */
+  /** How long before an ordinary lease expires its replacement is requested. */
   readonly renewMs: number
   /** Subtracted from a lease's lifetime to allow for clock drift. */
   readonly marginMs: number
-  /** How often an open lease's spend is reported. */
+  /** The minimum interval between an open lease's spend reports. */
   readonly reportIntervalMs: number
-  /** How long to wait for a reply before resending. */
+  /** How long to wait for a reply before resending. For final reports, the wait grows. */
   readonly repeatAfterMs: number
-  /** The delay before retrying a refused lease request. */
+  /** The delay before retrying a refused request for an ordinary lease. */
   readonly retryAfterMs: number
-  /** The idle time after which a campaign's leases are returned. */
+  /** A campaign's leases are returned after this long without an ad, a failed payment or a `prepare` call. */
   readonly idleMs: number
   /**
-   * Whether to hold reserve leases. False when simulated time is accelerated, because a reserve would tie up hours of
-   * budget.
+   * Whether to hold reserve leases. True only when simulated time runs at real speed, because at high speeds a reserve
+   * would tie up hours of budget.
    */
   readonly hasReserves: boolean
 }
@@ -470,7 +473,6 @@ function closeReserve(purse: Purse): void {
   purse.reserveBlock = undefined
 }
 
-/** Replaces the reserve lease with `block`, if any. A later tick gives the old reserve back to the campaign. */
 function replaceReserve(
   purse: Purse,
   block: Block | undefined,

@@ -117,8 +117,8 @@ class ServingDriver {
     const { leases, journal, clock } = this.#parts
     const spends = leases.spentByLease()
     const wallMs = this.#context.system.platform.clock.wallMs()
-    // Near midnight, journal every lease's spend per creative and site. A restarted campaign entity that finds only
-    // totals in the journal waits for lease reports, and could then charge the spend to the next day.
+    // Near midnight, journal every lease's spend per creative and site. With only totals, a restarted campaign entity
+    // would wait for lease reports, and could then charge the spend to the next day.
     const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
     journal.write('memory', spends)
     journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))

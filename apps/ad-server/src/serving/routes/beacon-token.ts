@@ -58,7 +58,8 @@ export class BeaconTokens {
     const position = digests.indexOf(digest) / DIGEST_LENGTH
     if (digest.length !== DIGEST_LENGTH || !Number.isInteger(position)) return undefined
     return {
-      // `join` copies the string, whereas a concatenation would keep the whole URL in memory.
+      // `join` copies `responseId`. A concatenation would reference the URL that contains it, and keep that URL in
+      // memory.
       requestId: [responseId, position].join('.'),
       isExpired: Math.abs(now - Number(issued) * 1_000) > TOKEN_TTL_MS,
       target: event === 'click' ? targetOf(ad) : undefined,
@@ -67,8 +68,8 @@ export class BeaconTokens {
 }
 
 /**
- * Returns an HMAC-SHA256 function (RFC 2104) for a key of 64 hex digits, with base64url output. Faster than
- * `createHmac`, which allocates a native object per call.
+ * Returns an HMAC-SHA256 function (RFC 2104) with base64url output. The key's 64 hex digits are used as text. Faster
+ * than `createHmac`, which allocates a native object per call.
  */
 export function hmacSha256(hexKey: string): (text: string) => string {
   const padded = (pad: number): Buffer => Buffer.from(Buffer.from(hexKey).map((byte) => byte ^ pad))
