@@ -21,8 +21,8 @@ export interface ActorOptions {
    */
   readonly stopTimeoutMs?: number | undefined
   /**
-   * The most messages that each node buffers for a singleton while no instance runs. Default 50,000. The default
-   * usually drops to 1,000 after 30 s without an instance.
+   * The most messages that each node buffers for a singleton while no instance runs. Default 50,000, or 1,000 after 30
+   * s with neither an instance nor a leaving node.
    */
   readonly bufferSize?: number | undefined
 }

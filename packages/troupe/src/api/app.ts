@@ -198,13 +198,12 @@ export function defineApp<
   Given extends keyof App = keyof App,
 >(
   app: Omit<App<E, Deps>, 'entities'> &
-    // This type is always `unknown`. Without it, `Omit` would keep TypeScript from inferring `Deps` exactly from an
-    // `App` argument.
+    // This type is always `unknown`. It lets TypeScript infer `Deps` exactly from an `App` argument, despite `Omit`.
     (Given extends never ? App<E, Deps> : unknown) & {
       readonly [K in Given]?: unknown
     } & ('entities' extends Given ? { readonly entities: E } : unknown) & {
-      // Keep this constraint outside the conditional type above, or it leaks into the `E` inferred for generic
-      // wrappers.
+      // Keep this constraint outside the conditional type above, or TypeScript adds it to `E` when a generic function
+      // calls `defineApp`.
       readonly entities?: ListedEntities
     } & (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
 ): App<'entities' extends Given ? E : Record<never, never>, Deps> {
@@ -270,7 +269,7 @@ export function typeOfEntry(entry: Entities[string]): Entity | EntityType<never>
 
 export interface Listing {
   readonly key: string
-  /** The entity type. For an `entity()` type, its bare `Definition`, even if listed with a role. */
+  /** The listed value. An `entity()` type listed with a role is unwrapped to its `Definition`. */
   readonly entry: Entities[string]
   readonly role: string | undefined
 }

@@ -48,7 +48,7 @@ export interface Self<
   readonly id: string
   /** The call's id, stable across retries. Use it as an idempotency key for external effects. */
   readonly callId: string
-  /** The calling user. Throws NO_CALLER in reminders, sends and tasks, and in service or nested calls without `as`. */
+  /** The calling user. Throws NO_CALLER unless the call came from a user's client or passed `as`. */
   readonly caller: P['caller']
   /** Whether a user is calling. */
   readonly hasCaller: boolean
@@ -85,9 +85,9 @@ export interface Self<
   ): AsyncIterable<StreamEntry<P['streams'][Name]>>
   /** Drops the entries of a stream up to and including the sequence number `upTo`. */
   trim(name: keyof P['streams'] & string, upTo: number): void
-  /** Runs one of the entity's `tasks` after the commit. Replaces a run with the same name and key. */
+  /** Starts one of the entity's `tasks` after the commit. Replaces any task with the same name and key. */
   start(name: P['tasks'], options?: TaskOptions): void
-  /** Cancels the task's run, if there is one. That run can commit nothing more. */
+  /** Cancels a task, if it was started. It can then commit nothing more. */
   cancelTask(name: P['tasks'], options?: TaskOptions): void
   /** Removes the state, collections, streams, reminders and tasks. Pending sends are still delivered. */
   delete(): void
@@ -109,7 +109,7 @@ export interface TaskDefinition<State, Reminder extends string, Deps, P extends 
   readonly timeout?: Duration
   /** How many attempts of this task a node runs at once. Default 256. */
   readonly concurrency?: number
-  /** Runs the task. After a throw or failover, it restarts with the current state. */
+  /** Runs the task. After a throw or failover, it restarts with the current state, if attempts remain. */
   // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
   readonly run: (task: Task<State, Reminder, Deps, P>) => any
   /** The handler that runs, as a transaction, after the last attempt has failed. */
@@ -130,7 +130,7 @@ export interface Task<
   readonly key: string
   /** The task's id, stable across attempts. Use it as an idempotency key for external effects. */
   readonly taskId: string
-  /** The attempt number, from 1. Restarts after a failover or deploy also count. */
+  /** The attempt number, from 1. A restart after a failover or deploy also increases it. */
   readonly attempt: number
   /** Aborts when this attempt ends, for example after `cancelTask`, another `start`, a timeout or a failover. */
   readonly signal: AbortSignal
@@ -289,14 +289,17 @@ export interface EntityOptions<
   readonly migrate?: (state: any, fromVersion: number) => NoInfer<State>
   /** Declares the type of `self.deps`: `deps: {} as { mailer: Mailer }`. The value is ignored. */
   readonly deps?: Deps
-  /** How many calls may queue per entity. Further calls fail with MAILBOX_FULL. Default 10,000. */
+  /**
+   * How many calls may queue per entity. Further calls fail with MAILBOX_FULL. Default: the sharding setting
+   * `mailboxCapacity`, or else 10,000.
+   */
   readonly mailboxCapacity?: number
   /** How long an async method or reminder may run. Default 30 s. */
   readonly methodTimeout?: Duration
   /**
-   * Decides how a call with an `idempotencyKey` is repeated if it failed after using `self.call`. With `true`, the
-   * repeat gets the same failure. With `false`, the method runs again, and nested calls that were already applied
-   * return their original results. Default: `false`; leaving it unset may log a warning.
+   * Applies when a call fails after using `self.call`, and is sent again with the same `idempotencyKey`. With `true`,
+   * it gets the same failure. With `false`, the method runs again, and nested calls that were already applied return
+   * their original results. Default: `false`; leaving it unset may log a warning.
    */
   readonly keepsFailures?: boolean
   /**

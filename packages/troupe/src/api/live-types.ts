@@ -31,7 +31,9 @@ export interface QueryTable<State, Caller> {
 
 /** Options of `watch`. */
 export interface WatchOptions<Caller = User> {
-  /** Ends the iteration without an error. */
+  /**
+   * Ends the iteration without an error. Without `follow`, `stream` throws if the signal times out during an outage.
+   */
   readonly signal?: AbortSignal | undefined
   /** Reads as this user, so the access rules apply. */
   readonly as?: Caller | undefined

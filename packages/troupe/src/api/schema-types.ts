@@ -3,11 +3,9 @@
 import type { StandardSchema } from '@troupe/cluster'
 
 /**
- * Constrains the `schemas` option. An entry that is already a Standard Schema is left unconstrained, because TypeScript
- * 5 cannot intersect ArkType's tuples.
- *
- * @typeParam Schemas - The `schemas` option.
- * @typeParam Names - The names of the methods and queries.
+ * Constrains the `schemas` option. Skips an entry that is itself a Standard Schema, because TypeScript 5 cannot
+ * intersect ArkType's tuple schemas. @typeParam Schemas - The `schemas` option. @typeParam Names - The names of the
+ * methods and queries.
  */
 export type SchemaTable<Schemas, Names extends PropertyKey> = {
   readonly [K in Names]?: Definitely<
@@ -130,10 +128,7 @@ export type CallArguments<
       ? Given
       : Args
 
-/**
- * Tests whether a `Given` value could be a `Wanted`. Unlike with `Overlaps`, `Given` must have all required fields of
- * `Wanted`.
- */
+/** Like `Overlaps`, but `Given` must also have all required fields of `Wanted`. */
 type MayBe<Given, Wanted> = Wanted extends unknown
   ? unknown extends Given
     ? true
@@ -203,8 +198,8 @@ type Extra<Entry, Index> = Index extends unknown
 type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceType(): unknown }
 
 /**
- * The input type of a schema that converts its value, else `never`. An `unknown` input does not prove a conversion,
- * because schemas annotated as `ZodType<T>` also have `unknown` input.
+ * The input type of a schema that converts its value, else `never`. Any `ZodType<T>` has `unknown` input, so that input
+ * counts only for primitive or `Date` outputs and for `z.preprocess`.
  */
 type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never

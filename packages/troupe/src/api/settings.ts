@@ -24,8 +24,8 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
   /** The memory limit for a node's `entity()` instances and their caches. Default: 40 % of the heap limit. */
   readonly memoryBytesMax?: number | undefined
   /**
-   * The memory limit for a node's waiting calls. Above it, the node rejects calls that add to a backlog. Default: an
-   * eighth of the heap limit.
+   * The memory limit for a node's waiting calls. Above it, the node rejects calls to entities with a backlog. Default:
+   * an eighth of the heap limit.
    */
   readonly waitingBytesMax?: number | undefined
   /** The threshold in milliseconds for logging a method, reminder or send as slow. Default 1,000. */

@@ -59,8 +59,8 @@ export async function inspectAny(
     report = await clientOf(options)
       .request<ActorsReport>(withQuery('actors', { name, id }))
       .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
-    // During a deploy, an entity() type may be known only to other nodes. In that case rethrow, because the report
-    // omits stored entities that are not running.
+    // During a deploy, only other nodes may know an entity() type. Rethrow then, because `report` lists only running
+    // entities.
     if (report.groups.some(({ kind }) => kind === 'entity')) throw error
   }
   const result = inspected(report, name, id)
