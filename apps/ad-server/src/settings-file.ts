@@ -6,15 +6,12 @@ import type { ServeAddress } from './serving/thread/serving-thread.ts'
 import type { CatalogData } from './catalog/catalog-data.ts'
 
 export interface Settings {
-  /** The admin API's bearer token. Default: generated, stored and logged by the cluster. */
+  /** The admin API's bearer token. By default, the cluster generates, stores and logs one. */
   readonly adminToken?: string | undefined
   readonly catalog?: CatalogData | undefined
-  /** Throws if the heap has no room for both `catalog` and `stored`. */
+  /** Rejects if the heap is known to be too small to import `catalog` while `stored` is loaded. */
   readonly checkRoom?: (catalog: CatalogData, stored: CatalogData) => Promise<void>
-  /**
-   * Whether the traffic simulator runs this node. If so, the import of `catalog` at startup counts as an explicit
-   * reload.
-   */
+  /** Whether the traffic simulator runs this node. If so, `catalog` is never treated as outdated at startup. */
   readonly isSimulated?: boolean
   /** The most candidate ads indexed per ad slot. Default: 50. */
   readonly candidatesMax?: number

@@ -100,8 +100,8 @@ export class ServePath {
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
-        // Trying a campaign that has no lease triggers a lease request. To limit such requests, later groups of
-        // candidates skip campaigns without leased money, unless every campaign tried so far has refused a lease.
+        // A failed payment triggers a lease request. To limit these requests, later groups of candidates skip campaigns
+        // without leased money, unless every earlier candidate's last lease request was refused.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)
@@ -114,7 +114,6 @@ export class ServePath {
     return group.length > 0 ? fill() : undefined
   }
 
-  /** Returns whether a campaign's status and pacing let it bid. The result is cached for the current request. */
   #takesPart(campaign: number): boolean {
     const gates = this.#gates
     const request = this.#request
@@ -156,7 +155,6 @@ export class ServePath {
     this.#offsets[position] = row
   }
 
-  /** Serves the best sampled candidate whose campaign can pay. */
   #fill(slot: TableSlot, rows: Float64Array, at: Moment): ServedAd | undefined {
     const { memory, table, book, nodeId } = this.#parts
     const sampling = this.#sampling
@@ -222,8 +220,8 @@ export interface AdRequest {
 }
 
 /**
- * One instant on three clocks: monotonic for leases, wall for tokens and statistics, and scenario for days and
- * auctions.
+ * One instant on three clocks. Leases use `monotonicMs`. Tokens and statistics use `wallMs`. Days and auctions use
+ * `clockMs`, which demos speed up.
  */
 export interface Moment {
   readonly monotonicMs: number
@@ -236,7 +234,7 @@ export interface ServedAd {
   readonly site: number
   /** The version of the ad's index entry; 0 for a fallback ad from outside the index. */
   readonly version: number
-  /** A unique id for the ad. The first ad's id identifies the response in beacon tokens. */
+  /** The node's id plus a 32-bit counter, which wraps. The first ad's id identifies the response in beacon tokens. */
   readonly requestId: string
   readonly clearingCpmMicros: number
   readonly amountMicros: number

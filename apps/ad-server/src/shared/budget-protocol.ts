@@ -9,9 +9,9 @@ export interface BudgetState {
 
   readonly leasesGranted: number
   readonly leases: readonly LeaseState[]
-  /** Always empty. Kept because release 0.2.0 reads it. */
+  /** Always written empty. Kept because release 0.2.0 reads it. */
   readonly recentIds: readonly string[]
-  /** Earlier days with spend, oldest first. Absent if release 0.1.0 stored this state. */
+  /** The last 90 earlier days with spend, oldest first. Absent if release 0.1.0 stored this state. */
   readonly history?: readonly DaySpend[]
 }
 
@@ -27,9 +27,9 @@ export interface LeaseState {
   readonly nodeId: string
   readonly requestId: string
   readonly grantedMicros: number
-  /** The lease's spend so far, already included in the campaign's `spentMicros`. */
+  /** The lease's spend so far, already charged to the campaign. */
   readonly reportedMicros: number
-  /** The breakdown of `reportedMicros` by creative and site. */
+  /** The breakdown of `reportedMicros` by creative and site. It may be incomplete. */
   readonly lines?: readonly Line[]
   readonly isReserve?: boolean
   /** Spend that release 0.1.0 had recorded but not yet charged. */
@@ -126,7 +126,7 @@ export interface BudgetSettings {
    */
   readonly leaseTtlMs: number
   readonly reserveTtlMs: number
-  /** How long a lost node's expired lease stays open, so that its journaled spend can still arrive. */
+  /** How long a departed node's lease stays open after expiry, so that its journaled spend can still arrive. */
   readonly recoveryDelayMs: number
 }
 

@@ -50,7 +50,7 @@ export class BetaSampler {
         const v = root * root * root
         const u = 1 - this.#random.next()
         this.#pair[i] = d * v
-        // Try the cheap squeeze test first, which usually avoids the logarithms below.
+        // The cheap squeeze test usually avoids the logarithms below.
         if (u < 1 - 0.0331 * x * x * x * x) break
         if (Math.log(u) < 0.5 * x * x + d * (1 - v + Math.log(v))) break
       }

@@ -31,8 +31,8 @@ export class CreativeStats {
   }
 
   /**
-   * Replaces the other nodes' total counts for `minute`. Ignores a minute that is too old, or so far ahead that it
-   * would push valid counts out of the window.
+   * Replaces the other nodes' total counts for `minute`. Ignores a minute that is before the window, or more than
+   * `AHEAD_MAX` minutes ahead of `now`.
    */
   replaceOthers(creativeId: string, minute: number, counts: CreativeCounts, now: number): void {
     const window = this.#windowOf(creativeId, minuteOf(now))

@@ -25,7 +25,7 @@ export interface MinuteCounts extends CreativeCounts {
   readonly minute: number
 }
 
-/** Returns the map key for a creative's counts in a minute. Keys repeat hourly. */
+/** Returns the map key for a creative's counts in the period that starts at `minute`. Keys repeat hourly. */
 export function placeOf(creativeId: string, minute: number): string {
   return `${creativeId}|${minute % 60}`
 }

@@ -103,8 +103,8 @@ export function meanRate(impressions: number, clicks: number, categoryScore: num
 export interface SamplingSettings {
   readonly formula: ScoreFormula
   /**
-   * The most that a sampled click rate deviates from the category score, for a creative without impressions. Default:
-   * 0.15.
+   * The most that a creative without impressions has its sampled click rate differ from the category score, excluding
+   * `newcomerBonus`. Default: 0.15.
    */
   readonly coldSpread: number
   /** Added to a new creative's click rate, fading to 0 at `newcomerImpressions`. Default: 0. */

@@ -33,8 +33,8 @@ export interface TableCampaign {
   readonly hash: number
   readonly data: CampaignData
   /**
-   * The numeric ids of the campaign's creatives. They are never reused, so an outdated candidate row matches no
-   * creative.
+   * The numeric ids of the campaign's creatives. Ids are never reused, so a removed creative's candidate row matches no
+   * other creative.
    */
   readonly creatives: readonly number[]
 }

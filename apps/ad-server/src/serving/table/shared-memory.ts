@@ -9,7 +9,10 @@ export interface SharedMemory {
   readonly servesUntil: Float64Array
   /** Each campaign's fields, at the offsets in `Campaign`. Both threads write `unpublishedMicros`. */
   readonly campaigns: Float64Array
-  /** By campaign: the highest price that its ordinary leases could not pay. Both threads raise it. */
+  /**
+   * By campaign: the highest price that its ordinary leases could not pay since the main thread last reset the value.
+   * Both threads raise it.
+   */
   readonly missedMicros: Int32Array
   /** The money left in each lease cell. A campaign has `CELLS` cells. Both threads subtract. */
   readonly leftMicros: BigInt64Array
@@ -57,7 +60,10 @@ export const Status = { stopped: 0, exhausted: 1, active: 2 } as const
  */
 export const CAMPAIGNS_MAX = 8_192
 export const CREATIVES_MAX = 524_288
-/** The lease cells per campaign: two ordinary leases and a reserve, plus one closing lease of each kind. */
+/**
+ * The lease cells per campaign: two for ordinary leases, one for a reserve lease, and one per kind for a lease being
+ * closed.
+ */
 export const CELLS = 5
 export const FIRST_RESERVE_CELL = 3
 

@@ -118,7 +118,9 @@ export class Numbers {
     return this.#ids.get(number % this.#capacity) as string
   }
 
-  /** Replaces the items, keeping known keys' numbers. Returns a function that frees the numbers of removed keys. */
+  /**
+   * Replaces the items, keeping known keys' numbers. Returns a function that frees the capacity held by removed keys.
+   */
   replace(items: readonly (readonly [key: string, id: string])[]): () => void {
     const absent = this.#byKey
     this.#byKey = new Map(items.map(([key, id]) => [key, absent.get(key) ?? this.#add(id)]))

@@ -13,7 +13,7 @@ export type Book = (cell: number, creative: number, site: number, micros: number
 export class AdRing {
   readonly memory: Int32Array
   readonly #capacity: number
-  /** The `STEP` value at the last `drain`. The ads of all earlier decisions are recorded. */
+  /** The `STEP` value when the last `drain` began. All decisions finished by then are drained. */
   #bookedStep = 0
   readonly #waiting: { readonly step: number; readonly action: () => void }[] = []
 
@@ -76,7 +76,7 @@ export class AdRing {
     else this.#waiting.push({ step, action })
   }
 
-  /** Returns whether all ads before `step` are drained. Compares by difference, since the counter wraps. */
+  /** Compares by difference, since the `STEP` counter wraps. */
   #isBooked(step: number): boolean {
     return ((this.#bookedStep - step) | 0) >= 0
   }

@@ -14,7 +14,6 @@ export interface ThreadParts extends Omit<ServeParts, 'table' | 'book'> {
   receive(): CatalogUpdate | SlotsUpdate
 }
 
-/** Runs `ServePath` on the serving thread, synchronized with the main thread's updates. */
 export class ThreadPath {
   readonly #table = new ServeTable()
   readonly #parts: ThreadParts
