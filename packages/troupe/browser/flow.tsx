@@ -82,7 +82,7 @@ export function FlowDiagram({
 
 function arrowsOf(entries: readonly ShownEntry[]): Arrow[] {
   const bySeq = new Map(entries.map((entry) => [entry.seq, entry]))
-  // Maps each actor to its node, for entries that lack the sender's node.
+  // Each actor's node, for entries that lack the sender's node.
   const homes = new Map(entries.map(columnOf).map(({ name, node }) => [name, node]))
   return entries.flatMap((entry): Arrow[] => {
     const { kind, name, id, errorText, acknowledgements = [] } = entry

@@ -13,7 +13,7 @@ export interface ReportLine {
 /** A batch of report lines, numbered so that the report entity can ignore duplicates. */
 export interface Batch {
   readonly number: number
-  /** Total spend per day. The report entity adds any spend missing from its own lines. */
+  /** Total spend per day. If the report entity has recorded less for a day, it adds the difference. */
   readonly totals?: readonly DaySpend[]
   readonly lines: readonly ReportLine[]
 }
@@ -47,8 +47,9 @@ export class Ledger {
   }
 
   /**
-   * Returns the state to store. If no batch is pending, the waiting lines form a new batch when `isDue` is true or
-   * there are enough to fill one. `number` must increase between batches. Store a batch before sending it.
+   * Returns the state to store. If no batch is pending, first moves waiting lines into a new batch, provided that
+   * `isDue` is true or the batch would be full. `number` must increase between batches. Store a batch before sending
+   * it.
    */
   state(number: number, isDue: boolean = true): LedgerState {
     if (this.batch === undefined && this.#lines.size >= (isDue ? 1 : BATCH_LINES_MAX)) {
@@ -78,7 +79,7 @@ export function ledgerOf(days: readonly DaySpend[], number: number): Ledger {
 
 type Addend = Charge & { readonly clicks?: number }
 
-/** Adds two report lines. Avoids slow object spreads, because this is a hot path. */
+/** Avoids slow object spreads, because this is a hot path. */
 export function sumOf(line: Addend, other: ReportLine | undefined): ReportLine {
   return {
     day: line.day,

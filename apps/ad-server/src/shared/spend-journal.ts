@@ -24,8 +24,8 @@ export class SpendJournal {
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
   /**
-   * The number of durable `write` calls (one per second) since a durable update began awaiting confirmation. Infinity
-   * after a failed update.
+   * Counts durable `write` calls (one per second) while an update is unconfirmed. Success resets it to undefined;
+   * failure sets it to Infinity.
    */
   #unconfirmedCalls: number | undefined
   #forgotAt = 0
@@ -118,22 +118,22 @@ export class SpendJournal {
     // Keep tombstones while a node runs an older release, which would send them back.
     if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
-    // Dropping tombstones requires a full scan, so repeat it only in the first seconds of each minute. The repeats are
-    // needed because a slower node may resend tombstones, or the replicator may overwrite the `compareRemovalsSince`
-    // cutoff.
+    // Dropping tombstones needs a full scan, so do it only in the first seconds of each minute. One scan is not enough,
+    // because a slower node may resend tombstones, or the replicator may overwrite the `compareRemovalsSince` cutoff.
     if (minuteAt === this.#forgotAt && wallMs - minuteAt > REPEAT_MS) return
     this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
       void this.#data.update(key, (map) => {
-        // Exclude tombstones from digests a minute before forgetting them, or a slower node would send them back.
+        // Stop comparing tombstones between nodes a minute before forgetting them, or a slower node would send them
+        // back.
         map.compareRemovalsSince(minuteAt - MINUTE_MS)
         map.forgetTombstones(minuteAt - 2 * MINUTE_MS)
       })
   }
 
   /**
-   * Removes lease entries that already existed at the previous sweep, assuming that their nodes have crashed. Call it
-   * hourly.
+   * Removes entries that already existed at the previous sweep, except current members' markers. Such old entries
+   * presumably belong to crashed nodes. Call it hourly.
    */
   sweep(): void {
     const old = this.#seenAtLastSweep
@@ -153,11 +153,11 @@ export class SpendJournal {
 
   #omitsLines(to: keyof typeof KEYS): boolean {
     const members = this.#members
-    // Nodes on release 0.3.0 ignore in-memory totals without spend lines, so omit the lines only once all nodes are
+    // Release 0.3.0 ignores an in-memory total that lacks spend lines, so omit the lines only once all nodes are
     // upgraded.
     if (to === 'memory') return members.allReadClientSessions
-    // Include spend lines once a write has been unconfirmed for several seconds. The lines add load, so brief delays do
-    // not count.
+    // Include spend lines after a write fails or stays unconfirmed for several seconds. The lines add load, so brief
+    // delays do not count.
     if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
     // Omit spend lines only if all nodes are reachable and run release 0.7 or later. Older releases charge a total at
     // once, without its breakdown by creative and site.

@@ -18,14 +18,17 @@ import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
 /**
- * The supervision strategy of app actors. `isDefault` makes tests report each failure, and resets the backoff once the
- * actor handles a message. Under `defaults: '0.10'`, `RestartPace` decides instead whether to back off.
+ * The supervision strategy of app actors. `isDefault` makes tests report each failure. It also resets the backoff once
+ * the actor handles a message or, from `defaults: '0.10'` on, lets `RestartPace` decide whether to back off.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
   isDefault: true,
 }
-/** How long a stopping node waits in total for its per-node actors to finish their messages and pending promises. */
+/**
+ * How long a stopping node waits for its per-node actors to finish their messages and pending promises. Waiting for
+ * their descendants can double this.
+ */
 const DRAIN_MS = 5_000
 /** The extra time that each actor gets to empty its mailbox after the shared `DRAIN_MS` wait. */
 const MAILBOX_MS = 1_000
@@ -93,8 +96,8 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
-    // Only descendants are busy. Postpone `drainedAt`, so that a polling child cannot use up the time meant for the
-    // top-level actors.
+    // Only descendants are busy. Extend the top-level actors' deadline, so that a polling child cannot use up their
+    // time.
     drainedAt += POLL_MS
     return false
   }

@@ -54,7 +54,8 @@ export function refOf<Methods, Deps, S extends Shape>(
   id: string,
   options?: CallOptions<S['caller']>,
 ): Handle<Methods>
-// If the next overload returned a callable type, TypeScript could not infer the message type of `request(refOf(…), …)`.
+// The next overload's result must not be callable, or TypeScript cannot infer the message type of `request(refOf(…),
+// …)`.
 /**
  * Lists, finds and watches the entities of an {@link entity} type.
  *
