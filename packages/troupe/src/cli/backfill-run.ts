@@ -19,10 +19,10 @@ export class BackfillRun {
     | { readonly type: 'Interrupted' }
     | { readonly type: 'Failed'; readonly error: unknown }
     | undefined
-  /** The visits started since the resume point, in order. */
+  /** The visits of the ids that follow `after`, in order. */
   readonly #window: { readonly id: string; isDone: boolean }[] = []
   /**
-   * Reports a timed-out visit as failed. The report is deferred until another visit's reply rules out an outage, or no
+   * Reports a timed-out visit as failed. Called once another visit gets a reply, which rules out an outage, or once no
    * other visit can run.
    */
   #reportTimeout: (() => void) | undefined

@@ -77,7 +77,7 @@ function holdersOf(texts: readonly string[]): Record<string, number[]> {
 function defaultInspectPort(inspect = false): number | undefined {
   const own = inspectorPort()
   if (own === undefined && !hasInspectFlag()) return inspect ? INSPECT_PORT : undefined
-  // If an inspect flag is set but this process has no debugger port, assume that npm took port 9229.
+  // If an inspect flag is set but this process has no debugger port, npm's own debugger probably holds port 9229.
   return (own ?? INSPECT_PORT) === INSPECT_PORT ? INSPECT_PORT + 1 : 0
 }
 
@@ -160,6 +160,6 @@ function isFromRuntime({ actor }: Record<string, unknown>): boolean {
 
 const LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR']
 const INSPECT_PORT = 9_229
-/** The debugger notices that Node.js repeats for each new process. */
+/** Matches the debugger messages that Node.js prints for each new process. */
 const INSPECTOR_NOTICE =
   /^(Debugger (listening|ending) on ws:|For help, see: https:\/\/nodejs\.org)/

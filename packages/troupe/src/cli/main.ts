@@ -120,8 +120,8 @@ program
   .addOption(fromEnv('--tls-key <file>', 'its private key'))
   .addOption(fromEnv('--tls-ca <file>', 'the authority that signs the certificates of all nodes'))
   .addOption(
-    // At most 90 s: after a crash, startup waits 1.1 times this value for old node leases to expire, and startup times
-    // out after 120 s.
+    // The maximum is 90 s, because startup times out after 120 s. After a crash, startup waits 1.1 times this value for
+    // old node leases to expire.
     fromEnv(
       '--acceptable-pause-ms <ms>',
       'how long a node may pause before it is evicted; failover grows with it',

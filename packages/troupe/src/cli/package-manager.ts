@@ -11,7 +11,7 @@ export interface PackageManager {
 /** The package manager settings that Troupe needs in the workspace root. */
 interface Settings {
   readonly file: string
-  /** Extra text that starts the file if it must be created. */
+  /** The text to write before `text` when creating the file. */
   readonly head: string
   readonly text: string
   /** Matches a file that already has the settings. */
@@ -28,7 +28,7 @@ export function packageManagerOf(folder: string): PackageManager {
   while (namedIn(root) === undefined && root !== dirname(root)) root = dirname(root)
   const named = namedIn(root)
   if (named === undefined) root = resolve(folder)
-  // Prefer the user agent if it names the same manager as the lock file, which lacks the version.
+  // A lock file may not reveal the version, so prefer the user agent if it names the same manager.
   const [name, major] = (
     named === undefined || agent.startsWith(`${named}/`) ? agent : named
   ).split(/[@/.]/)

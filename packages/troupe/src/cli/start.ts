@@ -110,7 +110,10 @@ function addedRoles({ roles: text = '' }: StartFlags, logger: Logger): readonly 
   }
 }
 
-/** Builds the cluster settings. Explicit flags override the app's settings, which override flag defaults. */
+/**
+ * Builds the cluster settings. Explicit flags override the app's settings, which override flag defaults. Roles are
+ * merged.
+ */
 function clusterOf(
   flags: StartFlags,
   tls: ClusterSettings['tls'],
