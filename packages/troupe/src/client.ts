@@ -29,7 +29,7 @@ export interface ClientOptions {
 export interface ConnectOptions extends ClientOptions {
   /** The `TROUPE_TOKEN` of the nodes. `troupe dev` needs none. Never give it to a browser. */
   readonly token?: string | undefined
-  /** The transport for calls. Subscriptions always use a WebSocket. Default `'http'`. */
+  /** The transport for calls. Subscriptions and calls with `as` always use a WebSocket. Default `'http'`. */
   readonly transport?: 'http' | 'websocket' | undefined
 }
 
@@ -69,9 +69,8 @@ export type UserClient<E> = {
 }
 
 /**
- * A user's client for one entity type, without `list` and `find`.
- *
- * @typeParam Full - The type's client, limited to the `access` names.
+ * A user's client for one entity type, without `list` and `find`. @typeParam Full - The type's client, limited to the
+ * names listed under `access`.
  */
 export type UserEntityClient<
   Full extends ((...args: never) => unknown) & Record<'watch' | 'stream', unknown>,

@@ -50,7 +50,7 @@ export interface InspectedTimer {
   readonly dueInMs: number
 }
 
-/** The actors of one name on one node. */
+/** One node's running actors of one entity type or top-level actor name. */
 export interface ActorGroup {
   readonly name: string
   readonly node: string

@@ -45,8 +45,8 @@ export class CallIds {
     try {
       return await attempts(formatCallId({ session: session.id, sequence, floor }))
     } catch (error) {
-      // Start a new session, because the call may still be in flight. A later acknowledgement in the old session would
-      // stop the call from running.
+      // Start a new session, because the call may still be in flight. The old session's next call would acknowledge it,
+      // and the entity would then refuse to run it.
       if (!isReply(error) && this.#session === session) this.#session = undefined
       throw error
     } finally {

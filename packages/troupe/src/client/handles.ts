@@ -98,15 +98,15 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
       throw new TroupeError('INVALID_SETTING', 'follow has no timeout; end it with signal')
     if (follow) return yield* followedEntries(subscribe, { type, id, name }, options)
     const { signal, as, ...window } = options
-    // A polyfilled signal without `throwIfAborted` is checked only between entries.
+    // If a polyfilled signal lacks `throwIfAborted`, notice an abort only between entries.
     const limits = limitsOf({ timeout, signal: signal?.throwIfAborted && signal })
     const readPage = (request: PageRequest): Promise<unknown> => {
       let outage: Error | undefined
       return read(request, { ...limits, onRetry: (error) => (outage = error) }).catch(
         (error: unknown) => {
           if (!signal?.aborted) throw error
-          // An abort normally ends the iteration quietly. But if the signal timed out during an outage, throw, so that
-          // the stream does not look empty.
+          // An abort normally ends the iteration without an error. But if the signal timed out after a failed read,
+          // throw that read's error, so that the stream does not look empty.
           if (outage && (signal.reason as Error | null)?.name === 'TimeoutError') throw outage
           return { entries: [] }
         },

@@ -33,8 +33,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   /** The gateway's clock minus the local clock, as of the latest reply. */
   #clockOffsetMs = 0
   /**
-   * Whether the `Troupe-Time` header reaches this client. A proxy configured for release 0.2.0 may hide that header, or
-   * reject `Troupe-Deadline` in a CORS preflight. In either case, later calls omit `Troupe-Deadline`.
+   * Whether the `Troupe-Time` header reaches this client. A proxy configured for release 0.2.0 may hide it. If a call
+   * then expires, or if CORS rejects `Troupe-Deadline`, later attempts omit `Troupe-Deadline`.
    */
   #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
   #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
@@ -47,7 +47,10 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     this.#headers = token ? { authorization: `Bearer ${token}` } : {}
   }
 
-  /** Sends a call. While the gateway is unavailable, retries under the same call id until the call's timeout. */
+  /**
+   * Sends a call. If a previously reached gateway is unavailable, retries under the same call id until the call's
+   * timeout.
+   */
   readonly call: Transport['call'] = (call) =>
     this.callIds.run(call.id, (callId) => this.#attempts(call, callId))
 
@@ -67,8 +70,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // The id's hyphens tell the gateway that this client retries after OVERLOADED, unlike clients up to release
-      // 0.3.0.
+      // The gateway infers from the id's hyphens that this client retries after OVERLOADED, unlike clients up to
+      // release 0.3.0.
       'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),
@@ -138,7 +141,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return this.repeat(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`, {}, limits)
   }
 
-  /** Sends an idempotent request, retrying while the gateway is unavailable. */
+  /** Sends an idempotent request, retrying while a previously reached gateway is unavailable. */
   async repeat<T>(
     path: string,
     init: { method?: string } = {},
@@ -162,7 +165,6 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     }
   }
 
-  /** Sends one request. Resolves with the reply's `result`, or rejects with its `error`. */
   async request<T>(
     path: string,
     init: { method?: string; headers?: object; body?: string } = {},
@@ -196,7 +198,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       signal?.throwIfAborted()
       this.#closed?.throwIfAborted()
       const cause = ((error as Error).cause ?? error) as Error & { code?: string }
-      // On first contact, these errors suggest a wrong URL. Any other error counts as having reached the gateway, which
+      // These errors suggest a wrong URL if the gateway was never reached. Any other error counts as reaching it, which
       // enables retries.
       if (!/^(ECONNREFUSED|ENOTFOUND|bad port)$|CERT|SSL/.test(cause.code ?? cause.message))
         this.#wasReached = true
@@ -264,7 +266,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return this.#deadline === 'refused'
   }
 
-  /** Decides whether to retry. `offsetMs` is the clock offset used for the failed attempt's deadline. */
+  /** `offsetMs` is the clock offset used for the failed attempt's deadline. */
   #mayRetry(error: unknown, offsetMs: number): error is TroupeError {
     if (!this.#wasReached || !(error instanceof TroupeError)) return false
     // The attempt may have expired early because of a wrong clock offset, so retry if the offset has since changed
@@ -292,7 +294,10 @@ function isExpired(error: unknown): error is TroupeError {
   return error instanceof TroupeError && error.code === 'CALL_EXPIRED'
 }
 
-/** An expired call is retried if the clock offset changed by more than this: half the skew that gateways tolerate. */
+/**
+ * An expired call is retried if the clock offset changed by more than this. It is half the clock skew that gateways
+ * tolerate.
+ */
 const CLOCK_ERROR_MS_MAX = 15_000
 
 /**

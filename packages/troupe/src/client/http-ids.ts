@@ -4,7 +4,6 @@
  */
 import { TroupeError } from '../errors.ts'
 
-/** The path segment used when the id is in the query. */
 const PLACEHOLDER = '@id'
 /** The id placeholder of release 0.2.0 clients. Without `?id=`, it is an ordinary id. */
 const OLD_PLACEHOLDER = '-'
@@ -15,7 +14,6 @@ const OLD_PLACEHOLDER = '-'
 export const ACCEPT_WITH_PLACEHOLDER = 'application/json; troupe=0.3, */*'
 const PLAIN_ID = /^(?!\.+$|@id$)[\w.:@-]+$/
 
-/** Builds the relative URL `BEFORE/ID/AFTER`, which `idOf` parses. */
 export function pathWithId(before: readonly string[], id: string, ...after: string[]): string {
   if (typeof id !== 'string' || /\p{Cs}/u.test(id))
     throw new TroupeError('INVALID_ENTITY_ID', 'an entity id must be a well-formed string')

@@ -5,7 +5,8 @@
 export interface Identity {
   readonly order: number
   /**
-   * The token. Empty after a sign-out. Undefined if the token is not known yet, or if the token source is asynchronous.
+   * The token. Empty after a sign-out. Undefined until a synchronous token function returns one, so always undefined
+   * for other token sources.
    */
   token: string | undefined
   /** The user's id, once a node has confirmed it. Empty for a service. */
@@ -80,8 +81,8 @@ export class Identities {
   }
 
   /**
-   * Checks whether this identity's token was replaced before a node first accepted a token, as when a stale token is
-   * refreshed at page load. False after a sign-out or user change.
+   * Checks whether this identity is older than the first one that a node accepted, as when a stale token is refreshed
+   * at page load. False after a sign-out or user change.
    */
   wasRefreshedAtLoad({ order }: Identity): boolean {
     return order < (this.#first?.order ?? 0)
@@ -98,7 +99,8 @@ export class Identities {
 
   #note(token: string): void {
     const { latest } = this
-    // Assign the first token to the current identity, because requests may start just before the app stores that token.
+    // Give the first token to the existing identity, because its requests may have started just before the app obtained
+    // a token.
     if (latest.token === undefined) latest.token = token || undefined
     else if (token !== latest.token) this.#begin(token)
   }

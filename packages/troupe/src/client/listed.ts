@@ -1,8 +1,8 @@
 import type { WorkItem, WorkPage } from './repair-reports.ts'
 
 /**
- * The entities already seen while listing stored reminders, sends and tasks. An entity could otherwise be listed twice,
- * because each retry moves it later in the store's due-time index. Pure; runs in browsers too.
+ * The entities already seen while listing stored reminders, sends and tasks. The listing is ordered by due time, so an
+ * entity reappears if a retry postpones its work. Pure; runs in browsers too.
  */
 export class Listed {
   readonly #ids = new Set<string>()

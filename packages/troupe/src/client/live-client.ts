@@ -26,7 +26,7 @@ export interface FollowRequest extends Target {
   readonly kind: 'Follow'
   readonly after?: number | undefined
   readonly last?: number | undefined
-  /** When resuming: the stream's incarnation, from an earlier event. */
+  /** When resuming: the `era` of an earlier event. It changes when the entity is deleted. */
   readonly era?: string | undefined
 }
 
@@ -34,7 +34,10 @@ export type SubscribeRequest = WatchRequest | FollowRequest
 
 export type LiveEvent =
   | { readonly type: 'Value'; readonly value: string }
-  /** Encoded `[at, entry]` pairs following sequence number `after`. An empty list only reports the resume position. */
+  /**
+   * Holds the encoded `[at, entry]` pairs that follow sequence number `after`. An empty list only reports where to
+   * resume.
+   */
   | {
       readonly type: 'Entries'
       readonly era: string | undefined

@@ -49,9 +49,8 @@ export type ToNode =
   /** Acknowledges received frames of this total length. */
   | { readonly t: 'got'; readonly length: number }
   /**
-   * Asks the node which user a token belongs to. If the token is for the connection's user and `isNewer` is set, the
-   * node adopts it for `self.caller` of later requests. An adopted token is never replaced by a check with a lower
-   * `ref`.
+   * Asks the node which user a token belongs to. If that is the connection's user and `isNewer` is set, the token
+   * determines `self.caller` of later requests, unless a check with a higher `ref` already does.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }
@@ -67,7 +66,7 @@ export type ToNode =
   /** Watches a query, with the arguments as the frame's value. */
   | (Addressed & { readonly t: 'watch' })
   | (Addressed & Position & { readonly t: 'follow' })
-  /** Acknowledges half a `FOLLOW_WINDOW` of stream events, so that the node sends more. */
+  /** Lets the node send `FOLLOW_WINDOW / 2` more stream events. */
   | { readonly t: 'more'; readonly ref: number }
   | { readonly t: 'close'; readonly ref: number }
 

@@ -33,7 +33,6 @@ export interface NodeAnswer<T = unknown> {
   /** Whether the node is partitioned. Set only under `troupe dev`, like the next three fields. */
   readonly isIsolated?: boolean
   readonly isHeld?: boolean
-  /** The injected network delay, if any. */
   readonly delayMs?: number | undefined
   readonly url?: string | undefined
   readonly answer?: T | undefined

@@ -81,7 +81,7 @@ export class RepairClient {
   }
 }
 
-/** Turns a missing-route error into REPAIR_REFUSED, with a message naming the node's outdated `release`. */
+/** Turns a missing-route error into REPAIR_REFUSED. `release` describes the outdated release in the message. */
 async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
   try {
     return await request

@@ -45,8 +45,8 @@ export interface WorkItem {
   /** When the next attempt is due, or when the running attempt started, in epoch milliseconds. */
   readonly dueAt: number
   /**
-   * For a reminder, when it first fell due. For a send, its first failure, if any. For a task, when it began waiting or
-   * failing.
+   * For a reminder, when it first fell due. For a send, when it first failed, or else a due time. For a task, when it
+   * began waiting or failing.
    */
   readonly since: number
   readonly lastError: string | null
@@ -81,8 +81,8 @@ export type RawPage = readonly (readonly [key: string | number, value: RawBytes]
 
 export interface Repaired {
   /**
-   * Whether this request was applied. False if an earlier request already made the change, or if the reminder, send or
-   * task has finished.
+   * Whether this request was applied. False if the reminder, send, task or entity no longer exists, for example because
+   * of an earlier request.
    */
   readonly isApplied: boolean
 }
