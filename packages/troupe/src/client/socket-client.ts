@@ -30,7 +30,7 @@ export interface LivePlatform extends SocketPlatform, DeviceClocks {
 }
 
 /**
- * The state of a client's WebSocket. It is `'offline'` while the client tries to reconnect, and `'refused'` after a
+ * The state of a client's WebSocket. It is `'offline'` when the node cannot be reached, and `'refused'` after a
  * sign-out or when the node has refused the client.
  */
 export type ConnectionStatus = 'connecting' | 'online' | 'offline' | 'refused'
@@ -88,7 +88,7 @@ export class SocketClient {
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
-  /** One in this many polls checks for a new token. The other polls detect only sign-outs. */
+  /** Every `#pollStride`th poll checks for a new token. The other polls detect only sign-outs. */
   #pollStride = 1
   #pollsLeft = 1
   #cancelPoll: (() => void) | undefined
@@ -561,7 +561,7 @@ export class SocketClient {
   #sendLater(call: OpenCall, delayMs: number): void {
     const welcome = this.#welcome
     this.#platform.after(delayMs, () => {
-      // Skip calls that have ended, or that a reconnect has already resent.
+      // Skip calls that have ended, or that a reconnect resends anyway.
       if (this.#welcome !== welcome || !this.#calls.has(call)) return
       this.#unsent.add(call)
       this.#flush()
@@ -686,7 +686,7 @@ export class SocketClient {
     this.#stop()
   }
 
-  /** Reports a status change in a microtask, so `onStatus` can safely use the client or throw. */
+  /** Reports a status change in a microtask, so `onStatus` cannot disrupt the client by calling it or throwing. */
   #report(status: ConnectionStatus): void {
     const { onStatus, signal } = this.#options
     if (status === this.#status) return

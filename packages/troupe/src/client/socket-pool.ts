@@ -15,7 +15,7 @@ export class SocketPool {
   readonly #create: () => Socket
   readonly #elapsed: () => number
   #extras: Socket[] = []
-  /** The socket in use per entity id. Overlapping calls to an entity share it, to stay ordered. */
+  /** The socket in use per entity id. Overlapping calls to an entity share one socket, so that they stay ordered. */
   readonly #routes = new Map<string, { readonly socket: Socket; calls: number }>()
   #turn = 0
   #sampledAt: number

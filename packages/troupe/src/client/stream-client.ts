@@ -9,7 +9,7 @@ export interface StreamRequest extends StreamOptions {
   readonly id: string
   readonly name: string
   readonly as?: User | undefined
-  /** The stream's incarnation, from the previous page. It changes when the entity is deleted. */
+  /** The `era` of the previous page. It changes when the entity is deleted. */
   readonly era?: string | undefined
 }
 

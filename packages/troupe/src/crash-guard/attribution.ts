@@ -70,7 +70,7 @@ export class Attribution {
     return this.#current ?? this.#ownerOfResource()
   }
 
-  /** The execution that threw an uncaught exception, even if the throwing microtask has already ended. */
+  /** The execution that threw an uncaught exception. Unlike `owner`, it also covers a microtask that has just ended. */
   get thrower(): Owner | undefined {
     return this.owner ?? this.#lastMicrotask
   }
@@ -170,6 +170,6 @@ const TOKEN_MAX = 2 ** 30 - 1
  * stored.
  */
 const LINGER_MS = 1_000
-/** How long a retry is tracked if its method never settles. */
+/** The longest time for which a retry is tracked, unless `isLong` is set. */
 const FOLLOW_MS_MAX = 5 * 60_000
 const LONG_FOLLOW_MS_MAX = 6 * 3_600_000

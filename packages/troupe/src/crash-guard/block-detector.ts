@@ -2,7 +2,7 @@ export interface Sample {
   readonly now: number
   /** A counter that advances while the event loop runs. */
   readonly heartbeat: number
-  /** Identifies the running call, reminder or task; 0 for any other code. */
+  /** Identifies the running execution; 0 if the running code is not attributed to one. */
   readonly token: number
   readonly isDebugged: boolean
   /** The thread's OS state, if available. `Runnable` includes waiting for a CPU. */
@@ -19,12 +19,10 @@ export type Verdict = 'Slow' | 'Blocked' | 'Stuck'
 
 /**
  * Creates a detector that decides, from a sample every `intervalMs`, whether one execution blocks the event loop. Pure.
- *
- * A process pause adds at most two intervals to the blocked time. The execution must also have spent `ownMs` computing
- * or in a blocking call; waiting for a CPU does not count. `ownMs` is low enough to detect an endless loop before the
- * node is evicted, even with an eighth of a CPU.
- *
- * The watchdog evaluates this function's source text, so the function must not reference this module.
+ * A process pause adds at most two intervals to the blocked time. The execution must also have spent a minimum time
+ * computing or in a blocking call; waiting for a CPU does not count. That minimum is low enough to detect an endless
+ * loop before the node is evicted, even with an eighth of a CPU. The watchdog evaluates this function's source text, so
+ * the function must not reference this module.
  */
 export function blockDetector(intervalMs: number): (sample: Sample) => Verdict | undefined {
   const stages: readonly (readonly [verdict: Verdict, blockedMs: number, ownMs: number])[] = [
@@ -43,13 +41,13 @@ export function blockDetector(intervalMs: number): (sample: Sample) => Verdict |
       suspect = { token, blockedMs: 0, ownMs: 0, stage: 0 }
       return undefined
     }
-    // Do not reset `suspect`: unattributed code can run between its callbacks while the event loop stays blocked.
+    // Do not reset `suspect`: other code can run between that execution's callbacks while the event loop stays blocked.
     if (token === 0 || thread?.state === 'Stopped') return undefined
     const elapsedMs = sample.now - before.now
     const stepMs = Math.min(elapsedMs, 2 * intervalMs)
     suspect.blockedMs += stepMs
-    // Without the thread's state, a late sample does not count toward `ownMs`, because lateness suggests CPU
-    // starvation.
+    // If the thread's state is unknown, do not count a late sample as the execution's own time, because the process
+    // probably lacked a CPU.
     if (thread === undefined) suspect.ownMs += elapsedMs === stepMs ? stepMs : 0
     else if (thread.state === 'Waiting') suspect.ownMs += stepMs
     else suspect.ownMs += Math.min(stepMs, thread.cpuMs - (before.thread ?? thread).cpuMs)

@@ -1,10 +1,11 @@
-/** One attempt of a call, reminder, send or task. */
+/** One attempt to run application code, such as a call, reminder, task, query or migration. */
 export interface Execution {
   /** The entity, as `TYPE|ID`. */
   readonly entity: string
-  /** The method, reminder or task. */
   readonly name: string
-  /** An id shared by all attempts of a call, send or task, or all occurrences of a reminder. It may be a getter. */
+  /**
+   * An id shared by all attempts of the same work. Reminders and tasks derive it from their key. It may be a getter.
+   */
   readonly attemptId: string
   /** Whether the guard also tracks this attempt's callbacks, because an earlier attempt may have crashed a node. */
   readonly isRetry: boolean

@@ -1,6 +1,5 @@
 import type { Cause, Incident } from './watchdog-thread.ts'
 
-/** An incident whose store write has finished. */
 export interface Written {
   readonly label: string
   readonly cause: Cause
@@ -21,7 +20,7 @@ export class OpenIncidents {
   }
 
   admit({ label, cause }: Pick<Incident, 'label' | 'cause'>): boolean {
-    // Always admit a blocked event loop, because the watchdog thread is already storing that incident.
+    // Always accept a `Blocked` incident, because the watchdog thread is already storing it.
     if (cause === 'Blocked') return true
     // An exit or repeated throw after an uncaught exception is the same incident.
     if (this.#open.has(idOf({ label, cause: 'Threw' }))) return false

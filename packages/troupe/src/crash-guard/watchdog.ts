@@ -20,7 +20,7 @@ export interface Watched {
   written(incident: Incident, at: number, failure: string | undefined): void
   /** Called periodically while the event loop runs. */
   heartbeat(): void
-  /** Called on each heartbeat while an unexpected open inspector disables block detection. */
+  /** Called on each heartbeat while an open inspector disables block detection, unless `expectDebugger` was called. */
   inspected(): void
   failed(error: unknown): void
 }
