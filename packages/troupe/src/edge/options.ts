@@ -20,7 +20,7 @@ export interface EdgeOptions<Node = unknown> {
 
 /** A derived value that nodes compute and clients read as a key. */
 export interface EdgeView {
-  /** The key that clients read: an `ORSetKey`, or an `LWWRegisterKey` for a fold. */
+  /** The key that clients read: an `LWWRegisterKey` if `from` is a fold, otherwise an `ORSetKey`. */
   readonly key: AnyKey
   /** The source value, from `Derive`. */
   readonly from: Derived<unknown>

@@ -40,7 +40,7 @@ export interface Cursor {
   /** Identifies one node's in-memory instance of the value. `changes` is comparable only within one epoch. */
   readonly epoch: string
   readonly changes: number
-  /** The state's hash, comparable across nodes. Empty for derived values. */
+  /** The state's hash, comparable across nodes. Empty for derived values and partial downloads. */
   readonly digest: string
 }
 

@@ -2,14 +2,15 @@
  * Distinguishes an overloaded queue from a burst, or from a long queue that meets its deadlines. Pure. Times are
  * monotonic.
  *
- * The backlog is *standing* when all calls that started in the last two seconds had to wait, and new calls arrived in
- * that time. Without new calls, dropping late calls would not help.
+ * The backlog is *standing* when calls have had to wait for the last two seconds, and new calls arrived in that time.
+ * Without new calls, dropping late calls would not help.
  *
- * The backlog is *shedding* from the first dropped call until two seconds pass without a drop or refusal. Only a
- * shedding backlog refuses calls that would wait too long. It remains standing even if the queue empties.
+ * A standing backlog is *shedding* from the first dropped call until two seconds pass without a drop or refusal. Only a
+ * shedding backlog refuses calls that would wait too long. While shedding, it remains standing even if the queue
+ * empties.
  *
- * The backlog is *growing* when more calls arrive than run in three periods of at least a second each. A single burst,
- * or a fixed number of callers awaiting replies, does not cause growth.
+ * The backlog is *growing* when arrivals clearly outnumber runs in three periods of at least a second each. A single
+ * burst, or a fixed number of callers awaiting replies, does not cause growth.
  */
 export class Backlog {
   /** When the current streak of waiting calls began, or Infinity if there is none. */
@@ -17,14 +18,14 @@ export class Backlog {
   #lastArrivalAt = 0
   #lastStartAt = 0
   #lastShedAt = -Infinity
-  /** A decaying count of calls run during the backlog. `#runMs` is their total duration. */
+  /** Decaying totals of the calls run during the backlog, and of the time between their starts (`#runMs`). */
   #runs = 0
   #runMs = 0
   #periodStartedAt = 0
   #periodArrivals = 0
   #periodRuns = 0
   /**
-   * Counts periods in which the queue grew. Any other period only halves the count, so one lull does not end an
+   * Counts periods in which the queue grew. A period without growth only halves the count, so one lull does not end an
    * overload.
    */
   #growth = 0
@@ -33,7 +34,7 @@ export class Backlog {
     return this.#growth >= GROWING_PERIODS
   }
 
-  /** Records an arrival. Batches of sends do not count toward queue growth, because `started` never sees them. */
+  /** Records an arrival. Batches of sends do not count toward growth, because their runs are not counted either. */
   arrived(now: number, isBatch: boolean = false): void {
     this.#lastArrivalAt = now
     if (!isBatch) this.#periodArrivals++

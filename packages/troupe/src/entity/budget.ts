@@ -21,7 +21,7 @@ export type ShedReason = 'budget' | 'deadline' | 'hangup'
 export interface Resources {
   /** The limit of V8's old generation. */
   readonly heapBytes: number
-  /** Measures the heap in use. Simulated nodes return 0 and rely on estimates. */
+  /** Measures the old generation's usage. Simulated nodes return 0 and rely on estimates. */
   readonly heapUsed: () => number
   readonly connections: number
 }
@@ -61,26 +61,25 @@ export class Budget {
     this.deliveries = new DeliveryLimit(0.75 * this.waitingBytesMax)
   }
 
-  /** Whether waiting calls have exhausted their memory budget. */
   get isFull(): boolean {
     return this.#use >= 1
   }
 
   /**
-   * Decides whether to refuse a request for lack of memory. If `addsToBacklog` is false, the threshold is higher, and
-   * applies only if the heap is running out or the app set `waitingBytesMax`.
+   * Decides whether to refuse a request for lack of memory. A request that adds to no backlog has a higher threshold,
+   * and is refused only if the heap is running out or the app set `waitingBytesMax`.
    */
   refuses(addsToBacklog: boolean): boolean {
     if (addsToBacklog) return this.isFull
     return this.#use >= REFUSES_ALL && (this.#isWaitingCapped || this.#isHeapShort())
   }
 
-  /** Checks whether an entity's open calls are old or large enough to count as a backlog. */
+  /** Checks whether an entity's unanswered calls are old or large enough to count as a backlog. */
   isBacklog(bytes: number, waitedMs: number): boolean {
     return waitedMs >= BACKLOG_MS || bytes >= this.waitingBytesMax / 16
   }
 
-  /** Whether to refuse a subscription that would keep one more entity in memory. */
+  /** Whether the node lacks the memory to keep an entity loaded for subscribers. */
   refusesSubscription(): boolean {
     const { heapBytes, heapUsed } = this.#resources
     if (this.subscribedBytes >= this.memory.bytesMax) return this.#isHeapShort()
@@ -126,7 +125,7 @@ export class Budget {
     return this.#loadsPause?.ended
   }
 
-  /** Runs a client's store read, queued fairly by `user` (undefined for services). */
+  /** Runs a store read, queued fairly by `user`. Reads without a user share one queue. */
   async read<T>(user: string | undefined, read: () => Promise<T>): Promise<T> {
     this.waiting.bytes += READ_BYTES
     try {
@@ -160,7 +159,8 @@ export class Budget {
   }
 
   /**
-   * The used fraction of `waitingBytesMax`. Entity memory beyond `MEMORY_SLACK * memoryBytesMax` also counts as used.
+   * The used fraction of `waitingBytesMax`, or 0 if nothing waits. Entity memory beyond `MEMORY_SLACK * memoryBytesMax`
+   * also counts as used.
    */
   get #use(): number {
     const { waiting, memory } = this
@@ -225,5 +225,5 @@ const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024
 /** An entity without stored state is passivated after one to two idle periods of this length. */
 const EMPTY_MS = 3_000
-/** A load report examines at most this many entities with stored state, and as many without. */
+/** `loads()` examines at most this many entities with stored state, and this many without. */
 const REPORTED_MAX = 10_000

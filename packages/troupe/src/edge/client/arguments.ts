@@ -43,11 +43,10 @@ export function checkWait(options: EdgeWaitOptions): void {
 
 export function checkKey(key: AnyKey): void {
   if (!isKey(key)) throw invalid("expected a key, such as GCounterKey.create('views')")
-  // Fail early, because a name that cannot be encoded would fail the storage transaction that other keys share.
+  // Check the key's name now. Otherwise, an unencodable name would fail a storage transaction that other keys share.
   encode(nameCodec, key.name)
 }
 
-/** Runs `modify` on an empty counter and returns the amounts added. */
 export function amountOf(key: AnyKey, modify: (counter: never) => unknown): Counts {
   checkKey(key)
   if (!isWritable(key))

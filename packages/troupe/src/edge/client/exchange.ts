@@ -18,13 +18,12 @@ interface Channel {
 export type Outcome =
   | { readonly type: 'Received'; readonly mirror: Mirror }
   /**
-   * A write's result; call `recorded` after storing it. `held` is the cluster's count for the slot, or undefined if the
-   * cluster dropped the slot.
+   * A write's result. Store it locally, then call `Exchange.recorded`. `held` is the cluster's count for the slot, or
+   * undefined if the cluster dropped the slot.
    */
   | { readonly type: 'Written'; readonly slot: Slot; readonly held: Counts | undefined }
   | { readonly type: 'Refused'; readonly error: EdgeError }
 
-/** The client's side of one connection, as a pure state machine. */
 export class Exchange {
   readonly #byId = new Map<number, Channel>()
   readonly #bySubject = new Map<Subject, Channel>()
@@ -79,7 +78,7 @@ export class Exchange {
       this.close(subject)
       const [access, name] =
         typeof subject === 'string' ? ['write', sent?.name] : ['read', subject.key.name]
-      // Without a write in flight, the key's name is unknown here. The next upload attempt reports the refusal.
+      // The error needs the key's name, which only a write in flight provides. The next upload will report the refusal.
       if (name === undefined) return undefined
       const error = new EdgeError(
         message.code,

@@ -9,7 +9,7 @@ export interface Slot {
   readonly typeName: string
   readonly secret: string
   readonly total: Counts
-  /** The part of `total` that the cluster has stored. */
+  /** The part of `total` that the cluster has confirmed. */
   readonly confirmed: Counts
 }
 
@@ -66,14 +66,14 @@ export class Ledger {
     return { id, revision: revision + 1, secret: this.#secret, slots: [...this.#slots.values()] }
   }
 
-  /** Switches to a new secret and replica id. */
   rotate(): void {
     this.#secret = this.#newSecret()
     this.#isChanged = true
   }
 
   /**
-   * Restores the counts of `last`, the previously seen record, if the storage has since been cleared or rolled back.
+   * If the storage was cleared or rolled back since this client saw the record `last`, restores that record's counts
+   * and replaces the secret.
    */
   recover(last: LedgerRecord): void {
     if (last.id === this.#stored.id && last.revision <= this.#stored.revision) return

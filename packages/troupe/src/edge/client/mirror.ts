@@ -106,8 +106,8 @@ export class Mirror {
   }
 
   /**
-   * Starts a subscription. Remembers which of this client's slots are confirmed, because the node's majority read must
-   * include those slots.
+   * Starts a subscription. Remembers this client's confirmed slots, because the node's majority read will include them
+   * unless the cluster dropped them.
    */
   open(): void {
     this.#snapshot = undefined

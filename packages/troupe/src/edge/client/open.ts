@@ -10,7 +10,7 @@ import type { Edge, OpenEdgeOptions } from './types.ts'
 
 /**
  * Opens an edge replica of the app at `url`; several URLs are tried in turn. Resolves when the storage is loaded, even
- * without a network. Rejects with INVALID_SETTING, STORAGE_DAMAGED, STORAGE_TOO_NEW or STORAGE_FAILED.
+ * without a network. Rejects with INVALID_SETTING, STORAGE_DAMAGED, STORAGE_TOO_NEW, STORAGE_FAILED or EDGE_TIMED_OUT.
  */
 export async function openEdge(
   url: string | readonly string[],

@@ -11,7 +11,7 @@ import type { EdgePlatform } from './platform.ts'
 import type { SavedState } from './saved-state.ts'
 import type { Edge, EdgeStatus, EdgeWaitOptions, OpenEdgeOptions } from './types.ts'
 
-/** The key of a throttle timer: a fixed name, or a status listener's observer function. */
+/** A throttle timer's key: a fixed name, or a status listener's observer function. */
 type Pause = 'frames' | 'upload' | 'cache' | (() => unknown)
 
 export class EdgeReplica implements Edge {
@@ -24,7 +24,7 @@ export class EdgeReplica implements Edge {
   readonly #unsaved = new Set<Mirror>()
   readonly #observers = new Set<() => unknown>()
   readonly #pauses = new Map<Pause, () => void>()
-  /** The error messages already reported since the last sync. */
+  /** The error messages already reported. Cleared when synced or full. */
   readonly #reported = new Set<string>()
   #ledger: LedgerRecord
   #pending: ReadonlyMap<string, Slot>
@@ -188,8 +188,8 @@ export class EdgeReplica implements Edge {
     void this.#lastUpdate.then(() => {
       const { secret } = this.#ledger
       const awaited = this.#pending
-      // If the client's secret has changed, wait for all pending slots, because the awaited counts may have moved to a
-      // new slot.
+      // If the client's secret has changed, wait for all pending slots, because earlier updates may have moved to a new
+      // slot.
       isAwaited = ([id, slot]) =>
         secret !== this.#ledger.secret ||
         exceeds(awaited.get(id)?.total ?? slot.confirmed, slot.confirmed)

@@ -16,7 +16,7 @@ export interface EdgeStorage {
   ): Promise<void>
   /** Calls `listener` when another user of the storage has changed `counts`. */
   watch?(listener: () => void): void
-  /** Called when the replica closes. */
+  /** Called when the replica closes or fails to open. */
   close?(): void | Promise<void>
 }
 

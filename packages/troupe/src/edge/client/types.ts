@@ -60,8 +60,8 @@ export interface Edge extends AsyncDisposable {
     options?: { readonly onDeleted?: (name: string) => void },
   ): () => void
   /**
-   * Subscribes to a key, and resolves with the first local value that satisfies a `threshold` predicate or includes a
-   * `threshold` value.
+   * Subscribes to a key, and resolves with the first local value that reaches `threshold`. The threshold is a
+   * predicate, or a CRDT state that the value must include.
    */
   whenReached<T extends Crdt, View>(
     key: Key<T, View>,
@@ -78,7 +78,7 @@ export interface Edge extends AsyncDisposable {
    * count, and they are delayed by up to 15 s. Returns the unsubscribe function.
    */
   onStatus(listener: (status: EdgeStatus) => unknown): () => void
-  /** Returns the total size of this client's unsynced updates to a key. Decrements count as positive. */
+  /** Returns the sum of this client's unsynced increments and decrements of a key. Both count as positive. */
   unsynced(key: AnyKey): number
   /** Drops a key's unsynced updates. Use it when the cluster refuses them. */
   discard(key: AnyKey): Promise<void>
