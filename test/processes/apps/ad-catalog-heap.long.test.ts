@@ -187,3 +187,21 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     },
   )
 })
+
+it(
+  'an ad server with a 68 MB heap starts with an outdated file of 24,000 creatives, and skips it',
+  { timeout: 116_000 },
+  async () => {
+    const store = mkdtempSync(join(folder, 'store-'))
+    const first = start(creatives(24_000), 160, store)
+    const admin = await adminOf(first)
+    writeFileSync(file, creatives(23_800))
+    expect((await admin('/catalog/reload', 'POST')).status).toBe(200)
+    first.process.kill('SIGINT')
+    await first.ended
+
+    const second = start(creatives(24_000), 68, store)
+    await second.says(/the catalog file is an older copy/)
+    expect((await (await adminOf(second))('/campaigns/c119')).status).toBe(404)
+  },
+)

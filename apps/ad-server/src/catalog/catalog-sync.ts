@@ -6,7 +6,7 @@ import type { CatalogData } from './catalog-data.ts'
 import { catalogEntity } from './catalog-entity.ts'
 import { type CatalogClient, CatalogStore, type Editor } from './catalog-store.ts'
 import { applyChange, type Change, hasItem, itemOf } from './changes.ts'
-import { fileId, fileTakedownsOf, importEdit, isSettled } from './imports.ts'
+import { fileId, fileTakedownsOf, importEdit, reasonToSkip } from './imports.ts'
 import { followOldOwner, importAfterUpgrade } from './mixed-cluster.ts'
 import type { NodeCopies } from './node-copies.ts'
 import { type Retired, retiredAfter } from './retired.ts'
@@ -62,7 +62,8 @@ export class CatalogSync {
     const id = file === undefined ? '' : fileId(file)
     const { head, catalog } = await this.#store.read(START_MS)
     if (file === undefined) return
-    if (head.imported?.files.includes(id) === false) await checkRoom?.(file, catalog)
+    const isChanged = head.imported !== undefined && head.imported.files.at(-1) !== id
+    if (isChanged && !reasonToSkip(head, id, this.#node.name)) await checkRoom?.(file, catalog)
     if (head.catalog === undefined) await this.import(file, isRestart, START_MS, id)
     else
       await importAfterUpgrade(this.#node.system, this.#store, () =>
@@ -85,9 +86,9 @@ export class CatalogSync {
     const { name: node, system, takedowns } = this.#node
     await takedowns.readConfirmed()
     await this.#write(timeoutMs, async (from, readImport) => {
-      // Detect an unchanged file before calling `readImport`, which makes another copy of the catalog.
-      if (isRestart && isSettled(from.head, id, node)) return undefined
-      const edit = importEdit(from, await readImport(), { file, node, isRestart })
+      // Skip a known file without calling `readImport`, which makes another copy of the catalog.
+      const skip = isRestart ? reasonToSkip(from.head, id, node) : undefined
+      const edit = skip ?? importEdit(from, await readImport(), { file, node, isRestart })
       if (edit === 'Outdated') system.log.warn({}, OUTDATED)
       if (typeof edit === 'string') return undefined
       if (!isDeepStrictEqual(edit.imported?.file, file)) system.log.warn({}, TAKEDOWN_KEPT)

@@ -23,16 +23,17 @@ export interface Import {
 
 export const fileId = (file: CatalogData): string => digest(JSON.stringify(file))
 
-/**
- * Returns whether a startup import can be skipped: file `id` was the last one imported, and no catalog reload on `node`
- * has paused or removed an item.
- */
-export function isSettled(
+/** Returns why the starting `node` need not import the file with this `id`, or undefined if it must. */
+export function reasonToSkip(
   { imported, fileTakedowns = [] }: Head,
   id: string,
   node: string,
-): boolean {
-  return imported?.files.at(-1) === id && fileTakedowns.every(([, origin]) => origin !== node)
+): 'Unchanged' | 'Outdated' | undefined {
+  // A node that has made a takedown through a reload may undo it, even with the latest file.
+  if (imported?.files.at(-1) === id)
+    return fileTakedowns.some(([, origin]) => origin === node) ? undefined : 'Unchanged'
+  // If this node made the latest import, an earlier file means that the user has reverted an edit.
+  return imported?.files.includes(id) && imported.node !== node ? 'Outdated' : undefined
 }
 
 /** Returns the edit that imports `file`. `previous` is the last imported file. */
@@ -40,7 +41,7 @@ export function importEdit(
   { head, catalog }: Version,
   previous: CatalogData,
   { file, node, isRestart }: Import,
-): Edit | 'Unchanged' | 'Outdated' {
+): Edit | 'Unchanged' {
   const id = fileId(file)
   const files = head.imported?.files ?? [fileId(previous)]
   if (isDeepStrictEqual(file, previous)) return 'Unchanged'
@@ -48,10 +49,6 @@ export function importEdit(
   const hasReloaded = [...fileTakedowns.values()].includes(node)
   const isLatest = id === files.at(-1)
   if (isRestart && isLatest && !hasReloaded) return 'Unchanged'
-  // At startup, treat a file from an earlier import as outdated. However, if this node made the latest import, the user
-  // must have reverted the file.
-  if (isRestart && !isLatest && files.includes(id) && head.imported?.node !== node)
-    return 'Outdated'
   const paused = new Set(pausedIn(catalog))
   const mustStay = (item: string): boolean =>
     fileTakedowns.get(item) !== null && fileTakedowns.get(item) !== node
