@@ -18,7 +18,7 @@ import type { RecordEnvironment } from '../record/loaded-record.ts'
 
 export interface Environment extends NodeContext, RecordEnvironment, Pick<Transport, 'page'> {
   readonly persistence: Persistence
-  /** Whether the store is trusted to keep new rows (see `trustsRows`). Existing rows are read regardless. */
+  /** Whether the node trusts the store with new rows (see `trustsRows`). Existing rows are read regardless. */
   readonly keepsRows: boolean
   readonly deps: unknown
   readonly caller: Caller
@@ -31,8 +31,8 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   /** Traces actor messages. Undefined in production. */
   readonly tracer: MessageTracer | undefined
   /**
-   * Whether this node is running the app's `setup`. Meanwhile, entities accept only calls caused by `setup` on some
-   * node.
+   * Whether this node is running the app's `setup`. Meanwhile, its entities accept only calls that originate from any
+   * node's `setup`.
    */
   readonly isInSetup: boolean
   readonly workLimit: WorkLimit

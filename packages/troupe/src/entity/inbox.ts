@@ -16,7 +16,7 @@ export interface Arrival {
   readonly bytes: number
   /** Whether the call arrived as a retry, so another node may have run it. */
   readonly isRerun: boolean
-  /** The arguments' length, or 0 once the call has started. */
+  /** The length of the encoded arguments, or 0 once the call has started. */
   size: number
   previous: Arrival | undefined
   next: Arrival | undefined
@@ -134,7 +134,8 @@ export class Inbox {
 
   close(): void {
     for (let each = this.#oldest; each; each = each.next) {
-      // Mark the call as interrupted in place, because sharding forwards this same object to the entity's next owner.
+      // Mark a client's call as interrupted in place, because sharding forwards this same object to the entity's next
+      // owner.
       interrupt(each.call)
       this.#total.calls--
       this.#total.bytes -= each.bytes

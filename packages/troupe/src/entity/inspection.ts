@@ -11,11 +11,11 @@ import type { StoredTask } from '../record/work/stored-task.ts'
 export interface Inspection extends DataSamples, Partial<ActorInspection> {
   /** The name of the node that runs it. */
   readonly node: string
-  /** Whether the entity has stored state. A persistent behavior reports undefined until that is known. */
+  /** Whether the entity has stored state. Undefined for a persistent behavior that has not determined this yet. */
   readonly isStored: boolean
   /**
-   * The state, omitted if it and its index entries exceed 768 KiB. Text for `DurableState` and `EventSourced`
-   * behaviors.
+   * The state. Omitted if the state and its index entries together exceed 768 KiB. For `DurableState` and
+   * `EventSourced` behaviors, it is a string.
    */
   readonly state?: unknown
   /** The encoded size of the state. 0 for a behavior. */
@@ -37,7 +37,7 @@ export interface Inspection extends DataSamples, Partial<ActorInspection> {
   readonly tasks?: readonly PendingTask[] | undefined
   /** The number of task runs. */
   readonly taskCount?: number | undefined
-  /** The running async method, reminder or commit, and its start in epoch milliseconds. */
+  /** The async method, reminder or task commit that is running. `startedAt` is in epoch milliseconds. */
   readonly running?: { readonly name: string; readonly startedAt: number } | undefined
   /** The number of waiting calls and send batches. */
   readonly waitingCalls?: number | undefined
@@ -49,7 +49,10 @@ export interface PendingWork {
   readonly name: string
   /** The key of the reminder, or `TYPE/ID` of the send's target. */
   readonly key: string
-  /** The next attempt's time in epoch milliseconds, or 0 for a send that has neither failed nor been postponed. */
+  /**
+   * The next attempt's time in epoch milliseconds. For a send, it is 0 unless the send is the first of a failed or
+   * postponed batch.
+   */
   readonly dueAt: number
   /** The interval of a repeating reminder. */
   readonly everyMs?: number | undefined

@@ -70,7 +70,6 @@ export class AppMetrics {
     )
   }
 
-  /** Warns once per method that a call with an idempotency key failed after changing another entity. */
   failedAfterNestedChange(entity: string, id: string, method: string): void {
     if (this.#resumable.has(`${entity}.${method}`)) return
     this.#resumable.add(`${entity}.${method}`)
@@ -80,7 +79,6 @@ export class AppMetrics {
     )
   }
 
-  /** Warns once per entity type that nested calls are piling up. */
   nestedCallsWait(entity: string, id: string, waitedMs: number): void {
     if (this.#backlogged.has(entity)) return
     this.#backlogged.add(entity)

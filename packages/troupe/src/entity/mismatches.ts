@@ -40,7 +40,7 @@ export class Mismatches {
     return this.#reported.add(`${entity}.${field}`).size > size
   }
 
-  /** Warns about stored types that are not in `declared`, reading one id per type. */
+  /** Warns about stored types that are not in `declared`. Stops after `READS_MAX` pages of ids. */
   async checkTypes(store: PersistenceStore, declared: ReadonlySet<string>): Promise<void> {
     const seen = new Set(declared)
     for (let reads = 0, after = '', limit = 1; reads < READS_MAX; reads++) {
@@ -59,7 +59,7 @@ export class Mismatches {
   }
 
   async #checkType(store: PersistenceStore, type: string): Promise<void> {
-    // Query by tag to skip deleted entities, which have no tags.
+    // Query by tag to skip deleted entities, which lack their type's tag.
     const [storeId] = await store.ids({ tag: type, limit: 1 })
     if (storeId === undefined) return
     const head = (await store.peek?.(storeId, HEAD_BYTES))?.state

@@ -40,8 +40,8 @@ async function write(
   index?: string,
 ): Promise<Reply> {
   const { definition, environment } = entity.owner
-  // Use the crash guard. Each node that takes over the entity retries indexing, so a blocking index function could
-  // otherwise crash every node.
+  // Use the crash guard. Otherwise, a blocking index function could crash every node, because each new owner of the
+  // entity retries indexing.
   const attemptId = digest([...definition.indexes.values()].join())
   const execution = { entity: entity.storeId, name: 'indexes', attemptId, isRetry: false }
   const blame = await environment.guard.blame(execution)

@@ -10,7 +10,7 @@ import type { Recording } from './timeline/recorder.ts'
 import { Transaction } from './transaction.ts'
 import type { Cause } from './causes/cause.ts'
 
-/** Commits or discards a run's changes. The caller must then record the call's receipt before any `await`. */
+/** Commits or discards a run's changes. The caller must then add the outcome to the call history before any `await`. */
 export type Settle = () => Run
 
 /** One attempt of a call, send or reminder, or a task's commit. */
@@ -177,7 +177,8 @@ export class MethodRun implements Execution {
     const reason = `${method} of ${storeId} did not finish within its methodTimeout of ${owner.definition.methodTimeoutMs} ms`
     self.end(reason)
     log.warn({ method, openCalls }, 'method exceeded methodTimeout; its changes were discarded')
-    // Ask for a retry if nested calls are pending, because their target may be failing over or waiting for this entity.
+    // If nested calls are pending, tell the caller to retry, because their target may be failing over or waiting for
+    // this entity.
     const error = new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`)
     const reply: Reply =
       openCalls > 0

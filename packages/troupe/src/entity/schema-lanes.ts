@@ -12,7 +12,6 @@ export class SchemaLanes {
     return this.#lanes.size === 0
   }
 
-  /** Starts a queue for the user of a call whose schema returned a promise. */
   open(arrival: Arrival): void {
     if (!this.#lanes.has(arrival.call.user)) this.#lanes.set(arrival.call.user, [arrival])
   }

@@ -13,8 +13,8 @@ interface Owner {
 }
 
 /**
- * Decides which of an entity's calls to refuse on arrival or drop before they run. Only calls with `leftMs` are shed,
- * and only under sustained overload or beyond the node's memory budget. Times are monotonic.
+ * Decides which of an entity's calls to refuse on arrival or drop before they run. It affects only calls with `leftMs`,
+ * and only if overload is sustained or the node's memory budget is exceeded. Times are monotonic.
  */
 export class Shedder {
   readonly #owner: Owner
@@ -74,7 +74,7 @@ export class Shedder {
     const { call, queuedAt, expiresAt, isFirst } = arrival
     const [own, ofNode] = [this.#backlog, budget.backlog]
     const now = timers.elapsed()
-    // Time spent behind this entity's own calls does not count toward the node's backlog.
+    // Time spent waiting for this entity's earlier calls does not count toward the node's backlog.
     const readyAt = Math.max(queuedAt, this.#freeAt)
     const mayDrop = own.delays(queuedAt, now) || ofNode.delays(readyAt, now) || budget.isFull
     const marginMs = own.isShedding(now) || ofNode.isShedding(now) ? marginOf(call.leftMs ?? 0) : 0

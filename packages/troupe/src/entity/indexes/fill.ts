@@ -4,13 +4,13 @@ import { unqualified } from '../../record/record.ts'
 export type FillStep =
   | { readonly type: 'Scan'; readonly after: string }
   | { readonly type: 'Visit'; readonly ids: readonly string[] }
-  /** Ends the round of filling the index. The index is complete if `problem` is undefined. */
+  /** Ends the round. `problem` describes the entities that could not be indexed, if any. */
   | { readonly type: 'Finish'; readonly problem: string | undefined }
   | { readonly type: 'Wait' }
 
 /**
- * Plans one round of adding existing entities to an index. The round succeeds once every entity missing from the index
- * has confirmed a write. Scanning pauses while too many entities fail.
+ * Plans one round of adding existing entities to an index. The round succeeds once every missing entity has written its
+ * index entries. Scanning pauses while too many entities fail.
  */
 export class Fill {
   readonly round: string

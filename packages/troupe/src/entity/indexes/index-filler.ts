@@ -14,7 +14,7 @@ export interface IndexState {
   readonly index: string
   /** Why the index is not known to be complete. Undefined if it is complete. */
   problem: string | undefined
-  /** The number of entities indexed at this node's request. */
+  /** The number of entities that this node's background fills have indexed. */
   filled: number
   fill?: Fill | undefined
   beginsAt: number
@@ -55,7 +55,7 @@ export class IndexFiller {
     }
   }
 
-  /** Announces this node's indexes to the cluster, and polls their status until the node stops. */
+  /** Announces this node's indexes to the cluster, and starts polling their status. */
   start(): void {
     if (this.indexes.size === 0) return
     const { system, cluster } = this.#environment
@@ -77,7 +77,7 @@ export class IndexFiller {
     return !state.isLate
   }
 
-  /** Asks an entity to write its index entries. Returns the reason if that fails. */
+  /** Asks an entity to write its index entries. On failure, returns the reason. */
   async visit(
     index: string,
     storeId: string,
@@ -118,7 +118,7 @@ export class IndexFiller {
     const { timers } = this.#environment
     const { index } = state
     const deadline = timers.elapsed() + WAIT_MS
-    // If the scan fits in one page and finds no missing entity, mark the index complete without waiting for the leader.
+    // If one scan page covers all entities and none is missing, mark the index complete without waiting for the leader.
     const isWhole = async (): Promise<boolean> => {
       const { ids, next } = await this.#store.missing(index, '', PAGE)
       return ids.length === 0 && next === undefined
@@ -254,8 +254,8 @@ const POLL_MS = 1_000
 const WAIT_MS = 5_000
 const VISIT_MS = 10_000
 /**
- * The timeout for indexing one entity. It must outlast a failover. Otherwise, timed-out requests would accumulate in
- * sharding's buffer, and later load too many entities at once.
+ * The timeout for indexing one entity in the background. It must outlast a failover. Otherwise, timed-out requests
+ * would accumulate in sharding's buffer, and later load too many entities at once.
  */
 const FILL_VISIT_MS = 60_000
 const VISITS_MAX = 64

@@ -5,8 +5,8 @@ import type { Owner } from '../stored-entity.ts'
 
 /**
  * Erases an entity's collections and streams in pages, so that no write is too large. The first write marks the entity
- * as deleted, so that after an interruption the entity erases the remaining rows itself. Returns the revision for the
- * caller's final write, which removes the record and the last page.
+ * as deleted. If the purge is then interrupted, the entity erases the remaining rows itself. Returns the revision for
+ * the caller's final write, which removes the record and the last page.
  */
 export async function purgeRows(
   { environment, definition, id: name, epoch }: Owner,
