@@ -32,7 +32,7 @@ export interface Owner {
   readonly self: ActorRef<Command>
   readonly reader: Reader
   readonly inbox: { isCalledBySetup: boolean }
-  /** The change listener, set once the entity has had subscribers. */
+  /** The listener for state changes and writes. Set when the entity gets its first subscriber. */
   readonly publisher: Listener | undefined
   /** Reports that the store has seen a newer owner. */
   fenced(newerEpoch: number): void
@@ -48,7 +48,7 @@ export interface Listener {
   written(committed: Committed, rows: Changes | undefined): void
 }
 
-/** The method, reminder or commit that an entity is running. */
+/** The method, reminder or task commit that an entity is running. */
 export interface Running {
   readonly name: string
   readonly startedAt: number
@@ -170,7 +170,7 @@ export class StoredEntity {
     if (this.#writing === undefined) void this.#writeAll()
   }
 
-  /** Writes now, taking the next revision so that the store rejects an earlier unconfirmed write. */
+  /** Starts a write to occupy the next revision, so that the store rejects an earlier unconfirmed write. */
   fenceEarlierWrite(): void {
     this.#isFencing = true
     this.changed()
@@ -335,7 +335,7 @@ export class StoredEntity {
 
   async #writeAll(): Promise<void> {
     const { persistence, caller } = this.owner.environment
-    // Yield, so that calls already in the mailbox join the first write.
+    // Yield, so that the first write also includes the changes of calls already in the mailbox.
     await Promise.resolve()
     try {
       while (this.#next !== undefined) {
@@ -345,8 +345,8 @@ export class StoredEntity {
         const write = this.record.nextWrite(this.owner.epoch, this.#fence, this.now())
         this.#isUnanswered = true
         let outcome = await persistence.write(write)
-        // A conflict with a `generation` means that another entity of the shard was removed. This entity is still not
-        // stored, so retry with the new generation.
+        // A conflict with a `generation` means that another entity of the shard was removed, which incremented the
+        // shard's generation. This entity has no record yet, so retry with the new generation.
         for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
           if (outcome.generation === undefined || this.failure !== undefined) break
           this.#generation = outcome.generation

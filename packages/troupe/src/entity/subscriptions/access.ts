@@ -1,4 +1,4 @@
-/** Checks that run on a user's request before its access rule. */
+/** Validates a user's request before its access rule runs. */
 import type { Definition } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
 import { encode } from '../../values.ts'

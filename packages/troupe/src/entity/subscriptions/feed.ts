@@ -129,7 +129,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     const queries = new Set<string>()
     let [count, isFull] = [0, false]
     for (const member of this.#stale) {
-      // A full update still accepts watchers whose query result it already contains, to avoid sending that result
+      // Even if the update is full, add watchers whose query result it already contains, to avoid sending that result
       // twice.
       if (isFull && !queries.has(member.name + member.args)) continue
       const outcome = source.evaluate(member)
@@ -140,7 +140,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
       if (mark !== this.#results.get(member)) {
         const isShared = results.has(outcome)
         const bytes = 8 + (isShared ? 0 : Buffer.byteLength(value))
-        // The first result is always accepted, whatever its size.
+        // Always include the first result, whatever its size.
         if (bytes > room.bytes && count > 0 && !(isShared && count < SHARING_MAX)) {
           if (isFull) break
           isFull = true

@@ -23,7 +23,6 @@ export class Frozen {
   }
 }
 
-/** Deep-freezes `value` and adds its memory to `size`. Returns false if `value` contains binary data. */
 function freeze(value: unknown, size: { bytes: number }): boolean {
   size.bytes += 16
   if (typeof value !== 'object' || value === null) return true

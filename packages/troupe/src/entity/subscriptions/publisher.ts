@@ -49,7 +49,10 @@ export class Publisher {
   readonly #userSizes = new Map<string, number>()
   #published: Committed | undefined
   #presence = 0
-  /** The state against which access rules were last checked. Cleared when a newly durable state is published. */
+  /**
+   * The state against which all subscribers' access was last checked, or undefined if it must be rechecked before
+   * publishing.
+   */
   #checked: { readonly state: string | undefined } | undefined
   #isFlushing = false
   #loadAt = 0
@@ -102,8 +105,8 @@ export class Publisher {
   }
 
   /**
-   * Rechecks access after each state change. A check after each write would miss a revocation that a later change in
-   * that write undid.
+   * Rechecks access after each state change. One write can hold several changes, so checking once per write would miss
+   * a temporary revocation.
    */
   changed(entity: StoredEntity): void {
     this.#checked = { state: entity.record.state }
@@ -276,8 +279,8 @@ export class Publisher {
     }
     member.status = 'Validating'
     const blame = member.isRetry ? environment.guard.blame(member) : undefined
-    // With `isRetry` set, the crash guard tracks async callbacks. Clear the flag, because queries and access rules are
-    // synchronous.
+    // Clear `isRetry`, which makes the crash guard track async callbacks. Queries and access rules are synchronous, so
+    // they need no such tracking.
     Object.assign(member, { isRetry: false })
     const pending =
       blame === undefined

@@ -19,7 +19,7 @@ interface Owner {
   readonly id: string
 }
 
-/** A request for a query, method or stream, with validated arguments. */
+/** A query, method or stream request with validated arguments. */
 export interface Use extends Execution {
   readonly values: readonly unknown[]
   readonly user: Frozen | undefined
@@ -27,7 +27,10 @@ export interface Use extends Execution {
 
 export interface Evaluation {
   readonly outcome: Outcome
-  /** Whether the query read `self.caller` or `self.hasCaller`. If not, all callers can share the outcome. */
+  /**
+   * Whether the query read `self.caller` or `self.hasCaller`. If not, callers with the same arguments can share the
+   * outcome.
+   */
   readonly readsCaller: boolean
   readonly readsWatchers: boolean
 }

@@ -84,7 +84,7 @@ export abstract class LocalSubscription implements Subscription, Listener {
     return false
   }
 
-  /** Returns the next event after `notify`, or undefined if nothing is new. */
+  /** Called after `notify`. Returns the next event, or undefined if there is none. */
   protected abstract take(): LiveEvent | undefined | Promise<LiveEvent | undefined>
 
   #endWith(ending: () => LiveEvent): void {
@@ -153,7 +153,7 @@ export class Follower extends LocalSubscription {
     const page = { type, id, name, as, ...this.#options, before: end.last + 1, era: end.era }
     try {
       const { after, entries } = await readEntries(this.#environment, page)
-      // A trim removed all selected entries, so wait until the entity reports that trim.
+      // The requested entries were trimmed from the store, so wait until the entity reports that trim.
       if (entries.length === 0 && this.#options.after === undefined) return undefined
       if (entries.length > 0) this.notify()
       return this.#eventOf(end.era, after, entries)

@@ -142,7 +142,9 @@ export class Upstream {
   }
 }
 
-/** How long entries stay in memory for followers that are a little behind. */
+/**
+ * A stream's buffered entries are dropped after this long without an update. They serve followers that lag slightly.
+ */
 const RECENT_MS = 5_000
 const ADDED_CHARACTERS_MAX = 256 * 1024
 const REMOVED_MAX = 10_000
