@@ -62,7 +62,7 @@ interface OpenCall {
   readonly bytes: number
 }
 
-/** The open calls to one entity, oldest first, and their memory. */
+/** The unfinished calls to one entity, oldest first, and their memory. */
 type OpenCalls = OpenCall[] & { bytes: number }
 
 /** The calling side of a node: gives each call an id and retries it until its deadline. */
@@ -98,8 +98,8 @@ export class Caller {
   }
 
   /**
-   * Returns an entity's load. `share` is the memory of its open calls, divided by the average over entities with open
-   * calls.
+   * Returns an entity's load. `share` is the memory of its unfinished calls, relative to the average for entities that
+   * have such calls.
    */
   loadOf(type: string, id: string, now: number): { share: number; isBacklog: boolean } {
     const open = this.#open.get(qualified(this.types.get(type)?.definition.name ?? type, id))
@@ -166,7 +166,7 @@ export class Caller {
       key,
       user,
       origin,
-      // Declare these fields now, because V8 copies an object faster if it gains no properties.
+      // Declare these fields now, because V8 copies an object faster if the copy adds no properties.
       attemptKey: undefined,
       lostMs: 0,
       isRetry: false,
@@ -245,7 +245,7 @@ export class Caller {
       for (let leftMs = timeoutMs; leftMs > 0;) {
         let reply: Reply | undefined
         try {
-          // Do not capture a stack for the ask, because its errors are replaced below.
+          // Do not capture a stack trace, because errors of `ref.ask` are replaced below.
           const options: OwnAskOptions = {
             timeoutMs: leftMs,
             signal,
@@ -402,7 +402,8 @@ export class Caller {
         if (held.has(call.sequence)) this.#postpone(call)
         else {
           call.isMissing = true
-          // Delay the resend briefly, because the entity's previous node may still reply.
+          // Earlier probes went unanswered, so the entity may have moved. Delay the resend, because its previous node
+          // may still reply.
           if (call.unanswered > 0) call.resendAt = this.#timers.elapsed() + OVERTAKEN_MS
           call.unanswered = 0
         }
@@ -497,7 +498,9 @@ export class Caller {
     }
   }
 
-  /** Converts a call to a batch message. Each attempt gets a fresh deadline, so a batch can wait for a slow target. */
+  /**
+   * Builds the message for a batch of sends. Each attempt gets a fresh deadline, so a batch can wait for a slow target.
+   */
   #asBatch(message: Call, { key, trace, more, isSetup }: Request): Call {
     return {
       ...message,
@@ -582,7 +585,8 @@ const PAUSE_MS_MAX = 500
 /** How long before a resend the entity is asked whether it already has the call. */
 const PROBE_MS = 1_500
 /**
- * A probe's timeout. It exceeds the longest interval between probes, so that a probe is pending throughout a handoff.
+ * A probe's timeout. It exceeds the longest interval between probes, so some probe is always pending while an entity
+ * moves.
  */
 const PROBE_TIMEOUT_MS = 10_000
 const OVERTAKEN_MS = 250

@@ -113,7 +113,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
   #driver: WorkDriver | undefined
   #sends: OutboxDriver | undefined
   #tasks: TaskDriver | undefined
-  /** Resolves when the requests served outside the mailbox have finished. */
+  /** Resolves when the requests served outside the mailbox, except queries, have finished. */
   #beside: Promise<unknown> | undefined
   #besideCount = 0
   /** The total size of the unanswered queries, such as those waiting for the entity to load. */
@@ -121,7 +121,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Whether the entity was started only for background work, and so passivates afterward. */
   #isTemporary = true
   #isOver = false
-  /** The entity's memory while it is being passivated, otherwise 0. */
+  /** The entity's memory while `release` is passivating it, otherwise 0. */
   #passivatingBytes = 0
 
   constructor(
@@ -166,8 +166,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged into that call. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // An enqueued call needs no new memory estimate: the entity cannot be evicted until the call ends, and is estimated
-    // again then.
+    // Skip the memory estimate for an enqueued call. The entity cannot be evicted until the call ends, when the
+    // estimate is updated.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
@@ -248,7 +248,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
       case 'Release':
         this.#work.release(command.keys)
         return false
-      // Drop unknown messages from later releases, and these internal messages, which are never addressed by entity id.
+      // Drop unknown messages from later releases. Also drop these three types, which are internal and never arrive
+      // through sharding.
       case 'Work':
       case 'Commit':
       case 'Stop':
@@ -614,7 +615,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     cause.arrival = arrival
     cause.failureEndedAt = entity.record.history.failureEndedAt(call, now)
     const run = new MethodRun(entity, cause, isRerun)
-    // Nested calls of reminders, sends and tasks may be repeats without being marked as retries.
+    // A nested call from a reminder, send or task may have run before, even if it is not marked as a retry.
     const mayHaveRun = isRerun || call.key?.holder !== undefined
     const blame = mayHaveRun ? this.environment.guard.blame(run) : undefined
     if (blame === undefined) return this.#run(entity, arrival, run, cause, now)
@@ -719,7 +720,10 @@ function heldWork({ reminders, outbox, tasks }: LoadedRecord, work: readonly str
 const STARTING = busy('the node is still in the setup of the app')
 const FULL = busy('too many calls are waiting for the entity')
 const BACKLOG = busy('too much stored work is waiting on the node')
-/** The limit on the total length of an entity's queued arguments. Further calls must be retried. */
+/**
+ * The limit on the total length of an entity's queued arguments. Queries are counted separately. Further calls must be
+ * retried.
+ */
 const MAILBOX_CHARACTERS = 64 * 1024 * 1024
 /** A waiting query's memory besides its arguments. */
 const QUERY_CHARACTERS = 2_048
@@ -734,5 +738,4 @@ const LOOKAHEAD = 48
 /** A reminder due within this time prevents passivation under memory pressure. */
 const DUE_SOON_MS = 1_000
 const ACTOR_BYTES = 4_096
-/** The decay time constant of an entity's call rate. */
 const RECENT_MS = 10_000

@@ -14,26 +14,29 @@ export interface Cause {
   /** The id by which the crash guard recognizes retries of this run. */
   readonly attemptId: string
   /**
-   * The reminder, send or task that may repeat this run indefinitely. Receipts of nested calls are kept until that work
+   * The reminder, send or task that can retry this run without a time limit. Receipts of nested calls are kept until it
    * finishes.
    */
   readonly holder: Pick<CallKey, 'holder' | 'work'> | undefined
   /** The latest time at which a retry of this run can repeat its nested calls. A `holder` can repeat them later. */
   readonly retriedUntil: number
-  /** Whether the cause is a send, reminder or task, and so continues a stored `trace`. */
+  /** Whether the cause is a send, reminder or task. These continue the trace stored in `message`. */
   readonly isStoredWork: boolean
   /** Whether the app's `setup` may have caused this run, and so may be waiting for it. */
   readonly isSetup: boolean
   readonly message: { readonly trace?: Trace | undefined }
   /** The encoded `self.caller`, if a user made the call. */
   readonly user?: string | undefined
-  /** Whether an end user made this call or an outer call, and so may control `callId`. */
+  /**
+   * Whether an end user made this call or an enclosing call. That user can influence `callId` through an idempotency
+   * key.
+   */
   readonly isForUser?: boolean
-  /** The hash of method and arguments, for a call with an idempotency key. */
+  /** The hash of the method and arguments of the call with an idempotency key: this call or an enclosing call. */
   readonly fingerprint?: string | undefined
   /**
-   * If the call is rerun after its stored failure expired, the time of that expiry. It is added to the ids of nested
-   * calls, so that they run again too.
+   * When this call's stored failure expired, if it had one. The time is added to the ids of nested calls, so that they
+   * also run again.
    */
   readonly failureEndedAt?: number | undefined
   /** A call's client deadline, and whether the client has disconnected. */
@@ -41,7 +44,6 @@ export interface Cause {
   /** The running reminder, which the commit removes or reschedules. */
   readonly reminder?: Reminder
   record(): Recording | undefined
-  /** Runs the application's code under the crash guard. */
   invoke(self: Self<unknown>, execution: Execution, recording: Recording | undefined): unknown
 }
 
@@ -51,8 +53,8 @@ export function keyedCallId({ storeId }: StoredEntity, key: string): string {
 }
 
 /**
- * Returns when a call's last possible retry ends. Retries can start until `keyUntil` or `deadline + SKEW_MS`, whichever
- * is later.
+ * Returns the time when a call's last possible retry ends. Retries can start until `keyUntil` or `deadline + SKEW_MS`,
+ * whichever is later.
  */
 export function lastRunEndsAt(entity: StoredEntity, deadline: number, keyUntil = 0): number {
   const startsBy = Math.max(keyUntil, deadline + SKEW_MS)

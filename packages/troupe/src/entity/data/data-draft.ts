@@ -51,7 +51,7 @@ export class DataDraft implements DataChange {
   readonly #owner: DraftOwner
   /** The entity's existing rows. Undefined if there are none, or this transaction deleted the entity. */
   #base: EntityData | undefined
-  /** A ring buffer of the latest reads. To limit concurrency, each new read waits for the read that it replaces. */
+  /** A ring buffer of the latest reads. To limit concurrency, each new read waits for the previous read in its slot. */
   readonly #reads: Promise<unknown>[] = []
   #readCount = 0
 

@@ -1,4 +1,3 @@
-/** A few rows of each collection and stream, for `inspect`. */
 import type { Row } from '@troupe/persistence'
 import type { StoredEntity } from '../stored-entity.ts'
 import {

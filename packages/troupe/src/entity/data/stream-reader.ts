@@ -95,7 +95,7 @@ async function readStored(
     }
     const rows = await persistence.rowRange(storeId, range)
     // A concurrent trim or deletion may have removed rows. If `request.after` is unset, start at the oldest remaining
-    // row. If it is set, the next attempt reports the trim or deletion.
+    // row. Otherwise, the next iteration reports the trim or deletion.
     const [first] = rows
     const after = request.after === undefined && first ? seqOf(first.key) - 1 : window.after
     const gap = rows.findIndex(({ key }, i) => seqOf(key) !== after + 1 + i)
@@ -107,7 +107,6 @@ async function readStored(
   throw new TroupeError('STREAM_TRIMMED', message)
 }
 
-/** Reads an entity's `DataSummary`, fetching only the first bytes of its record if they suffice. */
 async function readSummary(persistence: Persistence, id: string): Promise<DataSummary | undefined> {
   const head = (await persistence.peek(id, HEAD_BYTES)).state
   const known = head ? readable(id, () => dataIn(head)) : {}
