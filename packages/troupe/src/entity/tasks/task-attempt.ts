@@ -226,11 +226,11 @@ export class TaskAttempt {
   }
 }
 
-/** Identifies a task run to the crash guard, across all its attempts. */
+/** Identifies a task's code to the crash guard. All runs with the same key share this identity. */
 export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
-  // Use the task's key, not its run id, because a callback from an earlier run may crash the node.
+  // Runs share an id because a callback left by an earlier run may crash the node.
   const attemptId = `task/${task.key}`
-  // Have the crash guard track a repeatedly crashing task for longer, because it may crash late in an attempt.
+  // Track a repeatedly crashing task for longer, because it may crash late in an attempt.
   const isLong = (task.crashes ?? 0) >= 2
   return { entity: storeId, name: task.name, attemptId, isRetry: false, isLong }
 }

@@ -36,7 +36,7 @@ export class TaskDraft {
     const callId = this.#entity.owner.environment.system.platform.random.id()
     const runs = this.#runsOf(name)
     runs.set(reminderId({ name, key }), { name, key, callId, at, dueAt: at, trace })
-    // This bound is loose, because `runs` includes cancellations. `checkRunCounts` enforces the exact limit.
+    // `runs` also counts cancellations, so allow twice the limit. `checkRunCounts` enforces the exact limit.
     return runs.size > 2 * TASKS_MAX ? tooManyRuns(name, this.#entity.storeId) : undefined
   }
 

@@ -47,9 +47,9 @@ export class TaskDriver implements Supervisor {
   readonly #attempts = new Map<StoredTask, TaskAttempt>()
   /** For each task that is waiting for a task slot, a function that cancels the wait. */
   readonly #waits = new Map<Lane, () => void>()
-  /** Each task's pending store read. The task starts no run until that read ends. */
+  /** Each task's pending store read or crash guard check. The task starts no run until that finishes. */
   readonly #busy = new Map<Lane, Promise<void>>()
-  /** Task runs suspected of crashing a node, for which the crash guard found no new evidence. */
+  /** Task runs that the crash guard has checked without finding a new crash to blame on them. */
   readonly #cleared = new WeakSet<StoredTask>()
   /**
    * The errors of commits that the store refused, by task id. Each counts as a task failure after the entity reloads.
@@ -122,7 +122,6 @@ export class TaskDriver implements Supervisor {
     this.#actor.plan()
   }
 
-  /** Interrupts all attempts and, if the entity can still write, reschedules them. */
   stop(): void {
     if (this.#isStopped) return
     this.#isStopped = true
@@ -284,7 +283,7 @@ export class TaskDriver implements Supervisor {
       lane.isWaiting = false
       this.#waits.delete(lane)
     }
-    // Defer to a microtask, because another entity's code calls `grant`.
+    // Defer to a microtask, because `grant` runs inside the entity that frees the slot.
     const grant = (): void =>
       void detached(async () => {
         await Promise.resolve()
@@ -438,7 +437,7 @@ export class TaskDriver implements Supervisor {
     detached(() => tellLast(this.#actor.self, COMMIT))
   }
 
-  /** Before a commit, waits for any write backlog and runs due reminders. The task attempt may end meanwhile. */
+  /** The task attempt may end while this method waits. */
   async #prepare({ attempt, arrivedAt }: Commit): Promise<void> {
     const { timers } = this.#actor.environment
     const { entity } = attempt
@@ -490,7 +489,7 @@ function unconfirmed({ entity, task }: TaskAttempt): Error {
 }
 
 const COMMIT = { type: 'Commit' } as const
-/** Only work due within this time gets a timer. The value exceeds the task lease, so that lease renewals get timers. */
+/** Work due later than this gets no timer. The value exceeds the task lease duration, so lease renewals get timers. */
 const SOON_MS = 20_000
 const RELOAD_MS = 1_000
 /**

@@ -19,7 +19,6 @@ export class TaskRuns {
     return () => void this.#runs.delete(run)
   }
 
-  /** Resolves when all registered attempts have ended, or after `timeoutMs`. */
   whenFinished(timeoutMs: number): Promise<void> {
     return this.#whenNone(({ hasEnded }) => !hasEnded, timeoutMs)
   }
@@ -37,6 +36,6 @@ export class TaskRuns {
   }
 }
 
-/** How long a stopping node keeps the app's `deps` open for an aborted task attempt. */
+/** The longest time that a stopping node keeps the app's `deps` open for an aborted task attempt. */
 export const STOP_GRACE_MS = 10_000
 const POLL_MS = 20

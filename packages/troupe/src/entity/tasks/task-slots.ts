@@ -18,7 +18,10 @@ export class TaskSlots {
   #heldMs = 1_000
   #lastTakenAt = 0
   #bookedUntil = 0
-  /** When entities were first postponed for lack of slots. Reset once the load falls to half the limits. */
+  /**
+   * When an entity was first postponed for lack of slots. `take` resets it if no entity waits and at most half the
+   * slots and bytes are used.
+   */
   #backlogSince: number | undefined
 
   constructor(concurrency: number, bytesMax: number) {
@@ -79,8 +82,8 @@ export class TaskSlots {
   }
 
   /**
-   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is based on the duration of
-   * attempts, which process pauses inflate. So the delay has a cap, which grows while the backlog lasts.
+   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is capped, because it is based
+   * on attempt durations, which process pauses inflate. The cap grows while the backlog lasts.
    */
   book({ now, jitter }: Moment): number {
     const gapMs = Math.max(this.#heldMs, now - this.#lastTakenAt) / this.#concurrency

@@ -13,7 +13,7 @@ export interface Applied {
   readonly isDeleted: boolean
   readonly rows: DataChange | undefined
   readonly reminders: Scheduled | undefined
-  /** The id of the running reminder. Its removal and its automatic repeat are not listed as effects. */
+  /** The id of the running reminder. Its removal and its automatic rescheduling are not listed as effects. */
   readonly ownReminder: string | undefined
   readonly tasks: ReadonlyMap<string, Scheduled> | undefined
   readonly sends: readonly (Target & { readonly method: string })[] | undefined

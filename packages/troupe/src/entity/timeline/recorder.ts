@@ -86,7 +86,6 @@ export class Recorder {
   }
 }
 
-/** Records one timeline entry until its outcome is known. */
 export class Recording {
   readonly begun: Begun
   readonly #sink: TimelineSink
@@ -142,7 +141,7 @@ export class Recording {
     this.ended({ type: 'Retry', reason })
   }
 
-  /** Records a reply that was given without running the method. */
+  /** Records the reply to a duplicate or refused call, whose method does not run. */
   repeated(reply: Reply): void {
     this.#hasEnded = true
     if (reply.type === 'Result') this.#report({ status: 'repeated', result: bounded(reply.value) })
@@ -190,7 +189,9 @@ function cut(text: string): string {
   return text.length > 2_000 ? `${text.slice(0, 2_000)}…` : text
 }
 
-/** Checks for a `UserError`, or a transient error from a crash, partition or outage. */
+/**
+ * Checks for a `UserError`, a transient error from a crash, partition or outage, or an error with a transient `cause`.
+ */
 function isExpected(error: unknown): boolean {
   const isTransient = (each: unknown): boolean =>
     each instanceof TroupeError && TRANSIENT.has(each.code)

@@ -20,7 +20,7 @@ export interface Selection {
   /** Includes the messages of behaviors and the writes of replicated data. */
   readonly withActors?: boolean | undefined
   readonly onlyFailures?: boolean | undefined
-  /** Traces the entry with this `seq` back to its first cause, and selects all attempts of that cause. */
+  /** Selects all attempts of the root cause of the entry with this `seq`. */
   readonly rootOf?: number | undefined
   /** Adds the entries that the selected entries caused, and the node events since the first selected entry. */
   readonly withEffects?: boolean | undefined
@@ -162,7 +162,7 @@ export class Timeline {
     if (begun.work !== '') history.latest.set(begun.work, run)
     this.#runs.set(begun.run, run)
     const { runs } = history
-    // For an entity, evict only finished entries, so that a running task is not displaced by its own commits.
+    // Keep an entity's unfinished entries, so that a running task is not displaced by its own commits.
     if (runs.size >= ENTITY_RUNS_MAX) {
       const ended = [...runs].filter(({ progress }) => progress.status !== undefined)
       this.#drop(
@@ -246,8 +246,8 @@ function writeCounts(
 }
 
 /**
- * If `runs` includes actor messages, shortens `runs` to `last` entries by omitting older entries of the most frequent
- * kinds.
+ * If `runs` includes actor messages, shortens it to `last` entries. Omits the older entries of the largest groups of
+ * similar entries.
  */
 function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
   if (runs.length <= last || runs.every(({ begun }) => begun.flow === undefined)) return runs
@@ -334,5 +334,8 @@ export function sizeOf(value: unknown): number {
 const FLOW = '#'
 const FAILURES_KEPT = 100
 const BYTES_MAX = 32 * 1024 * 1024
-/** The most entries per entity or message flow, so that a busy entity cannot displace all other entries. */
+/**
+ * The most entries per entity or message flow, so that a busy entity cannot displace all other entries. An entity's
+ * unfinished entries may exceed it.
+ */
 const ENTITY_RUNS_MAX = 1_000

@@ -28,13 +28,14 @@ export interface TimelineEntry {
   /** The attempt number of this call, send, reminder or task, from 1. */
   readonly attempt: number
   /**
-   * The outcome. `interrupted`: stopped before it could commit. `unconfirmed`: the write may or may not be applied.
-   * `repeated`: an earlier attempt's reply was returned without running the method.
+   * The outcome. `interrupted`: stopped without committing, although a task's earlier commits remain. `unconfirmed`:
+   * the write may or may not be applied. `repeated`: an earlier attempt's reply was returned without running the
+   * method.
    */
   readonly status: 'running' | 'done' | 'failed' | 'interrupted' | 'unconfirmed' | 'repeated'
   /** What a call or query returned. */
   readonly result: unknown
-  /** The error that was thrown, or the reason for an interruption. */
+  /** The error that was thrown, or the reason for an interruption or an unconfirmed write. */
   readonly error: TimelineError | undefined
   /** The first 20 changes to the state, collections and streams. */
   readonly changes: readonly TimelineChange[]
@@ -116,7 +117,7 @@ export interface Begun extends Pick<
    * events.
    */
   readonly work: string
-  /** Identifies this entry's cause, by the cause's `run` or one of the cause's `starts`. */
+  /** Identifies the entry that caused this one. It equals that entry's `run` or one of its `starts`. */
   readonly link: string
   readonly args: string
   readonly caller?: string | undefined
@@ -128,7 +129,7 @@ export interface Progress extends Partial<
   readonly run: string
   readonly result?: string | undefined
   readonly changes?: readonly EncodedChange[]
-  /** The `link` values of further entries that this entry caused. */
+  /** Ids of calls, sends, reminders and tasks that this entry started. Each becomes another entry's `link`. */
   readonly starts?: readonly string[]
 }
 
