@@ -63,7 +63,7 @@ export class Transaction implements Self<unknown> {
   #sendCharacters = 0
   #rows: DataDraft | undefined
   #tasks: TaskDraft | undefined
-  /** The error of an exceeded limit. It fails the call even if the method catches it. */
+  /** An error, such as an exceeded limit, that prevents the commit even if the method catches it. */
   #excess: Error | undefined
   #abort: AbortController | undefined
   #abortReason: string | undefined
@@ -99,8 +99,8 @@ export class Transaction implements Self<unknown> {
     // returned.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
-    // Store the migrated state if the method assigns a field that was filled from defaults. Read-only methods must
-    // leave the old version stored, so that the previous release can still read it.
+    // Assigning a field that was filled from defaults must store the migrated state. Read-only methods must leave the
+    // old version stored, so that the previous release can still read it.
     const filled = this.#isDeleted ? undefined : this.#entity.record.unmigrated?.filled
     if (filled) watchAssignments(this.#draft, filled, () => (this.#isAssigned = true))
     return this.#draft
@@ -435,7 +435,7 @@ export class Transaction implements Self<unknown> {
     const key = request.key ?? {
       id: `${this.#cause.callId}${this.#cause.failureEndedAt ?? ''}/${method}/${count}`,
       until: this.#cause.retriedUntil + request.timeoutMs + SKEW_MS,
-      // A reused idempotency key must not get the result of a nested call with other arguments.
+      // Inherit the outer call's fingerprint, to detect reuse of its idempotency key with other arguments.
       fingerprint: this.#cause.fingerprint,
     }
     const { queries, shedsNestedCalls } = caller.type(request.type).definition
@@ -463,8 +463,8 @@ export class Transaction implements Self<unknown> {
   }
 
   /**
-   * Passes the client's remaining time to a nested call, so that an overloaded entity can drop that call. A dropped
-   * call aborts this run, so dropping is allowed only while this run has had no effect outside its entity.
+   * Passes the client's remaining time to a nested call, so that an overloaded target can drop it. That aborts this
+   * run, so it is allowed only while this run has had no effect outside its entity.
    */
   #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
     const { arrival } = this.#cause

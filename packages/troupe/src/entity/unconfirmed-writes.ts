@@ -7,7 +7,7 @@
 export class UnconfirmedWrites {
   readonly #ids = new Set<string>()
   #characters = 0
-  /** Until this time, every entity counts as unconfirmed, because `#ids` overflowed. */
+  /** Until this time, every entity is assumed to have an unconfirmed write, because `#ids` overflowed. */
   #overflowEndsAt = -Infinity
 
   add(id: string, now: number): void {
@@ -29,7 +29,5 @@ export class UnconfirmedWrites {
 }
 
 const CHARACTERS_MAX = 1024 * 1024
-/**
- * How long every entity counts as unconfirmed after an overflow. This is longer than TCP keeps retransmitting a write.
- */
+/** How long the effect of an overflow lasts. This is longer than TCP keeps retransmitting a write. */
 const OVERFLOW_MS = 3_600_000

@@ -36,7 +36,7 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
    * share.
    */
   openInspector(port: number): number
-  /** Lets the shared debugging clock advance on this node. Returns true if all calls from this node have finished. */
+  /** Sets how far this node's debugging clock may advance. Returns true if all calls from this node have finished. */
   grant(grant: Grant): boolean
   pause(): void
   stop(): void
@@ -81,7 +81,6 @@ export class Child {
   readonly #now: () => number
   #nextId = 0
 
-  /** `now` is the clock for request timeouts. */
   constructor(env: NodeJS.ProcessEnv, now: () => number, onLine: (line: string) => void) {
     this.#now = now
     const options = env['NODE_OPTIONS']

@@ -14,8 +14,7 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
       if (history.release(id, entity.now())) entity.record.isUntidy = true
       history.rows.forget(id)
     }
-    // Skip the write if the entity has state and no receipt rows. If the release is never stored, a later sweep repeats
-    // it.
+    // If the entity has state and no receipt rows, wait for its next write. A later sweep repeats any lost release.
     if (entity.record.isUntidy && (history.hasRows || entity.record.state === undefined))
       entity.changed()
   }
@@ -65,5 +64,5 @@ async function askHolders(
 }
 
 const PAGE = 1_000
-/** The most receipts per lookup. The limit is low, because each receipt may hold a 1 MiB result. */
+/** The most receipts per lookup in `releaseReceipts`. It is low because each receipt may hold a 1 MiB result. */
 const LOOKUP_MAX = 64

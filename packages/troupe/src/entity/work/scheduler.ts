@@ -57,7 +57,7 @@ export class Scheduler {
       members = cluster.state.members.map(({ node }) => node.uid).join()
       if (members !== before) {
         fullScanAt = 0
-        // Retry failed wakes at once, because a new member may run a release that can load those entities.
+        // Retry wakes at once, because a new member may run a release that can load the entities that failed.
         for (const entry of scan.entries.values()) entry.notBefore = 0
       }
       if (isLeader || (round % 10 === 0 && cluster.selfMember)) {
@@ -150,7 +150,7 @@ export class Scheduler {
 interface Scan {
   /** The index entries whose entities were woken. They may still be in the index. */
   readonly entries: ReadonlyMap<string, Entry>
-  /** The due time at which the next scan resumes, unless an earlier entry in `entries` needs another wake. */
+  /** The due time from which the next scan reads. It starts earlier if one of `entries` needs another wake. */
   readonly resumeAt: number
 }
 
@@ -187,6 +187,8 @@ const WAKE_MS = 5_000
 const SILENCE_MS = 45_000
 const PAGE = 500
 const WAKING_MAX = 2_000
-/** Limits concurrent wakes for expiry, which is less urgent than due work. */
+/**
+ * An expiry wake starts only while fewer wakes than this are in flight, because expiry is less urgent than due work.
+ */
 const EXPIRING_MAX = 100
 const ENTRIES_MAX = 200_000

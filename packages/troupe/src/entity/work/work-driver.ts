@@ -47,8 +47,8 @@ export class WorkDriver {
   #granted: WorkLimit | undefined
   #cancelGrantTimer: (() => void) | undefined
   /**
-   * Whether a granted permit expired while the entity was busy with calls. If so, the entity next joins the front of
-   * the permit queue.
+   * Whether a granted permit expired while the entity handled calls. If so, its next permit request goes first in its
+   * type's queue.
    */
   #isOwed = false
   #onGrant: (() => void) | undefined
@@ -121,10 +121,10 @@ export class WorkDriver {
   }
 
   /**
-   * Before a call, runs the reminders that were due when the call arrived, except retries. Repeats of a periodic
-   * reminder start only within the first `BRIEF_MS`, and are skipped if the call has already waited for a reminder.
-   *
-   * Returns false if this took `BRIEF_MS` or more and the node is leaving. The call must then move to another node.
+   * Before a call, runs the reminders that were due when it arrived, except those that failed before. A periodic
+   * reminder's later occurrences start only within the first `BRIEF_MS`, and only if the call has not already waited
+   * for a reminder. Returns false if this took `BRIEF_MS` or more and the node is leaving. The call must then move to
+   * another node.
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Waiting): Promise<boolean> {
     if (entity.record.freshAt > arrivedAt) return true
@@ -364,7 +364,7 @@ export class WorkDriver {
   }
 
   /**
-   * Stores the start of an attempt, unless earlier crashes postpone the attempt. Ignores crashes before `since`,
+   * Stores the start of an attempt, unless earlier crashes postpone it. Ignores crashes before the time `since`,
    * because other work caused them.
    */
   async #storeAttempt(
@@ -446,7 +446,7 @@ export class WorkDriver {
   }
 }
 
-/** Work that due reminders must precede: a call, a batch of sends, or a task's commit. */
+/** A call, batch of sends or task commit that waits for due reminders. */
 interface Waiting extends Pick<Arrival, 'arrivedAt'> {
   readonly call: Pick<Call, 'chain'>
 }
@@ -464,7 +464,7 @@ function asCall(first: Call, send: Send | undefined): Call {
   const { callId: id, method, args, trace } = send as Send
   const { type, caller, sequence, floor, isRetry, deadline, chain, replyTo, isSetup } = first
   const { until, holder, checkAt } = first.key as CallKey
-  // List the fields, because a spread makes a send 10% slower.
+  // Object spread here would make a send 10% slower.
   const key = { id, until, holder, checkAt }
   return {
     type,

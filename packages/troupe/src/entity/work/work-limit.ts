@@ -1,8 +1,7 @@
 /**
- * Bounds the reminders and sends that one node runs at once, fairly across entity types. Pure.
- *
- * A freed permit goes to the waiting type that holds the fewest permits. A type without permits gets one even above the
- * limit, so that hanging work of other types cannot block it.
+ * Bounds a node's concurrent work, such as reminders and sends, fairly across entity types. Pure. A freed permit goes
+ * to the waiting type that holds the fewest permits. A type without permits gets one even above the limit, so that
+ * hanging work of other types cannot block it.
  */
 export class WorkLimit {
   running = 0
@@ -24,8 +23,8 @@ export class WorkLimit {
   }
 
   /**
-   * Queues `grant`, to be called with a permit already taken. Use after `tryAcquire` fails. `goesFirst` puts `grant` at
-   * the front of the queue.
+   * Queues `grant`, to be called with a permit already taken. Use after `tryAcquire` fails. `goesFirst` puts `grant`
+   * first in its type's queue.
    */
   wait(type: string, grant: () => void, goesFirst = false): void {
     const share = this.#shareOf(type)
