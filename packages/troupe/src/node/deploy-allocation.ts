@@ -23,15 +23,15 @@ export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
 
 /**
  * Returns the hosts that run the app version being deployed. Versions are ordered by their oldest member, so restarting
- * an old node does not make its version the newest. The deploy counts as rolled back if a node of the newest version
- * stops after a node of another version has started.
+ * an old node does not make its version the newest. The deploy counts as rolled back if a node of the newest version is
+ * stopping, and the youngest host is younger and runs another version.
  */
 export function stayingHosts(
   hosts: readonly ShardHost[],
   members: readonly Member[],
 ): readonly ShardHost[] {
   const isHost = ({ node }: Member): boolean => hosts.some((host) => host.node.uid === node.uid)
-  // Ignore members that lack a role common to all hosts, such as API nodes, because they host no shards.
+  // A member that lacks a role that all hosts have, such as an API node, hosts no shards. Ignore it.
   const [first = [], ...others] = members.filter(isHost).map(({ roles }) => roles)
   const needed = first.filter((role) => others.every((roles) => roles.includes(role)))
   const oldestFirst = byAge(

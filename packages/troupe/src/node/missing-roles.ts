@@ -3,7 +3,6 @@ import type { Cluster } from '@troupe/cluster'
 import { type App, rolesOf } from '../api/app.ts'
 import type { Timers } from '../timers.ts'
 
-/** Tracks the app's roles that no member has, and reports them in logs and metrics. */
 export class MissingRoles {
   readonly #cluster: Cluster
   /** The entity types and actors that need each role. Roles that this node has are omitted. */

@@ -66,10 +66,6 @@ export class RepairTools {
     }
   }
 
-  /**
-   * Maps a key of the app's `entities` to its type name. Returns an unknown name unchanged, because the store may hold
-   * removed types.
-   */
   #nameOf(type: string): string {
     return this.#environment.caller.types.get(type)?.definition.name ?? type
   }
@@ -134,7 +130,7 @@ export class RepairTools {
   async #edit(entity: Target, action: 'Retry' | 'Drop', workId: string): Promise<Repaired> {
     const first = await this.#firstSend(entity, workId)
     if (action === 'Retry' && first !== undefined) {
-      // The target entity also postpones a send that caused node crashes, so send the retry command to the target too.
+      // If the send has crashed nodes, its target entity may postpone it too, so send `Retry` there as well.
       const slash = first.key.indexOf('/')
       const target = { type: first.key.slice(0, slash), id: first.key.slice(slash + 1) }
       if (await this.#postpones(target, first.workId))
@@ -151,7 +147,7 @@ export class RepairTools {
     const { type, id } = entity
     await this.#peek(entity)
     let damage: string | undefined
-    // Read twice, because a concurrent write can move the item between the entity's record and its rows.
+    // Read twice, because the first read can miss an item that is moving between the entity's record and its rows.
     for (let reads = 0; reads < 2; reads++) {
       const found = await readWork(this.#environment, { id: qualified(type, id), dueAt: 0 })
       const item = found.items.find((each) => each.workId === workId)

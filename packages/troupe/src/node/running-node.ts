@@ -93,7 +93,7 @@ export const LINK_SETTINGS: Partial<ClusterSettings> = {
 
 /**
  * Gives a leaving node extra time, so that a method that starts just before the leave timeout still gets the whole
- * default `methodTimeout`.
+ * default `methodTimeout`. Unused if `leaveTimeoutMs` is set.
  */
 const FINISHING = {
   extraMs: 34_000,
@@ -113,7 +113,7 @@ export interface NodeOptions {
   /** The store for durable keys; required if the app has any. */
   readonly keyStore: DurableStore | undefined
   readonly deps?: object | undefined
-  /** Lets a test run the factories, and substitute the dependencies that the app sees. */
+  /** Lets a test intercept the creation of dependencies, and wrap them before the app sees them. */
   readonly depViews?: ((node: RunningNode) => DepViews) | undefined
   /** Lets a test take over disposing a dependency, by returning a replacement disposer. */
   readonly ownDep?: ((created: CreatedDep) => () => unknown) | undefined
@@ -129,11 +129,14 @@ export interface NodeOptions {
   readonly messages?: MessageRecorder | undefined
   /** Whether the previous process with this name has certainly exited, as under `troupe dev`. */
   readonly isPredecessorGone?: boolean
-  /** How long a task may keep running after SIGTERM. Default 5 s. */
+  /** How long the node waits for running tasks after SIGTERM. Default 5 s. */
   readonly drainMs?: number | undefined
   /** The shard allocation strategy for entity types that set none. Default `leastShards`. */
   readonly allocation?: AllocationStrategy | undefined
-  /** Receives the warnings about stored data that does not fit the app. Default: the node's log. */
+  /**
+   * Receives warnings about the store's self-test, and about stored data that does not fit the app. Default: the node's
+   * log.
+   */
   readonly mismatchLog?: Pick<Logger, 'warn'> | undefined
 }
 
@@ -191,8 +194,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     node.#drainTasks(options.drainMs ?? DRAIN_MS)
     // Use the store directly: this check only warns, so its failure must not mark `persistence` unhealthy.
     node.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})
-    // Reading `mayUseRows` starts asking the other members which features they support, so that the first entity need
-    // not wait to use rows.
+    // Read `mayUseRows` early, because its first read starts asking the other members whether they support rows. The
+    // first entity can then use rows without waiting.
     if (node.caller.types.size > 0) void node.mayUseRows
     await app.setup?.(node)
     if (options.opensLater !== true) node.open()
@@ -289,7 +292,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.#call(call, false)
   }
 
-  /** Makes an external client's call. Resolves with the still-encoded result. */
+  /** Makes an external client's call. Resolves with the encoded result. */
   callEncoded(call: NodeCall): Promise<string> {
     return this.#call(call, true) as Promise<string>
   }
@@ -304,8 +307,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const { share, isBacklog } = caller.loadOf(type, id, now)
     if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
-    // A call to a lightly loaded entity waits only for the first queued call of each entity, so count just those calls.
-    // Queries bypass the backlog.
+    // A call to a lightly loaded entity waits only for calls that arrived at an empty inbox (`firsts`). Queries bypass
+    // the backlog.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (
       caller.types.get(type)?.definition.queries.has(method) ||
@@ -428,7 +431,8 @@ export class RunningNode implements AppNode, Environment, Transport {
           const dispose = owned ?? disposerOf(dep)
           if (dispose === undefined) return
           await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
-          // If the app has tasks, `timeoutMs` includes their grace period, which the disposer must not use.
+          // If the app has tasks, `timeoutMs` includes the wait for aborted tasks, so subtract that from the disposer's
+          // time.
           const limitMs =
             disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
           await disposeWithin(dispose, limitMs, this.timers)
@@ -510,8 +514,8 @@ export class RunningNode implements AppNode, Environment, Transport {
 }
 
 /**
- * Decides whether to store rows, based on the store's startup self-test. After an inconclusive test, rows are stored
- * only if the app needs them.
+ * Decides whether entities may store rows, based on the store's startup self-test. If the test was inconclusive, they
+ * may only if the app needs rows.
  */
 function trustsRows(app: App, { rowProbe }: ProbedStore): boolean {
   if (rowProbe?.type !== 'Inconclusive') return rowProbe?.type !== 'Failed'

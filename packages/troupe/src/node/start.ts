@@ -36,7 +36,7 @@ export interface StartOptions<Deps = unknown> extends Pick<
    * database.
    */
   readonly cluster?: Partial<ClusterSettings> | undefined
-  /** Sharding settings for all entity types. */
+  /** Sharding settings for all entity types. A type's own settings take precedence. */
   readonly sharding?: Partial<ShardingSettings> | undefined
   /** Dependencies to use in place of the app's factories. */
   readonly deps?: Partial<Deps> | undefined
@@ -136,8 +136,8 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // An app with `entity()` types needs one shared store. A fixed identity makes every joining node prove that it uses
-    // this store, even after an import has changed the store's own identity.
+    // An app with `entity()` types needs one shared store. Nodes with the same store identity must prove that they
+    // share the store, so use a constant identity: an import can change the store's own.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store

@@ -13,6 +13,5 @@ export function explainTimeouts(cluster: Cluster, missingRoles: MissingRoles): v
   })
 }
 
-/** Captures the name in the path of an entity, or of a singleton's proxy. */
 const TARGET = /^(?:entity:\/\/|\/system\/singleton-proxy-)([^/]+)/
 const NO_LEASE = "this node's lease has expired, so check the store and the node's log"

@@ -14,10 +14,8 @@ interface Census {
 
 /**
  * Gauges for the number and age of the cluster's due or failing reminders, sends and tasks. The store is read only
- * while metrics are scraped, and at most 5% of the time.
- *
- * Only the first few due or failing entities are read. Each unread entity counts as one item, so large counts are lower
- * bounds.
+ * while metrics are scraped, and at most 5% of the time. Only the first few due or failing entities are read. Each
+ * unread entity counts as at most one item, so large counts are lower bounds.
  */
 export class WorkGauges {
   readonly #environment: Environment
@@ -56,8 +54,8 @@ export class WorkGauges {
     const at = environment.timers.now()
     const marked = await environment.persistence.ids({ tag: FAILING_TAG, limit: LISTED_MAX })
     const due = await dueEntities(environment, { until: at, limit: LISTED_MAX })
-    // Also sample entities that are due later. They may have sends in flight, or failing work, which release 0.3.0 did
-    // not tag with `FAILING_TAG`.
+    // Also sample entities that are due later. They may have sends in flight. They may also have failing work but no
+    // `FAILING_TAG`, because release 0.3.0 did not set it.
     const after = { dueAt: at, id: '' }
     const later = environment.hasDueIndex
       ? await dueEntities(environment, { until: at + PAUSE_MS_MAX, after, limit: READS_MAX })
@@ -78,8 +76,8 @@ export class WorkGauges {
         if (item.attempts > 0) census.failing++
       }
     }
-    // `FAILING_TAG` may be stale, so count tagged entities outside the sample only if the sample contains a failure. A
-    // due time of 0 means unknown, not overdue.
+    // `FAILING_TAG` may be stale, so count the unread tagged entities only if a sampled entity has a failure. A due
+    // time of 0 means unknown, not overdue.
     const failing = census.failing > 0 ? marked.filter((id) => !sample.has(id)) : []
     const overdue = due.filter(({ id, dueAt }) => dueAt > 0 && !sample.has(id)).map(({ id }) => id)
     census.failing += failing.length

@@ -142,7 +142,7 @@ export async function whyNotLoaded(
 }
 
 const INDEX_PAGE = 1_000
-/** The limit on concurrent store reads. It is low, to leave most database connections for calls. */
+/** The limit on one listing's concurrent store reads. It is low, to leave most database connections for calls. */
 const READS_MAX = 4
 const PAGE_ITEMS = 500
 const PAGE_MS = 2_000
