@@ -101,7 +101,6 @@ export class LoadedRecord {
   #tasks: Tasks | undefined
   #revision: number
   #committed: Committed
-  /** The values that `#revision` and `#committed` take once the pending write succeeds. */
   #writingRevision: number
   #committing: Committed
   /**
@@ -109,7 +108,7 @@ export class LoadedRecord {
    * recreated.
    */
   #scrubAt = 0
-  /** The earliest due or expiry time that the last write stored; 0 before the first write. */
+  /** The earliest due or expiry time that the last write stored; 0 if nothing was written since loading. */
   #listedAt = 0
 
   constructor(
@@ -202,8 +201,8 @@ export class LoadedRecord {
   }
 
   /**
-   * No reminder is due before this time, ignoring retries. Calls that arrived before this time need not wait for a
-   * reminder.
+   * No reminder is due before this time, except for retries of failed reminders. Calls that arrived earlier need not
+   * wait for a reminder.
    */
   get freshAt(): number {
     return this.#reminders?.freshAt ?? Infinity
@@ -372,8 +371,7 @@ export class LoadedRecord {
     const { after, fence } = head
     const emptied = { ...head, events: [], state: null, forgetUpTo: after, tags: [] }
     const removes = this.#environment.mayUseRows && fence !== undefined
-    // The record cannot be removed while a member lacks row support, so give it an expiry that triggers a later
-    // removal.
+    // Removing the record requires `mayUseRows`. Without it, set an expiry, so that the removal is tried again later.
     const expiresAt = removes || fence === undefined ? undefined : now
     this.#listedAt = expiresAt ?? Infinity
     this.#writingRevision = removes ? 0 : after + 1

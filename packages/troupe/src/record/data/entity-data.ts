@@ -24,7 +24,7 @@ export interface DataChange {
 }
 
 export interface Garbage extends KeyRange {
-  /** The trimmed stream; undefined for rows from before the entity's deletion. */
+  /** The stream whose trimmed entries these are; undefined if the rows remain from a deletion of the entity. */
   readonly stream: string | undefined
   readonly deletions: number
 }
@@ -55,7 +55,7 @@ export class EntityData {
       this.#streams.set(name, { erased, trimmed, last })
   }
 
-  /** Whether the next transaction must wait for unwritten changes to be stored. */
+  /** Whether a transaction that changes rows must wait for unwritten changes to be stored. */
   get isSaturated(): boolean {
     return this.#next.size >= TRANSACTION_ROWS_MAX || this.#nextBytes >= TRANSACTION_BYTES_MAX
   }
@@ -128,8 +128,8 @@ export class EntityData {
   }
 
   /**
-   * Queues `keys` for erasure. They must be the first page of the range `garbage`, read after the deletion or trim
-   * became durable.
+   * Queues `keys` for erasure. They must be the first page of the `garbage` range, and must have been read after the
+   * deletion or trim was stored.
    */
   erase(garbage: Garbage, keys: readonly string[], isLastPage: boolean): void {
     // Skip live rows: if the entity was recreated during the read, its new rows can lie within the range.
@@ -146,7 +146,6 @@ export class EntityData {
     this.#streams.set(garbage.stream, { ...stream, erased: Math.max(erased, stream.erased) })
   }
 
-  /** Appends the pending row changes to `changes`, and returns the summary for the entity's record. */
   write(changes: RowChange[]): DataSummary | undefined {
     const { era } = this
     for (const key of this.#erased.splice(0)) changes.push({ type: 'Delete', key })

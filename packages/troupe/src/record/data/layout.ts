@@ -93,8 +93,8 @@ export interface Window {
 }
 
 /**
- * Returns the range of stream entries that `options` select. Throws if the stream was reset, or trimmed past the
- * reader's position.
+ * Returns the range of stream entries that `options` select. Throws if `options.after` is past the stream's end, or if
+ * selected entries were trimmed.
  */
 export function windowOf({ trimmed, last }: Bounds, options: StreamOptions, label: string): Window {
   const { after: asked, last: count = Infinity } = options

@@ -12,7 +12,7 @@ export type ReadRange = (range: RowRange) => Promise<readonly Row[]>
 
 /**
  * Iterates over the stored rows in `scan`, with unwritten changes applied on top. `layers` holds those changes, oldest
- * first. Changes made after this call are not seen.
+ * first. Later changes to `layers` are not seen.
  */
 export function mergedRows(
   scan: Scan,

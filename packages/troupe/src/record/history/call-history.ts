@@ -31,7 +31,7 @@ export interface Capacity {
   readonly mayUseRows: boolean
   /** Whether receipts may be stored in client sessions. Requires that the entity's next owner can read that format. */
   readonly mayUseClientSessions?: boolean
-  /** The memory limit for the receipts of an entity that cannot use rows. */
+  /** The memory limit for receipts and kept replies, if the entity cannot use rows. */
   readonly resultBytesMax: number
 }
 
@@ -45,7 +45,7 @@ export interface Verdict {
   /** The reply, to be sent once the entity's pending changes are stored. */
   readonly reply: Reply
   readonly needsWrite: boolean
-  /** Set if a user's new call reused an idempotency key, so the stored reply needs an access check. */
+  /** Set if a user's new call reused an idempotency key. Check the user's access before sending the stored reply. */
   readonly needsAccess?: true
 }
 
@@ -167,7 +167,6 @@ export class CallHistory {
     return known?.reply && this.conclude(call, { reply: known.reply, hasChanged: false }, now)
   }
 
-  /** Records a method's outcome for retries of `call`, and returns the reply to send. */
   conclude(call: Call, { reply, hasChanged, reach }: Run, now: number): Verdict {
     if (reply.type === 'Retry') return { reply, needsWrite: false }
     if (kindOf(call) === 'Send') return this.#concludeSend(call.key as CallKey, reply, now)
@@ -198,8 +197,8 @@ export class CallHistory {
   }
 
   /**
-   * Returns the expiry time of the failure stored under this call's key, if any. An expired failure is kept while a
-   * reminder, send or task can retry the call. The receipts of its nested calls are kept too, so a new run needs
+   * Returns the expiry time of the failure stored under this call's key, if any. After that time, the method may run
+   * again. The receipts of its old nested calls stay while a reminder, send or task can retry it, so the new run needs
    * different nested call ids.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
@@ -223,9 +222,9 @@ export class CallHistory {
   }
 
   /**
-   * Erases the log's expired receipts. Returns the receipts whose `checkAt` has passed, so that the caller can ask each
-   * `holder` entity whether it still needs them. `heldRows` are the ids from `ReceiptRows.sweep`, and must already be
-   * loaded.
+   * Drops the log's expired receipts. Returns the receipts whose `checkAt` has passed, so that the caller can ask each
+   * `holder` entity whether it still needs them. `heldRows` are the ids that `ReceiptRows.sweep` returned; load their
+   * receipts first.
    */
   sweep(heldRows: readonly string[], now: number): Receipt[] {
     const held: Receipt[] = []
@@ -282,8 +281,8 @@ export class CallHistory {
   }
 
   /**
-   * Returns the `forgotten` deadline to store for releases up to 0.3.0. Those releases cannot read client sessions, so
-   * the deadline is raised to make them refuse retries of the calls in those sessions.
+   * Returns the record's `forgotten` value: retries with a deadline up to this time are refused. Releases up to 0.3.0
+   * cannot read client sessions, so the value is raised to cover the calls in those sessions.
    */
   #forgottenByReleased(): number | undefined {
     const { forgotten } = this.#sessions
@@ -310,7 +309,8 @@ export class CallHistory {
       !isKeptFailure(receipt) &&
       kindOf({ key }) !== 'Idempotent' &&
       (key.holder !== undefined || key.until > receipt.until + SKEW_MS)
-    // Postpone `checkAt`, so that the receipt is not released while a duplicate of this attempt can still be accepted.
+    // Postpone `checkAt`, so that the receipt is not released while the entity could still accept a duplicate of this
+    // attempt.
     const isCheckedEarly =
       (key.checkAt ?? 0) - HOLDER_CHECK_MS + SKEW_MS > (receipt.checkAt ?? Infinity)
     if (outlives) this.#put(receiptOf(key, receipt.value), now)
@@ -410,7 +410,10 @@ export const INLINE_BYTES_MAX: number = 256 * 1024
 const SESSION_RESULT_LENGTH = 256
 /** The maximum number of receipts in a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000
-/** The longest lifetime of a receipt in a client session: the default call timeout, plus a margin for clock skew. */
+/** A receipt that must be kept longer than this does not go into a client session. The margin allows for clock skew. */
 const CLIENT_SESSION_MS = CALL_TIMEOUT_MS + 4 * SKEW_MS
-/** How long a receipt is kept after its release, because a node with a slow clock may still accept a duplicate send. */
+/**
+ * The minimum time that a receipt is kept after its release, because a node with a slow clock may still accept a
+ * duplicate send.
+ */
 const RELEASED_MS = CALL_TIMEOUT_MS + 2 * SKEW_MS

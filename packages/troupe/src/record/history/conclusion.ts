@@ -19,7 +19,7 @@ export interface Reach {
   readonly hasCalled: boolean
   /** A nested call may have changed an entity. */
   readonly hasNestedChange: boolean
-  /** Whether the entity type stores failures of keyed calls. */
+  /** Whether to store the failure of a call that has an idempotency key and made nested calls. */
   readonly keepsFailures: boolean
 }
 
@@ -37,7 +37,7 @@ export interface Conclusion {
   readonly session: SessionEntry
   /** The key under which the outcome is stored. */
   readonly receipt: CallKey | undefined
-  /** A second receipt's key, to distinguish a user's retry from a new call with the same idempotency key. */
+  /** The key of a second receipt. Only a retry finds it, unlike a user's new call with the same idempotency key. */
   readonly attemptReceipt: CallKey | undefined
 }
 
@@ -90,9 +90,9 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
 }
 
 /**
- * Returns a receipt's expiry. An end user can deliberately resend a call id, so such ids are kept for a day. The
- * receipt of a user's call or of a failure must outlive the receipts of its nested calls, or a second run would skip
- * those calls.
+ * Returns a receipt's expiry. An end user can deliberately resend a call id, so such ids are kept for a day. For a
+ * user's call or a failed call, the receipt must outlive those of its nested calls. Otherwise the method could run
+ * again while its nested calls are skipped.
  */
 function retainedUntil(call: Call, reply: Outcome, reach: Reach, now: number): number {
   const { until } = call.key as CallKey

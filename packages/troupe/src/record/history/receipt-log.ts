@@ -12,7 +12,7 @@ import { expiryOf, isLive, type Receipt } from './receipt.ts'
  */
 export class ReceiptLog {
   bytes = 0
-  /** No stored receipt expires before this time. */
+  /** No receipt in memory expires before this time. */
   earliest: number = Infinity
   readonly #receipts = new Map<string, Receipt>()
   readonly #events = new Map<number, readonly Receipt[]>()
@@ -59,8 +59,8 @@ export class ReceiptLog {
   }
 
   /**
-   * Makes the next write erase expired receipts. Replaces each receipt whose `checkAt` has passed with the result of
-   * `renew`.
+   * Makes the next write erase expired receipts (see `REWRITE_BYTES_MAX`). Replaces each receipt whose `checkAt` has
+   * passed with the result of `renew`.
    */
   sweep(now: number, renew: (held: Receipt) => Receipt): void {
     this.dropExpired(now)

@@ -95,8 +95,8 @@ export class ReceiptRows {
 
   /**
    * Erases the expired receipts in `page`, which must be the first page of `EXPIRIES`, read after all pending changes
-   * were written. Returns the ids of receipts whose `checkAt` has passed. The caller must look up those receipts and
-   * `put` them again.
+   * were written. Returns the ids of receipts whose `checkAt` has passed, and stops at `HELD_MAX` ids. The caller must
+   * look up those receipts and `put` them again.
    */
   sweep(page: readonly Row[], isLastPage: boolean, now: number): string[] {
     // Rebuild the Bloom filter, which cannot remove ids. This is safe here, because there are no unwritten changes.

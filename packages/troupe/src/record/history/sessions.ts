@@ -46,8 +46,7 @@ export class Sessions {
     const isExpired =
       call.sequence < (session?.floor ?? 0) ||
       isOverdue(call, now) ||
-      // The retry may belong to a dropped session. A node with a wrong clock can drop a session before the call's
-      // deadline.
+      // The retry's session may have been dropped before the call's deadline, by a node with a wrong clock.
       (call.isRetry && call.deadline <= (this.#forgotten ?? -Infinity))
     return isExpired ? 'Expired' : undefined
   }
