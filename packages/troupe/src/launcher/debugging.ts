@@ -16,8 +16,8 @@ export class Debugging {
   readonly #report: (child: Child, message: string) => void
   #grant = firstGrant(hostMs())
   /**
-   * Until this time, nodes count as busy, so that calls delayed by a breakpoint can start before the wall clock jumps
-   * to real time.
+   * After a breakpoint, nodes count as busy until this time, so that delayed calls can start before the wall clock
+   * jumps to real time.
    */
   #busyUntil = -Infinity
   #ticking: NodeJS.Timeout | undefined

@@ -6,9 +6,8 @@ import { CONTESTED } from './env-yield.ts'
 
 /**
  * Reads a `.env` file. A file such as `.env.local` may override some variables, but env loaders never replace a
- * variable that is already set. So if the app may load env files itself, the result omits the overridden variables. If
- * the app does not, the result keeps those variables. It also lists each one in the `CONTESTED` variable, unless the
- * environment `given` already sets it.
+ * variable that is already set. So if the app may load env files itself, the result omits the overridden variables.
+ * Otherwise the result keeps them, and its `CONTESTED` variable lists those that the environment `given` does not set.
  */
 export function readEnvFile(
   path: string | undefined,

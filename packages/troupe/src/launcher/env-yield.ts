@@ -1,7 +1,4 @@
-/**
- * Lets the app's own env loader override `.env` variables in a node process, if `mayLoadEnvFile` did not detect that
- * loader.
- */
+/** Lets an app override `.env` variables with an env loader (such as dotenv) that the launcher did not detect. */
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { resolve } from 'node:path'
@@ -14,9 +11,9 @@ import { fileURLToPath } from 'node:url'
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
- * Unsets a variable listed in `CONTESTED` when this process reads an env file that sets the variable, because env
- * loaders never replace an existing value. A microtask then restores the variable if no loader has set it. Meanwhile
- * the old value is on the prototype of `process.env`, where ordinary reads see it but loaders do not.
+ * Unsets a variable listed in `CONTESTED` when this process synchronously reads an env file that sets the variable,
+ * because env loaders never replace an existing value. A microtask then restores the variable if no loader has set it.
+ * Meanwhile the old value is on the prototype of `process.env`, where ordinary reads see it but loaders do not.
  */
 export function yieldToEnvLoaders(): void {
   const { env } = process

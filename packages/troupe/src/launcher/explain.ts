@@ -1,7 +1,3 @@
-/**
- * Formats an error for a terminal. The Troupe errors listed below show their message, and other errors show a filtered
- * stack.
- */
 export function explain(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   if (/^(Troupe|User|Actor|Cluster|Persistence|Replicator|Sharding)Error$/.test(error.name))

@@ -65,7 +65,7 @@ export class Fleet {
   readonly #secret = randomBytes(32).toString('hex')
   /** All running processes, including those still loading a new version. */
   readonly #children = new Set<Child>()
-  /** Addresses of exited processes, to report to nodes that were still starting. */
+  /** Addresses of recently exited processes. Each node is told about them once it is up. */
   readonly #ended = new Set<string>()
   readonly #names = new MemberNames()
   readonly #spares = new Map<Slot, Child>()
@@ -190,7 +190,7 @@ export class Fleet {
   async stop(): Promise<void> {
     this.#isStopped = true
     void this.#release()
-    // No node can leave gracefully while a breakpoint stops the shared clock.
+    // If a breakpoint has stopped the shared clock, kill the nodes, because none can leave gracefully.
     const isStuck = this.slots.some(({ child }) => this.debugging?.isStopped(child, 1_000))
     const leaving = this.slots.map(async (slot) => {
       if (slot.state !== 'up' || slot.isIsolated || isStuck) return this.#kill(slot)

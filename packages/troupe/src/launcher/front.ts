@@ -88,7 +88,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
           const answer = isRunning(slot)
             ? await Promise.race([
                 child?.request(2_000, 'answer', query).catch(() => undefined),
-                // Also time out in real time, because the request's timer stops at a breakpoint.
+                // Also time out in real time, because a breakpoint stops the clock that `request` uses.
                 sleep(2_000, undefined, { ref: false }),
               ])
             : undefined
@@ -110,7 +110,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
     async send(message, node) {
       const named = node === undefined ? undefined : fleet.named(node)
       await pick()
-      // Default to a fixed node, so that a tell and the next ask reach the same local actor.
+      // Default to the first usable node, so that a tell and the next ask reach the same local actor.
       const { name, state, child } = named ?? (usable()[0] as Slot)
       if (state !== 'up' || child === undefined)
         throw new TroupeError('NODE_STOPPED', `${name} is ${state}; choose another node`)

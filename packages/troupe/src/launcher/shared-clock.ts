@@ -1,7 +1,7 @@
 /**
  * Permission for a local cluster's shared clock to advance under a debugger. The launcher extends the permission only
  * while every node's event loop runs. A breakpoint therefore stops all clocks, and no timeout, lease or failure
- * detector sees a pause. Pure.
+ * detector sees a pause. This module is pure.
  */
 export interface Grant {
   /** How far the shared clock is behind the host's monotonic time. */
@@ -27,8 +27,8 @@ export interface Heartbeat {
 }
 
 /**
- * Computes the next clock grant. The wall clock jumps to real time only while no call is open, because call deadlines
- * use that clock.
+ * Computes the next clock grant. The nodes' wall clock jumps to real time only while no call is running, because call
+ * deadlines use that clock.
  */
 export function nextGrant(last: Grant, hostMs: number, nodes: readonly Heartbeat[]): Grant {
   const now = timeOf(last, hostMs)

@@ -26,7 +26,7 @@ export interface LaunchOptions {
    * cluster's clock then stops while a node is at a breakpoint. Default: no inspector.
    */
   readonly inspectPort?: number
-  /** Reloads when a file of the app changes. Default false. */
+  /** Reloads when `envFile` or a file of the app changes. Default false. */
   readonly watch?: boolean
   /** Additional environment variables for the nodes. */
   readonly env?: Readonly<Record<string, string>>
@@ -40,13 +40,13 @@ export interface LaunchOptions {
 
 /** An event of a local cluster. */
 export type LaunchEvent =
-  /** Emitted when the cluster is ready for calls: after the start, and after each reload. */
+  /** Emitted when the cluster is ready for calls: after the start, and after each successful reload. */
   | { readonly event: 'ready'; readonly url: string; readonly nodes: readonly LocalNode[] }
   /** One line of a node's output, or a launcher warning. For a warning, `node` is `launcher`. */
   | { readonly event: 'log'; readonly node: string; readonly line: string }
-  /** A node started or stopped, or a fault was injected or healed. */
+  /** A node crashed, restarted or hit a breakpoint, or a fault was injected or healed. */
   | { readonly event: 'node'; readonly node: string; readonly message: string }
-  /** A reload failed. The last good version keeps running. */
+  /** A reload failed. The last good version keeps running or is restarted. */
   | { readonly event: 'error'; readonly message: string }
 
 /** One node of a local cluster. */
@@ -65,7 +65,7 @@ export interface LocalNode {
 
 /** A running cluster of local processes. */
 export interface LocalCluster extends AsyncDisposable {
-  /** The base URL of the app's routes and `/_troupe/`, served by any running node. */
+  /** The base URL of the app's routes and `/_troupe/`. Calls go to any running node. */
   readonly url: string
   /** The current nodes. */
   readonly nodes: readonly LocalNode[]
@@ -77,11 +77,11 @@ export interface LocalCluster extends AsyncDisposable {
     fault: Fault,
     node?: string,
     options?: {
-      /** With `isolate`: no node is downed or fenced until `heal`, a reload or another fault. */
+      /** With `isolate`: no node is downed or fenced until `heal`, a reload, a crash, or a fault without `hold`. */
       readonly hold?: boolean
     },
   ): Promise<string | undefined>
-  /** Stops all nodes. Those that take more than 5 seconds are killed. */
+  /** Stops all nodes, and kills those that cannot leave gracefully within 5 seconds. */
   stop(): Promise<void>
 }
 
@@ -95,7 +95,10 @@ export interface LaunchedCluster extends LocalCluster {
     fault: Fault | 'slow',
     node?: string,
     options?: {
-      /** With `isolate`: no node is downed or fenced until `heal`, a reload or another fault except `slow`. */
+      /**
+       * With `isolate`: no node is downed or fenced until `heal`, a reload, a crash, or a fault without `hold` (except
+       * `slow`).
+       */
       readonly hold?: boolean
       /** Required with `slow`: the delay of the node's links in each direction, from 1 to 500 ms. It lasts until `heal` or a reload. */
       readonly delay?: Duration | undefined

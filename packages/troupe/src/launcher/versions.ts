@@ -11,7 +11,10 @@ export class Versions {
   readonly #onChange: (() => void) | undefined
   readonly #watcher: SourceWatcher | undefined
   readonly #folder = mkdtempSync(join(tmpdir(), 'troupe-'))
-  /** The contents of the two files that hold the compiled app: the last good version and the next version. */
+  /**
+   * The contents of the compiled app's two files. One holds the last good version, and each reload overwrites the
+   * other.
+   */
   readonly #contents = new Map<string, Buffer>()
   readonly #poller: NodeJS.Timeout | undefined
   #count = 0
