@@ -41,8 +41,8 @@ export async function needsBundle(main: string, files: Files): Promise<boolean> 
 
   const packages = new Set<string>()
   for (const file of app) {
-    // Bundle if a CommonJS file is re-exported with `export *`, because Node.js needs that file's export names before
-    // running it.
+    // Bundle if `export *` re-exports a CommonJS file that uses `exports`, because Node.js needs that file's export
+    // names before running it.
     const reexported = (code: string): Scanned[] =>
       Array.from(code.matchAll(EXPORT_ALL))
         .flatMap(([, specifier = '']) => fileAt(file.imports[specifier]) ?? [])
@@ -84,8 +84,8 @@ async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
     }).catch((error: Partial<BuildFailure>) => error)
     return errors.some(({ text }) => text.startsWith('Top-level await'))
   }
-  // `SKIP_DYNAMIC_IMPORTS` costs a round trip to esbuild per import, so use it only to confirm a top-level await that
-  // the first build found.
+  // Only top-level awaits in static imports count. `SKIP_DYNAMIC_IMPORTS` costs a round trip to esbuild per import, so
+  // use it only to confirm a match.
   return paths.length > 0 && (await isFound([])) && isFound([SKIP_DYNAMIC_IMPORTS])
 }
 
@@ -97,7 +97,10 @@ const SKIP_DYNAMIC_IMPORTS: Plugin = {
     ),
 }
 
-/** Bundles the app's own files into one ES module that replaces `main`. Packages stay external. */
+/**
+ * Bundles the app's own files into one ES module that replaces `main`. Packages stay external, except for TypeScript
+ * and JSON files.
+ */
 export async function bundle(main: string, files: Files, stamps: Stamps): Promise<Source> {
   const packages: Packages = { imports: {}, requires: {} }
   const { outputFiles = [] } = await build({
@@ -155,7 +158,7 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
 function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps): void {
   bundler.onLoad({ filter: /./, namespace: 'file' }, ({ path, with: { type } }) => {
     stamps[path] ??= stampOf(path)
-    // Files matched only by a computed import path were not scanned, so choose their loader by extension.
+    // The scan does not follow computed import paths, so choose an unscanned file's loader by extension.
     const loader = files.get(path)?.loader ?? LOADERS[extname(path)]
     if (loader === undefined || type !== undefined) return undefined
     const text = files.get(path)?.contents ?? readFileSync(path, 'utf8')

@@ -218,7 +218,8 @@ function finish(
     if (/\beval\(/.test(body) && !DECLARES_REQUIRE.test(body))
       prologue += ` var require = ${REQUIRE_FOR}(import.meta.filename);`
   } else {
-    // Fix default imports: in a `"type": "module"` package, esbuild assumes that no required file is an ES module.
+    // Fix default imports: esbuild ignores a required file's `__esModule` flag if the importer is in a `"type":
+    // "module"` package.
     body = body.replace(
       /__toESM\((require\("(.*?)"\))(, 1)?\)/g,
       (call, load, specifier: string) => {
@@ -230,7 +231,7 @@ function finish(
     )
     const directive = isConverted || body.startsWith('\n"use strict"') ? '"use strict"; ' : ''
     prologue = `${directive}require = ${REQUIRE_FOR}(__filename, require);`
-    // A file converted to CommonJS must see packages as `import` would.
+    // In a file converted to CommonJS, a package must have the same exports as with `import`.
     if (body.includes('__troupeImport'))
       prologue += ` var __troupeImport = (m) => m?.[Symbol.toStringTag] === 'Module' && !Object.isExtensible(m) ? m : __toESM(m, 1);`
     if (body.includes('__troupeMeta'))
@@ -243,8 +244,8 @@ function finish(
 }
 
 /**
- * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, returns true unless the
- * importing file is a native ES module or `specifier` names a package.
+ * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, returns false if `path` is
+ * `.mjs`, `.mts` or in a `"type": "module"` package, or if `specifier` names a package.
  */
 function unwrapsDefault(path: string, specifier: string): boolean {
   if (/\.m[jt]s$/.test(path)) return false

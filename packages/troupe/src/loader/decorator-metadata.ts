@@ -50,8 +50,8 @@ export async function withDecoratorMetadata(
     importsOf(transform(false).code).flatMap((each) => [...each.bindings.keys()]),
   )
 
-  // Guard the imports that only decorator metadata uses: they may be types, or uninitialized classes in an import
-  // cycle.
+  // Tolerate missing values for imports that only decorator metadata uses: they may be types, or uninitialized classes
+  // in an import cycle.
   const edits: Edit[] = []
   for (const { specifier, bindings, start, end } of importsOf(code)) {
     const kept = [...bindings].filter(([local]) => used.has(local))

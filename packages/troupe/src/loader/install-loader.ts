@@ -37,12 +37,12 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
   addHook((code, path) => sources.get(path, 'require')?.code ?? code, {
     extensions: ['.js', '.cjs', '.mjs', '.jsx', '.ts', '.cts', '.mts', '.tsx', '.json'],
     ignoreNodeModules: false,
-    // Call `sources.get` for JSON files too, so that the launcher watches them.
+    // This hook skips JSON files, but still calls `sources.get` so that the launcher watches them.
     matcher: (path) => (sources.get(path, 'require')?.format ?? 'json') !== 'json',
   })
   // With off-thread module hooks, `require` of an ES module bypasses the hooks for that module's imports. So import
-  // such modules now, which links them. Put an import that throws before each module, so that the module does not run
-  // yet.
+  // such modules now, which resolves their imports. Put an import that throws before each module, so that the module
+  // does not run yet.
   for (const url of sources.requiredModules) {
     const first = typeof version === 'string' ? writeStandIn(url, dirname(version)) : url
     const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(first)}`

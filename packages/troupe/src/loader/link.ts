@@ -79,8 +79,8 @@ export class Linker {
   }
 
   /**
-   * Checks whether an imported name is a value. A name that the target does not export must be a type, because the
-   * compiler rejects missing values.
+   * Checks whether an imported name is a value. A name that the imported module does not export must be a type, because
+   * the compiler rejects missing values.
    */
   #isValue(
     source: Source,

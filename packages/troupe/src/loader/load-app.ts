@@ -5,7 +5,6 @@ import { type App, checkApp } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
 import type { Version } from './sources.ts'
 
-/** Loads the app in `file`. Imports a `.js` or `.mjs` file directly, and compiles other files in memory. */
 export async function compileAndLoad(file: string): Promise<App> {
   if (/\.m?js$/.test(file) && existsSync(file)) return loadApp(undefined, file)
   const { compile } = await import('./compile.ts')

@@ -20,7 +20,7 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
   format: Source['format']
   isConverted?: true
   isInCycle?: true
-  /** The paths that the file imports or requires at top level. */
+  /** The paths that the file imports or requires at top level, excluding external packages. */
   readonly loads: Map<string, Kind>
   /** The URLs in the file's `import` and `export` statements. */
   readonly statements: string[]
@@ -197,7 +197,7 @@ function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: St
     const isRaw = type === 'text' || type === 'bytes'
     const loader = LOADERS[extname(path)] ?? (isRaw ? 'text' : undefined)
     if (loader === undefined && path.endsWith('.css')) {
-      // Stub CSS, which server-rendered components may import.
+      // Replace CSS with an empty object, because server-rendered components may import it.
       files.set(path, scanned('{}', 'json'))
       return { contents: '{}', loader: 'json' }
     }
@@ -219,8 +219,8 @@ function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: St
 }
 
 /**
- * Matches the leading dot of a computed import path. Replacing the dot stops esbuild from reading every file that the
- * path could name.
+ * Matches the leading dot of a computed import path, such as `'./' + name`. Replacing the dot stops esbuild from
+ * reading every file that could match.
  */
 const COMPUTED_PATH = /\b((?:import|require)\s*\(\s*)(["'`])\.(?!(?:(?!\$\{)[^"'`])*\2\s*[,)])/g
 

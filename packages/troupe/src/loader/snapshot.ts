@@ -15,7 +15,7 @@ export interface Source {
   readonly isConverted?: true | undefined
 }
 
-/** Compiled files by their path. The app's entry is the first. */
+/** Compiled files by their path. In a snapshot of the whole app, the entry is first. */
 export type Snapshot = Record<string, Source>
 
 /** Each file's inode, size and modification time when compiled, by path. */
@@ -33,7 +33,7 @@ export interface Addition {
 
 export type Kind = 'import' | 'require'
 
-/** What an ES module imports from a CommonJS or data file. Encoded in the query of that file's URL. */
+/** Describes an import of a CommonJS or data file. It is encoded in the imported URL's query. */
 export interface Interop {
   readonly names: readonly string[]
   /** Whether a file that sets `__esModule` yields its `default` property as the default export. */

@@ -184,9 +184,9 @@ export function pathOf(url: string | undefined): string {
 }
 
 /**
- * Compares two resolutions of a specifier: `found` from the compiler, and `url` from other module hooks. Returns false
- * if `url` is a different file, such as a second copy of Troupe. The other hooks run first, because monitoring agents
- * hook packages by name.
+ * Checks whether `url`, resolved by other module hooks, agrees with `found`, resolved by the compiler. Returns false if
+ * `url` is a different file, such as a second copy of Troupe. The other hooks run first, because monitoring agents hook
+ * packages by name.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)

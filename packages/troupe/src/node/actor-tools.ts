@@ -31,7 +31,7 @@ import type { RunningNode } from './running-node.ts'
 import { shownJson } from './shown-json.ts'
 
 export interface ActorMessage {
-  /** `TYPE/ID`, or the name of a top-level actor. */
+  /** `TYPE/ID`, or the name of a singleton or top-level actor. */
   readonly target: string
   /** The message as JSON, because a deeply nested object would overflow the stack during IPC. */
   readonly json: string
