@@ -27,7 +27,10 @@ export class Holding<H extends Holder = Holder> {
 export class Memory {
   readonly bytesMax: number
   evictions = 0
-  /** The part of `bytesMax` that is lent to waiting calls while they exceed their own memory budget. */
+  /**
+   * The bytes by which waiting calls exceed their own memory budget. They lower the limit, but not below a quarter of
+   * `bytesMax`.
+   */
   lent = 0
   readonly #lists: Readonly<Record<Kind, RecencyList>> = {
     Cache: new RecencyList(),
@@ -79,8 +82,8 @@ export class Memory {
   }
 
   /**
-   * Tries to evict the least recently used holding. If it is busy, marks it as the newest, so that the next search
-   * skips it.
+   * Tries to evict the least recently used holding. If it is busy, marks it as the newest, so that another is tried
+   * next.
    */
   #releaseOldest(list: RecencyList): boolean {
     const oldest = list.oldest as Holding
@@ -123,5 +126,4 @@ class RecencyList {
 
 /** This test is fast: V8 rejects one-byte strings without scanning them. */
 const BEYOND_LATIN_1 = /[\u0100-\uFFFF]/
-/** `#trim` gives up after this many holdings refuse eviction, to bound its cost. */
 const KEPT_MAX = 8

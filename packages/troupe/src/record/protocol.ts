@@ -22,8 +22,8 @@ export type Command =
       readonly sequences: readonly number[]
       readonly abandoned: readonly number[]
       /**
-       * Whether the calling node is stopping. If so, the entity sets `isInterrupted` on the listed calls that came from
-       * clients.
+       * Whether the calling node is stopping. If so, the entity sets `isInterrupted` on the client calls in
+       * `sequences`.
        */
       readonly isStopping?: boolean | undefined
       readonly replyTo: ActorRef<Reply>
@@ -89,9 +89,9 @@ export interface Call {
   readonly replyTo: ActorRef<Reply>
   /** The client's call id, when `key` is an idempotency key. */
   readonly attemptKey?: CallKey | undefined
-  /** Set if the app's `setup` caused the call, so a node that is not ready yet may run it. */
+  /** Set if the app's `setup` caused the call. A node may run such a call before it is ready. */
   readonly isSetup?: boolean | undefined
-  /** Whether this nested call's id derives from a call id that an end user chose. */
+  /** Whether an end user made one of the calls that enclose this nested call. */
   readonly isForUser?: boolean | undefined
   /**
    * Set if a client's call passed through a stopping node or entity, so the client might retry the call through another
@@ -119,7 +119,10 @@ export interface CallKey {
   readonly id: string
   /** The time until which the call can be retried. */
   readonly until: number
-  /** A hash of the method and arguments of a call with an idempotency key. Its nested calls inherit the hash. */
+  /**
+   * A hash of the method and arguments of a call with an idempotency key. Its nested calls inherit the hash, unless
+   * they have their own key.
+   */
   readonly fingerprint?: string | undefined
   /** The entity whose reminder, send or task can retry the call. The receipt stays until that work finishes. */
   readonly holder?: string | undefined
@@ -143,7 +146,6 @@ export function isFromClient(call: Call): boolean {
   return call.key !== undefined && (call.attemptKey !== undefined || kindOf(call) === 'Client')
 }
 
-/** Checks whether an end user made this call, directly or through enclosing calls. */
 export function isForUser(call: Call): boolean {
   return call.user !== undefined || call.isForUser === true
 }
@@ -182,8 +184,8 @@ export type Reply =
   | (Outcome & {
       readonly isVolatile?: true
       /**
-       * Set on the reply to a nested call that left its entity unchanged, but may have changed another entity or read
-       * an end user's `callId`.
+       * Set if a nested call left its own entity unchanged, but may have changed another entity, or read `callId` while
+       * running for an end user.
        */
       readonly hasNestedChange?: true
       /** How many sends of the batch were applied. Default: 1 for a result, 0 for a failure. */
@@ -226,7 +228,7 @@ export interface Request {
   readonly timeoutMs: number
   /** The waiting client; undefined if the call must never be shed under overload. */
   readonly origin?: Origin | undefined
-  /** How much of `timeoutMs` the client will not wait for, such as time already spent in transit. */
+  /** The client stops waiting this long before `timeoutMs` ends, for example because of time spent in transit. */
   readonly lostMs?: number | undefined
   /** The end user: `text` is its encoding, and `scope` a hash of its id. */
   readonly user?: { readonly text: string; readonly scope: string } | undefined

@@ -31,13 +31,13 @@ export interface EntityRecord {
   readonly outbox?: readonly StoredSend[] | undefined
   readonly sessions?: readonly StoredSession[] | undefined
   /**
-   * The latest deadline among the dropped caller sessions. A retry with no known reply is refused unless its deadline
-   * is later than this.
+   * The latest deadline of any dropped `sessions` entry. A retry is refused if its reply is unknown and its deadline is
+   * not later than this.
    */
   readonly forgotten?: number | undefined
   /**
-   * The client sessions, which releases up to 0.3.0 cannot read. If set, `clients.forgotten` holds the true value of
-   * `forgotten`. The record's own `forgotten` is raised, so that those releases refuse retries of these clients' calls.
+   * The client sessions, which releases up to 0.3.0 cannot read. To make those releases refuse these clients' retries,
+   * the record's `forgotten` is raised. Its original value is kept in `clients.forgotten`.
    */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
@@ -61,7 +61,9 @@ export interface DataSummary {
   readonly erasing?: string | undefined
 }
 
-/** A stream's bounds. Entries after `trimmed` are visible; those after `erased` are still stored. */
+/**
+ * A stream's bounds, as entry numbers. Entries after `trimmed` are visible; entries after `erased` are still stored.
+ */
 type StreamSummary = readonly [name: string, erased: number, trimmed: number, last: number]
 
 export interface Retried {
@@ -106,7 +108,7 @@ export interface Suspect {
   readonly callId: string
   readonly crashes: number
   readonly notBefore: number
-  /** When the crash guard last blamed this work. Prevents counting one report twice. */
+  /** The time of the crash guard's latest report about this work. Prevents counting one report twice. */
   readonly blamedAt?: number | undefined
   /** Set if the latest attempt failed without crashing its node. */
   readonly hasSurvived?: true | undefined
@@ -123,9 +125,12 @@ export interface ReminderSummary {
 export interface TaskSummary {
   /** When a run last committed, by task name. */
   readonly committedAt?: Readonly<Record<string, number>> | undefined
-  /** Until this time, some task run counts as failing. This lets a write set `FAILING_TAG` without reading the runs. */
+  /** No task run counts as failing after this time. This lets a write set `FAILING_TAG` without reading the runs. */
   readonly failingUntil?: number | undefined
-  /** When the node that runs the tasks last wrote this record. */
+  /**
+   * When this record was last written. A new owner keeps the old value until it has handled the attempts that were left
+   * running.
+   */
   readonly aliveAt: number
   readonly names: Readonly<Record<string, ReminderSummary>>
 }

@@ -120,8 +120,8 @@ function nextParts(
 }
 
 /**
- * Splits the changed children in `run` into parts. Estimates their size from the old part `before`, so that nothing is
- * serialized twice.
+ * Splits the changed children in `run` into parts. Estimates their size from `before`, the part they replace, to avoid
+ * serializing them twice.
  */
 function divided(run: readonly unknown[], isArray: boolean, before: Part): Part[] {
   if (before.text.length < 2 * PART_LENGTH) return [flat(run, isArray)]
@@ -208,5 +208,5 @@ const PART_LENGTH = 4_096
 /** The minimum average part length, about equal to a part's memory overhead. */
 const PART_LENGTH_MIN = 128
 const ENTRY_LENGTH_MIN = 128
-/** From this number of keys, V8 parses an object into a hash table. */
+/** V8 parses an object with at least this many keys into a hash table. */
 const DICTIONARY_KEYS = 128

@@ -23,7 +23,10 @@ export interface NewSend extends Target, Omit<Send, 'callId'> {}
 /** Sends to one target that travel together. Report the outcome to `Outbox.finished`. */
 export interface Batch extends Target {
   readonly sends: readonly [Send, ...Send[]]
-  /** Whether the sending entity's previous owner may already have attempted the batch. */
+  /**
+   * Whether the first send was loaded from the store and has not failed since. The sending entity's previous owner may
+   * already have attempted it.
+   */
   readonly isInherited: boolean
   /**
    * Whether the app's `setup` may be waiting for these or later sends. Can become true while the batch is in flight.
@@ -94,7 +97,6 @@ export class Outbox {
     return this.#characters - characters + 300 * (this.count - count)
   }
 
-  /** True if a send has failed, or might have because the stored rows are unread. */
   get mayHaveFailed(): boolean {
     if (this.#unread !== undefined) return true
     for (const { parcels } of this.#queues.values()) if (parcels[0]?.retry.failures) return true
@@ -378,8 +380,8 @@ interface Queue extends Target {
   series: string | undefined
   lastNumber: number
   /**
-   * The limit on sends in the next batch. Lowered when the target applies only part of a batch, for example because it
-   * is slow or runs release 0.2.0.
+   * The limit on sends in the next batch. It is finite if the target did not apply the whole previous batch, for
+   * example because it is slow or runs release 0.2.0.
    */
   sendsMax: number
   /** Whether the app's `setup` added sends. Not stored. */
@@ -446,7 +448,6 @@ function checkBacklog(count: number, characters: number, entity: string): void {
   )
 }
 
-/** With more than this many sends, the outbox is stored as rows, if rows are available. */
 export const INLINE_SENDS_MAX = 64
 const INLINE_CHARACTERS_MAX = 64 * 1024
 export const SEND_ROWS: KeyRange = rowsOf('s')

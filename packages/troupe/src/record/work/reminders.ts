@@ -36,7 +36,7 @@ export class Reminders {
   #dirty: Set<string> | undefined
   #stale: string[] = []
   #erasesRows = false
-  /** The first `order` assigned since the entity was loaded. */
+  /** Stored index entries with at least this `order` were created since the entity was loaded. */
   readonly #ownOrder: number = 0
   #nextOrder = 0
   #writes = 0
@@ -86,7 +86,6 @@ export class Reminders {
     return entries.map(({ reminder }) => reminder)
   }
 
-  /** Checks that `reminder` was not replaced or canceled. */
   has(reminder: Reminder): boolean {
     return this.#entries.get(reminderId(reminder))?.reminder === reminder
   }
@@ -150,7 +149,6 @@ export class Reminders {
     return (this.#entries.get(reminderId(reminder))?.write ?? 0) <= this.#durableWrites
   }
 
-  /** Schedules a reminder; undefined cancels it. */
   set(id: string, reminder: Reminder | undefined): void {
     const old = this.#entries.get(id)
     if (old !== undefined) {
@@ -303,7 +301,10 @@ export interface Page extends KeyRange {
   readonly limit: number
 }
 
-/** Selects queues: `Firsts` has first attempts, `Fresh` adds repeats, `All` adds retries. */
+/**
+ * Selects queues. `Firsts` is first attempts, `Fresh` also includes later occurrences of repeating reminders, and `All`
+ * also includes retries.
+ */
 export type Kinds = keyof typeof LAST_QUEUE
 
 const LAST_QUEUE = { Firsts: 0, Fresh: 1, All: 2 } as const
