@@ -8,7 +8,6 @@ export async function listen(server: Server, host: string, port: number): Promis
     await once(server.listen(port, host), 'listening')
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
-    // Fall back to IPv4, so that `::` works without IPv6.
     if (host === '::' && (code === 'EAFNOSUPPORT' || code === 'EADDRNOTAVAIL'))
       return listen(server, '0.0.0.0', port)
     const problem =

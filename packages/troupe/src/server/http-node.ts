@@ -23,7 +23,10 @@ export interface HttpOptions extends Pick<NodeOptions, 'allocation'> {
   readonly host: string
   readonly port: number
   readonly access: Access
-  /** How long requests are still served after a shutdown has begun, unless SIGINT or a failure caused it. */
+  /**
+   * How long requests are still served after a shutdown has begun, unless SIGINT or a failure caused it. Also limits
+   * the wait for running tasks after SIGTERM.
+   */
   readonly drainMs: number
   /** How long an idle connection stays open. */
   readonly keepAliveMs?: number

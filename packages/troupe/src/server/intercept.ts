@@ -8,7 +8,6 @@ interface Emitter {
   readonly emit: (event: string, ...args: unknown[]) => boolean
 }
 
-/** Passes `name` events to `handle` first. The server's listeners get an event only if `handle` returns false. */
 export function intercept<Args extends unknown[]>(
   server: Server,
   name: 'request' | 'upgrade',

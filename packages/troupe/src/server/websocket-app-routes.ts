@@ -72,7 +72,7 @@ export class AppSockets {
     const results = this.server.rawListeners('upgrade').map(async (listener) => {
       await listener.call(this.server, request, socket, head)
     })
-    // A new `error` listener suggests that an app handler has taken the socket and will respond later.
+    // If an app handler has added an `error` listener, it has probably taken the socket and will respond later.
     const isClaimed = socket.listenerCount('error') > errorListeners
     Promise.all(results).then(
       () => isClaimed || this.#node.timers.after(UNCLAIMED_MS, ignored),

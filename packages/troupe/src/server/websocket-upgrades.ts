@@ -18,7 +18,7 @@ export interface SocketRoute {
   close(): void
 }
 
-/** Serves `route` until the system terminates. Returns false if the server already has this path. */
+/** Serves `route` until the system shuts down. Returns false if the server already serves this path. */
 export function addSocketRoute(system: ActorSystem, server: Server, route: SocketRoute): boolean {
   const routes = routesOf.get(server) ?? routesOn(server)
   if (routes.open.has(route.path)) return false
@@ -50,8 +50,8 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
 }
 
 /**
- * Marks `server` as created by the node. Upgrades outside Troupe's paths go to `app` if `app.wants` them, and are
- * otherwise served as plain requests.
+ * Marks `server` as created by the node. Upgrades outside Troupe's paths go to `app` if `app.wants` them, except for
+ * `h2c`. The rest are served as plain requests.
  */
 export function markOwnServer(server: Server, app: OtherUpgrades): void {
   ownServers.set(server, app)
@@ -65,8 +65,8 @@ export function checkServer(server: Server, name: string): void {
 }
 
 /**
- * Applies the `exclusive` option. Ignores anything else in `options`, because existing programs pass the options of
- * `serveGateway`, or a `forEach` index.
+ * Applies the `exclusive` option. Ignores anything else, because existing programs pass `serveGateway`'s options or a
+ * `forEach` index as `options`.
  */
 export function applyUpgradeOptions(server: Server, options: UpgradeOptions | undefined): void {
   const exclusive = options?.exclusive ?? false
@@ -105,7 +105,7 @@ function routesOn(server: Server): Routes {
     const upgrade = upgrades.get(pathOf(request))
     const app = ownServers.get(server)
     if (upgrade !== undefined) upgrade(request, socket, head)
-    // On a server that the app created, `claim` has already handled other paths.
+    // The app created this server, so `claim` has already handled this request.
     else if (app === undefined) return
     else if (isForApp(request)) app.upgrade(request, socket, head)
     else serveWithoutUpgrade(server, request, socket, head)
@@ -141,7 +141,7 @@ function routesOn(server: Server): Routes {
  * suppresses the 400 response that a `ws` server sends for the missing key.
  */
 function hideHandshake(request: IncomingMessage, socket: Duplex): void {
-  // A truly invalid key must still get its 400.
+  // If the client sent an invalid key, change nothing, so that it gets the 400.
   if (!/^[+/\dA-Za-z]{22}==$/.test(request.headers[KEY] ?? '')) return
   delete request.headers[KEY]
   const end = socket.end.bind(socket) as (...args: unknown[]) => Duplex

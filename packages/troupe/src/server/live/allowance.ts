@@ -10,7 +10,6 @@ export class Allowance {
     this.#fullAt = now
   }
 
-  /** Takes tokens. Returns false if the bucket is in debt. */
   spend(cost: number, now: number): boolean {
     this.#fullAt = Math.max(this.#fullAt, now) + (cost * 1_000) / this.#rate
     return this.#fullAt - now <= BURST_MS

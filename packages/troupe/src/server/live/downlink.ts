@@ -4,7 +4,7 @@ export interface Outlet {
   now(): number
   write(frame: string): void
   isFull(): boolean
-  /** Adds to the bytes held by waiting events; negative values release them. */
+  /** Reports a change in the total length of the events that wait to be sent. */
   hold(bytes: number): void
 }
 
@@ -17,15 +17,16 @@ interface Waiting {
 /**
  * Schedules the frames for one client.
  *
- * Replies are sent immediately. Subscription events wait while about a second's worth of traffic is unacknowledged.
- * Kernel and proxy buffers thus stay short, so that watches can skip stale results and replies can overtake events.
- * Large frames are split, so that a slow link does not look dead.
+ * Replies are sent immediately. Subscription events wait while the socket is backed up, or about a second's worth of
+ * traffic is unacknowledged. This keeps kernel and proxy buffers short, so that watches can skip stale results and
+ * replies can overtake events. If the client supports it, large frames are split, so that a slow link does not look
+ * dead.
  */
 export class Downlink {
   /** Whether the client acknowledges frames and reassembles split ones. Clients up to release 0.3.0 do not. */
   isConfirmed = false
   readonly #outlet: Outlet
-  /** The waiting events, by subscription ref. They are sent round-robin, one part per turn. */
+  /** The events that are next to be sent, by subscription ref. They are sent round-robin, one part per turn. */
   readonly #ready = new Map<number, Waiting>()
   /**
    * The waiting multipart events, oldest first. Only the oldest is also in `#ready`, so that large events do not slow

@@ -15,7 +15,7 @@ import { type Audience, refusalOf } from './refusals.ts'
 import type { Sessions } from './sessions.ts'
 
 export interface Channel {
-  /** Whether the client retries after OVERLOADED. */
+  /** Whether the node may refuse this client's calls with OVERLOADED, because the client retries them. */
   readonly isRefusable: boolean
   readonly downlink: Downlink
 }
@@ -205,7 +205,8 @@ export class Requests {
     const characters = args.length > 1_024 ? args.length : 0
     const sessions = this.#sessions
     if (characters > 0 && this.#user !== undefined) {
-      // Refuse the watch once the user has used half of the character limit for arguments, to leave room for calls.
+      // Refuse the watch if the user's calls and watches already take over half of the per-user character limit. This
+      // leaves room for calls.
       const isOver =
         sessions.use(this.#user.id, {}).characters > (USER_FACTOR / 2) * this.limits.characters
       if (isOver || !sessions.hasRoom)
@@ -263,7 +264,7 @@ export class Requests {
   #callerOf({ as }: { readonly as?: string | undefined }): User | undefined {
     if (as === undefined) return this.#user
     if (this.#user !== undefined) throw new TroupeError('FORBIDDEN', 'a user cannot pass as')
-    // Map null to an invalid user, so that the request is rejected rather than run as the service.
+    // If `as` decodes to null, return an invalid user, so that the request is rejected rather than run as the service.
     return (decode(as) ?? {}) as User
   }
 

@@ -39,7 +39,7 @@ export class Session implements Channel, Member {
   #user: string | undefined
   /** The `check` frames that wait for `identify`, oldest first. */
   readonly #checks = new Set<{ readonly until: number }>()
-  /** The ref of the `check` frame whose token identifies the current caller. */
+  /** The ref of the latest `check` frame whose token was adopted for later requests, or -1. */
   #adoptedRef = -1
   #userId: string | undefined
   #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
@@ -130,8 +130,8 @@ export class Session implements Channel, Member {
     else if (head.t === 'check') void this.#check(head, this.#requests)
     else {
       this.#requests.receive(head, value)
-      // Under overload, pause reading from the socket instead of refusing requests. Older clients give up on a refused
-      // call, and all clients end a refused subscription.
+      // Under overload, only calls from clients that retry are refused. For other requests, pause reading from the
+      // socket instead, because older clients give up on a refused call, and all clients end a refused subscription.
       const isCall = head.t === 'call' || head.t === 'page'
       if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
       this.#slowedUntil = this.#now + SLOWED_MS
@@ -254,8 +254,8 @@ export class Session implements Channel, Member {
     const { ref, token, isNewer } = head
     const check = { until: this.#now + TOKEN_MS }
     this.#checks.add(check)
-    // If `authenticate` throws for a token older than the connection's token, keep the session open, because the older
-    // token may simply have expired.
+    // If the token is older than the connection's token, an error from `authenticate` does not close the session,
+    // because the token may simply have expired.
     const encoded = await this.#identify(token, isNewer)
     this.#checks.delete(check)
     const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined
@@ -352,7 +352,7 @@ const TOKEN_MS = 15_000
 const RENEW_MS = 300_000
 const PING_MS = 20_000
 const SILENCE_MS = 45_000
-/** How long reading from a socket pauses under overload; well below the client's 15 s silence timeout. */
+/** The longest that one request pauses reading under overload; well below the client's 15 s silence timeout. */
 const SLOWED_MS = 4_000
 const STALL_MS = 60_000
 /** Subscription events wait while this many bytes are unsent. */

@@ -121,7 +121,6 @@ export class Sessions {
     return this.#bufferedBytes
   }
 
-  /** Charges a user's rate limit, across connections. Returns false if the limit is exceeded. */
   spend(user: string, cost: number, now: number): boolean {
     const allowance = this.#allowances.get(user) ?? new Allowance(USER_RATE, now)
     this.#allowances.set(user, allowance)
@@ -141,7 +140,6 @@ export class Sessions {
     return this.#callCharacters < this.#bytesMax
   }
 
-  /** Adds to the buffered byte count. Above the limit, aborts the connections that buffer the most. */
   buffered(bytes: number): void {
     this.#bufferedBytes += bytes
     if (bytes <= 0 || this.#bufferedBytes <= this.#bytesMax) return
@@ -170,7 +168,7 @@ export function userEntrance(node: RunningNode): Entrance {
     audience: 'User',
     async identify(token) {
       const user: unknown = token ? await Sessions.of(node).authenticate(token) : undefined
-      // Box the result, so that `true` is validated as a user rather than admitted as a service.
+      // Wrap the result in an object. If `authenticate` returns `true`, the client must not be admitted as a service.
       return user === undefined || user === null || user === false
         ? undefined
         : (Object(user) as User)

@@ -40,7 +40,6 @@ export function acceptSockets(node: RunningNode, server: Server, access: Access)
   acceptServices(node, server, access)
 }
 
-/** Accepts service WebSockets. Returns false if the server already accepts them. */
 export function acceptServices(node: RunningNode, server: Server, access: Access): boolean {
   const entrance: Entrance = {
     audience: access === 'local' ? 'Local' : 'Service',
@@ -114,7 +113,8 @@ function sessionOn(
     },
     entrance,
   )
-  // Abort a frame that arrives in many tiny chunks, because `ws` buffers each chunk with hundreds of bytes of overhead.
+  // Abort the connection if a frame arrives in many tiny chunks, because `ws` buffers each chunk with hundreds of bytes
+  // of overhead.
   let spareChunks = SPARE_CHUNKS
   const completed = (): void => void (spareChunks = SPARE_CHUNKS)
   socket.on('message', completed).on('ping', completed).on('pong', completed)
