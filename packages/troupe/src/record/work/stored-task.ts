@@ -5,13 +5,16 @@ import type { Reminder } from '../record.ts'
 import { afterFailure, BLAMED_CRASHES, crashPauseMs, PAUSE_MS_MAX } from './attempts.ts'
 
 /**
- * A stored task run. `callId` is the `taskId`, and `at` the time of `self.start`. `failures` counts all failed
- * attempts; `since` is when the run began to wait or fail.
+ * A stored task run. `callId` is the `taskId`, and `at` is the time of `self.start`. `failures` counts all failed
+ * attempts. `since` is when the last attempt ended or, if the run keeps failing, when the failures began.
  */
 export interface StoredTask extends Reminder {
   /** The latest attempt's number, stored before the attempt runs. */
   readonly attempt?: number | undefined
-  /** The number of failures of `run`, which count toward the task's `attempts` limit. */
+  /**
+   * The failures of `run`, including crashes that the crash guard blamed on it. They count toward the task's `attempts`
+   * limit.
+   */
   readonly spent?: number | undefined
   /** The latest failure of `run`, passed to the `failed` handler. */
   readonly error?: Failure | undefined
@@ -21,16 +24,16 @@ export interface StoredTask extends Reminder {
   readonly startedAt?: number | undefined
   /** The incarnation of the node that made the latest attempt. */
   readonly node?: string | undefined
-  /** The crash count that determines the delay before the next attempt. A long attempt lowers it. */
+  /** The crash count that sets the delay before the next attempt. It is capped once an attempt lasts `BRIEF_MS`. */
   readonly crashes?: number | undefined
-  /** The number of consecutive crashes, which a long attempt resets. Read it with `streakOf`. */
+  /** The number of consecutive crashes. A crash after `HEALTHY_MS` resets it to 0. Read it with `streakOf`. */
   readonly streak?: number | undefined
   /**
    * A weighted count of the crashes in `streak`. A crash counts 0.25 if the task committed at least `OPENING_MS` after
    * the attempt started, and 1 otherwise.
    */
   readonly suspicion?: number | undefined
-  /** When the crash guard last blamed this run. Prevents counting one report twice. */
+  /** The time of the crash guard's latest report about this run. Prevents counting one report twice. */
   readonly blamedAt?: number | undefined
 }
 
@@ -90,9 +93,9 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
  * Records that the run's node crashed, without using up an attempt. The node was last alive at `aliveAt`. Repeated
  * crashes postpone the run, but the delay is shorter after a long attempt. Jitter separates runs that crashed together.
  *
- * For long attempts, the time between starts grows only quadratically with the number of crashes, because the cause is
- * unknown: the run may slowly exhaust memory, or its nodes may fail for other reasons. A crash counts less if the
- * attempt made commits, because commits usually mean progress.
+ * If attempts are long, the time between their starts grows only quadratically with the number of crashes, because the
+ * cause is unknown. The run may slowly exhaust memory, or its nodes may fail for other reasons. A crash counts less if
+ * the attempt made commits, because commits usually mean progress.
  */
 export function crashed(
   task: StoredTask,
@@ -126,7 +129,7 @@ export function streakOf({ crashes, streak }: StoredTask): number {
   return crashes === undefined ? 0 : (streak ?? crashes)
 }
 
-/** Checks for at least `FAILING_STREAK` consecutive crashes. With fewer, the run is probably not their cause. */
+/** Checks whether the run may be causing the crashes. With fewer than `FAILING_STREAK` in a row, it probably is not. */
 export function keepsCrashing(task: StoredTask): boolean {
   return streakOf(task) >= FAILING_STREAK
 }
@@ -186,7 +189,6 @@ function bounded(failure: Failure): Failure {
   return { ...failure, message, details: brief }
 }
 
-/** The `dueAt` of a running task. */
 export const RUNNING: number = Number.MAX_SAFE_INTEGER
 const REVISIT_MS = 3_600_000
 const RECOVERED_MS = 60_000

@@ -31,7 +31,6 @@ export class Tasks {
       this.lane(name).committedAt = at
   }
 
-  /** The number of runs; an upper bound while rows are unread. */
   get count(): number {
     return [...this.lanes.values()].reduce((sum, { runs }) => sum + runs.count, 0)
   }
@@ -153,7 +152,7 @@ export class Lane {
     this.isInherited = this.runs.pageOf(RUNNING_QUEUE) !== undefined
   }
 
-  /** When the next run is due; 0 until `takeInherited` has handled the attempts left by a previous owner. */
+  /** When the next run is due. It is 0 while `isInherited`, and Infinity while waiting for a task slot. */
   get dueAt(): number {
     if (this.isInherited) return 0
     const { dueAt } = this.runs
@@ -165,7 +164,10 @@ export class Lane {
     return this.isInherited ? this.runs.pageOf(RUNNING_QUEUE) : this.runs.pageFor(now, 'All')
   }
 
-  /** Returns the attempts that the entity's previous owner left running. The caller must store each one's outcome. */
+  /**
+   * Returns the attempts that were stored as running when the entity was loaded. The caller must store each one's
+   * outcome.
+   */
   takeInherited(): StoredTask[] {
     this.isInherited = false
     return this.runs.all().filter((task) => queueOf(task) === RUNNING_QUEUE)

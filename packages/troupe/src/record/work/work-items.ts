@@ -18,7 +18,10 @@ export function workIdOf(callId: string): string {
   return `w${createHash('sha256').update(callId).digest('hex').slice(0, 15)}`
 }
 
-/** Checks whether an item has failed attempts. A task stops counting as failing once its retry has run long enough. */
+/**
+ * Checks whether an item has failed attempts. A task no longer counts once its current attempt has run for
+ * `recoveryMs`.
+ */
 export function isFailing({ attempts, status, dueAt, lastError }: WorkItem, now: number): boolean {
   return attempts > 0 && !(status === 'running' && now - dueAt >= recoveryMs(lastError === CRASHED))
 }
@@ -32,7 +35,7 @@ export class WorkItems {
   readonly #turns = new Map<string, number>()
   readonly #sendAt: number
 
-  /** `sendAt` is the due time to report for sends that were never attempted, since they have no stored due time. */
+  /** `sendAt` is the due time to report if the first send to a target has no stored due time. */
   constructor(entity: Target, record: EntityRecord, sendAt: number) {
     this.#entity = entity
     this.#record = record

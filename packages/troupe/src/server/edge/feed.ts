@@ -21,8 +21,8 @@ export class Feed {
   }
 
   next(value: Crdt, epoch: string): Pick<Delta, 'isReset' | 'state' | 'end'> {
-    // Omit the digest of a derived set. Each node numbers the set's elements independently, so equal digests would not
-    // imply equal contents.
+    // Omit the digest of a set derived from other keys. Each node numbers its elements independently, so equal digests
+    // would not imply equal contents.
     const digest = this.#isDerived ? '' : formatDigest(value.digest)
     const since = this.#resumeAt(value, epoch, digest)
     writer.reset()

@@ -97,8 +97,8 @@ export class Hub {
     if (reply.type === 'ModifyFailure') throw reply.cause
     if (reply.type !== 'UpdateSuccess')
       throw new Unavailable(`too few nodes stored a write (${reply.type})`)
-    // A client's counts may already be on this node but missing on other nodes. If other writes in the batch changed
-    // the counter, only their delta was replicated, so replicate the whole value with an empty update.
+    // A write that changed nothing here may still be missing on other nodes. If other writes in the batch changed the
+    // counter, only their delta was replicated. An empty update then replicates the whole value.
     if (changed > 0 && changed < writes.length) await this.#store(key, [])
   }
 }

@@ -294,5 +294,4 @@ const HANDSHAKE_MS = 10_000
 const SILENCE_MS = 150_000
 const COALESCE_MS = 20
 const WINDOW_BYTES = 65_536
-/** A queued frame's approximate memory overhead. */
 const FRAME_OVERHEAD_BYTES = 256

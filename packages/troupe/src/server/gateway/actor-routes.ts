@@ -100,8 +100,8 @@ export async function keyReport(
       `no node has the key "${shortened(name)}"; the keys are: ${keys}`,
     )
   }
-  // `digest` does not reflect in-place mutations, and a node that joined after a mutation does not report
-  // `changedInPlace`. So also compare `content`, a hash of the current values.
+  // Also compare `content`, a hash of the current values. `digest` does not reflect in-place mutations, and a node that
+  // joined after a mutation does not report `changedInPlace`.
   const contents = new Set(replicas.flatMap((each) => each?.content ?? []))
   return {
     agree:

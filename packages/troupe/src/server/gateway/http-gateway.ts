@@ -78,8 +78,8 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   }
   const isAuthorized = (c: Context): boolean =>
     access === 'local' || hasToken(c.req.header('authorization'), access.token)
-  // The dashboard's files hold no data, so they are served without a token. `index.html` then gets status 401, and the
-  // page prompts for the token.
+  // The dashboard's files hold no data, so they need no token. Without a valid token, `index.html` is served with
+  // status 401, and prompts for one.
   routes.get('*', async (c, next) => {
     // A relative redirect keeps a proxy's path prefix.
     if (c.req.path === '/_troupe') return c.redirect('_troupe/')

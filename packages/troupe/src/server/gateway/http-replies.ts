@@ -20,7 +20,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   isReady(): boolean
   isCutOff?(): boolean
   missingRoles?(): readonly string[]
-  /** Explains why the node is not ready, if the deploy order may be the cause. */
+  /** Explains why the node is not ready, if it may be waiting for a deploy to nodes with another role. */
   deployProblem?(): string | undefined
   now(): number
   metrics(): Promise<string>
@@ -38,7 +38,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   send?(message: ActorMessage, node: string | undefined): Promise<string>
   /** The call timeline. Only the launcher has one. */
   readonly timeline?: Timeline
-  /** Updates the call timeline with the actor messages and the store writes that the nodes have recorded. */
+  /** Updates the call timeline with the actor messages and replicated data writes that the nodes have recorded. */
   readonly collectMessages?: () => Promise<unknown>
   logError(fields: object, phrase: string): void
 }
@@ -49,9 +49,12 @@ export interface HttpReply {
   readonly body: string
 }
 
-/** Returns JSON reply headers. `Troupe-Time` also lets clients distinguish gateway errors from a proxy's. */
+/**
+ * Returns JSON reply headers. `Troupe-Time` reports the server's clock, and lets clients distinguish gateway errors
+ * from a proxy's.
+ */
 export function timedHeaders(backend: Backend): Record<string, string> {
-  // Repeat the values of `JSON_HEADERS`, because an object spread with extra fields is slow in Node.js 20.
+  // This duplicates `JSON_HEADERS`, because an object spread with extra fields is slow in Node.js 20.
   return {
     'content-type': 'application/json',
     'cache-control': 'no-store',
@@ -137,7 +140,7 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   CALL_TIMED_OUT: 504,
   METHOD_TIMED_OUT: 504,
 }
-/** The `Retry-After` value, in seconds. */
+/** In seconds. */
 export const RETRY_AFTER = '1'
 export const CHALLENGE: Readonly<Record<string, string>> = { 'www-authenticate': 'Bearer' }
 export const JSON_HEADERS: Readonly<Record<string, string>> = {
