@@ -41,18 +41,17 @@ export interface Backend {
   timeoutHint(): string | undefined
   run<T>(promise: Promise<T>): Promise<T>
   partition(groups: readonly (readonly string[])[]): void
-  /** Replaces the delays of all links. A link gets the larger delay of its two nodes. */
+  /** Replaces all network delays. The link between two nodes gets the larger of their delays. */
   delay(msByNode: ReadonlyMap<string, number>): void
   heal(): void
   stop(): Promise<void>
 }
 
-/** The app and dependencies that a node runs. */
 export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
   readonly app: App
   /**
-   * Whether the settings of this or an earlier release assign roles. If so, a node without configured roles gets no
-   * roles, instead of all the app's roles.
+   * Whether this or an earlier release sets `cluster.roles`. If so, a node without configured roles gets none, instead
+   * of all the app's roles.
    */
   readonly followsRoles?: boolean
 }

@@ -41,7 +41,6 @@ export class BlindSpots {
   }
 }
 
-/** Returns the dependency's name: `db` for `db.select().from`. */
 export function depOf(path: string): string {
   return path.replace(/[.(].*/s, '')
 }

@@ -27,8 +27,8 @@ export class FolderSource implements Source {
   }
 
   /**
-   * Emits a consistent snapshot. Durable keys are in separate files, so their last changes are read while entity
-   * commits are blocked by the gate file's lock.
+   * Emits a consistent snapshot. Durable keys are stored outside the state file. To keep them consistent with the
+   * entities, it reads their last changes under the gate lock, which blocks entity commits.
    */
   async read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void> {
     const path = join(this.place, STATE_FILE)
@@ -50,7 +50,7 @@ export class FolderSource implements Source {
       }
     }
     await emitAll(settings)
-    // Read the durable keys twice, so that few changes remain to be read while commits are blocked.
+    // Read the durable keys, then the changes made meanwhile, so that little remains to be read under the gate lock.
     for (let round = 0; round < 2; round++) await emitAll(this.#newKeys())
     if (hasState) {
       const gate = (this.#gate = openGate(this.place))
@@ -163,7 +163,7 @@ class KeyReader {
     }
   }
 
-  /** Reads a small batch, so that the read usually ends before the node's next commit. */
+  /** Reads a small batch, because a commit by the node during the read forces a retry. */
   #step(main: LmdbTree): { found: [key: Buffer, value: Buffer][]; isAtEnd: boolean } {
     const found: [Buffer, Buffer][] = []
     const cursor = this.pages.cursor(main, this.#last)

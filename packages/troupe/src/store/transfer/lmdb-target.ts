@@ -120,8 +120,8 @@ export class FolderTarget implements Target {
       const identity = meta.get('format')?.identity as string
       meta.putSync('format', { version: BASE_VERSION, identity })
       if (!this.#hasIndexes) return
-      // Write `extended-format`, and record that this commit maintained the indexes. Without both, the first node's
-      // format upgrade would invalidate the imported indexes.
+      // Mark the format as upgraded, and record that this commit maintained the indexes. Otherwise the first node to
+      // start would upgrade the format and invalidate the imported indexes.
       meta.putSync('extended-format', { version: VERSION })
       openTables(root).marks.putSync('commit', root.getWriteTxnId())
     })
@@ -255,7 +255,7 @@ function put<V>(table: Database<V, string>, id: string, value: V): void {
   if (isAppended !== true) table.putSync(id, value)
 }
 
-/** Estimates the memory needed to commit an item. Each out-of-order key touches several pages. */
+/** Estimates the memory needed to commit an item. A key inserted out of order changes several pages. */
 function weightOf(item: Item, previous: Item | undefined): number {
   let places = 0
   if (item.kind === 'entity') {

@@ -34,7 +34,7 @@ export class PostgresTarget implements Target {
   readonly #tags = new CopyRows('entity_tags', ['tag_hash', 'id'])
   readonly #entries = new CopyRows('entity_index_entries', ['name', 'place', 'id'])
   readonly #hashes = new Map<string, Buffer>()
-  /** SQL that recreates the indexes after the import, which is faster than maintaining them. */
+  /** SQL that recreates the dropped indexes. Rebuilding them is faster than updating them during the import. */
   #createIndexes = ''
   #notText = NOT_TEXT
   /** The batch that the server is storing while the next is built. */
@@ -85,7 +85,6 @@ export class PostgresTarget implements Target {
     } finally {
       await records.close()
     }
-    // The first transaction marks the import as unfinished; the second stores the data.
     await this.#lock()
     await session.query(PUT_RECORD, [APP, UNFINISHED_IMPORT])
     await session.commit()
@@ -159,7 +158,7 @@ export class PostgresTarget implements Target {
     const [app] = tables.has('coordination')
       ? await session.query<{ value: string }>(READ_RECORD, [APP])
       : []
-    // Skip the table reads, which a running import would block.
+    // Skip checking the data tables, because a running import would block the reads.
     if (app?.value === UNFINISHED_IMPORT && !isLocked) return
     let refusal = refusalOfOwner(app?.value)
     for (const table of app === undefined ? [...DATA_TABLES, 'coordination'] : DATA_TABLES) {

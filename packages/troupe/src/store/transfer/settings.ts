@@ -1,8 +1,9 @@
-/** Selects the coordination records to export, and builds the roster for an import. */
 import { APP, ROSTER, UNFINISHED_IMPORT } from '../coordination/records.ts'
 import type { Item } from './items.ts'
 
-/** The exported coordination records: the app's name, and the list of calls that crashed a node. */
+/**
+ * The exported coordination records: the app's name, and the calls, reminders and tasks that blocked or crashed a node.
+ */
 export const SETTINGS: readonly string[] = [APP, 'culprits']
 /** The coordination records that an export reads and an import writes. */
 export const RECORDS: readonly string[] = [...SETTINGS, ROSTER]
@@ -16,8 +17,8 @@ export function settingItems(records: ReadonlyMap<string, string>): Item[] {
 }
 
 /**
- * Lists node slots, starting with those most likely to hold recent data: the members' slots, other slots in the roster,
- * then the rest by name.
+ * Lists node slots, starting with those most likely to hold recent data: the slots of cluster members, then other slots
+ * in the roster, then the rest sorted by name.
  */
 export function slotItems(slots: Iterable<string>, records: ReadonlyMap<string, string>): Item[] {
   const { nodes = [], vacant = [] } = JSON.parse(records.get(ROSTER) ?? '{}') as {
