@@ -3,7 +3,6 @@
  */
 import { types } from 'node:util'
 
-/** Detects an unexecuted or partly built query. */
 export function isQuery(value: unknown): value is object {
   return isBuilder(value) || QUERY_METHODS.some((name) => hasMethod(value, name))
 }
@@ -22,7 +21,7 @@ export function isDatabase(value: unknown): boolean {
   return isQuery(value) || hasMethod(value, 'query') || hasMethod(value, 'unsafe')
 }
 
-/** Detects a database client, an object holding one, or a fake with only async methods. */
+/** Detects a database client, an object holding one, an async function, or a fake with only async methods. */
 export function isDriver(value: unknown): boolean {
   if (hasMethod(value, 'warn')) return false
   if (isDatabase(value) || types.isAsyncFunction(value)) return true

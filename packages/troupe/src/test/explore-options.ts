@@ -23,7 +23,7 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
     | MessageFilter
     // oxlint-disable-next-line typescript/no-explicit-any -- a test reads the fields of a message without naming its type
     | ((sent: SentMessage<any> & { readonly isDefault: boolean }) => boolean)
-  /** How long `delay` holds a message, and the maximum duration of `overtake` and `lag`. Default 15,000 ms. */
+  /** How long `delay` and `lag` last, and the maximum duration of `overtake` and `lag-one`. Default 15,000 ms. */
   readonly delayMs?: number
   /** Repeats only the run with this id, such as `lose-3`, which a failure prints. */
   readonly only?: string | undefined

@@ -34,14 +34,13 @@ interface Outcome {
   /** Whether the last fault was an `overtake` that timed out before enough messages overtook the held message. */
   readonly isLate: boolean
   /**
-   * The faults that were possible before the run's last fault; `later` lists those after it. Both are empty unless
-   * `#run` got `findsFaults`.
+   * The faults that were possible until the run injected its last fault. `later` lists those possible afterwards. Both
+   * are empty unless `findsFaults` was passed to `#run`.
    */
   readonly earlier: readonly PlannedFault[]
   readonly later: readonly PlannedFault[]
 }
 
-/** Runs the scenario without faults, then with each single fault, with random delays, and with fault pairs. */
 export async function explore(
   app: App,
   options: ExploreOptions,
@@ -124,7 +123,7 @@ class Search {
     return 0
   }
 
-  /** Tries single faults, random runs and pairs. Returns the number of untried pairs. */
+  /** Returns the number of fault pairs left untried. */
   async tryAll(singles: readonly PlannedFault[]): Promise<number> {
     const { depth, seed = 1, randomRuns = 0 } = this.#options
     const tooMany = (count: string): Error =>
@@ -172,12 +171,12 @@ class Search {
   }
 
   /**
-   * Executes `runs`, and repeats each `overtake` run with more messages overtaking. Returns how many runs were left out
-   * because of `runsMax`.
+   * Executes `runs`. Repeats an `overtake` run with one more overtaking message, until it times out or reaches
+   * `PASSES_MAX`. Returns how many runs were left out because of `runsMax`.
    */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()
-    /** The ids of `delay` runs to skip, because an `overtake` run was equivalent. */
+    /** The ids of `delay` runs to skip, because a timed-out `overtake` already caused the same delay. */
     const covered = new Set<string>()
     // Defer the error of a timed-out `overtake` run, because a later run can often report the same failure as a race.
     let lateError: Error | undefined
@@ -249,7 +248,7 @@ class Search {
 
   #isSelected({ stage, traced, isDefault }: FaultPoint): boolean {
     const { messages } = this.#options
-    // Do not pass store and replica writes to the `messages` filter unless a selected fault targets writes.
+    // Pass writes and outgoing entity calls to the `messages` filter only if an enabled fault applies to them.
     const isMessage = stage === 'Arriving' || stage === 'Received'
     if (!isMessage && !this.#faults.some((fault) => STAGES[fault].includes(stage))) return false
     if (typeof messages === 'function')

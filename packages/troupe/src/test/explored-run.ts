@@ -42,7 +42,7 @@ export interface RunPlan {
   /** Returns how many milliseconds to delay a request on a client socket. */
   readonly onRequest?: ((request: SocketRequest) => number) | undefined
   readonly deepDeps?: boolean
-  /** Whether `clock.advance` skips idle time even for durations under a minute. */
+  /** Whether `clock.advance` skips idle time for durations from one second, instead of only above a minute. */
   readonly skipsIdleTime?: boolean
 }
 
@@ -206,8 +206,8 @@ function spreadTypes(): AllocationStrategy {
 }
 
 /**
- * Crashes and restarts a node, letting its in-flight messages arrive. With `hasReplied`, only messages to actor refs
- * arrive, and the node's replicated writes and entity calls are lost.
+ * Crashes and restarts a node, letting its in-flight messages arrive. If `hasReplied` is true, only messages to actor
+ * refs arrive; the node's replicated writes and entity calls are lost.
  */
 async function crashAndRestart(
   backend: Backend,
@@ -238,7 +238,7 @@ async function crashAndRestart(
 /** The longest random delay. Longer delays would add up along a chain of actors, and make correct apps fail. */
 export const HOLD_MS_MAX = 50
 /**
- * How long virtual time waits for a database request before assuming that a lock blocks it. Short, because random
+ * The real milliseconds to wait for a database reply before assuming that a lock blocks it. Short, because random
  * delays cause many lock waits.
  */
 const BLOCKED_MS = 50

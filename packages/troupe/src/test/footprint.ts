@@ -20,7 +20,7 @@ export type Figures = ReadonlyMap<string, number>
 type Add = (name: string, amount?: number) => void
 
 export class Footprint {
-  /** The ids of all loaded or written records, tracked because the store cannot list stateless records. */
+  /** The ids of loaded or written records that may still exist. The store cannot list records that have no state. */
   readonly #ids = new Set<string>()
   /** The ids of records in which a load has stored a fencing epoch. Such a record exists even without data. */
   readonly #claimed = new Set<string>()

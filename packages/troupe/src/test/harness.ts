@@ -242,7 +242,9 @@ class Router implements Transport {
   readonly #failsOver: boolean
   readonly #preferred: (() => App) | undefined
 
-  /** With `preferred`, the router prefers nodes that run that release, and fails over when a node stops. */
+  /**
+   * If `preferred` is given, the router prefers nodes running the release it returns, and fails over when a node stops.
+   */
   constructor(
     backend: Backend,
     subscriptions: TestSubscriptions,

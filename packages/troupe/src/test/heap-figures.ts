@@ -1,4 +1,3 @@
-/** Attributes heap memory to the app's variables and fields. */
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Figures } from './footprint.ts'
@@ -35,8 +34,8 @@ export async function heapFigures(): Promise<Figures> {
     return fieldsOf(heap, node, 'property', (each) => `${name}.${each} (${basename(script)})`)
   }
   /**
-   * Adds the bytes reachable from a variable or field to its total. Nested objects of the app's classes, and closure
-   * scopes, are totaled separately unless they are inside a collection.
+   * Adds the bytes reachable from a variable or field to its total. Closure scopes and the fields of the app's class
+   * instances get their own totals, unless they are inside a collection.
    */
   const charge = ([label, start]: Holder): void => {
     let bytes = 0
@@ -200,5 +199,5 @@ const ITEMS = /^(table|elements|buffer)$/
 /** Matches V8's internal references to structures that objects share. */
 const SHARED = /^(prototype|map|previous|extension|scope_info)$|WeakMap/
 const COLLECTION = /^(Map|Set|Array)$/
-/** A plain object with more references than this is measured as a whole, not field by field. */
+/** An object with more references than this is treated as a collection, so its contents get no separate totals. */
 const FIELDS_MAX = 16

@@ -208,7 +208,7 @@ export async function simulateApp<E, Deps, const Strict = never>(
           },
         }),
       )
-      // If an error was attributed to a fault, let retries run to show whether the error persists.
+      // If an error was ignored because of an injected fault, let retries show whether it persists.
       if (record.hasExcused) await backend.skip(RETRIES_MS)
       const replicas = awaitReplicas(backend)
       if (replicas !== undefined) await replicas
@@ -242,9 +242,8 @@ export async function simulateApp<E, Deps, const Strict = never>(
  * pairs, and `randomRuns` adds races on dependencies.
  *
  * Resolves with the number of runs with faults or random delays. If `depth` is set, `untried` counts the pairs left
- * out. Rejects at the first failing run, with its `id` on the error. Assert only what must hold even when a request
- * fails. The scenario gets the same {@link Harness} as from {@link testApp}. For long workloads, use
- * {@link simulateApp}.
+ * out. Rejects if a run fails, with that run's `id` on the error. Assert only what must hold even when a request fails.
+ * The scenario gets the same {@link Harness} as from {@link testApp}. For long workloads, use {@link simulateApp}.
  *
  * @example
  * ```ts
@@ -285,8 +284,8 @@ export async function exploreApp<E, Deps, const Strict = never>(
 
 /**
  * Repeats `round` over simulated days, and rejects if the resource use of the nodes or the store keeps growing. Data
- * that a round adds must be removed or expire. `arbiter` normally defaults to true. Resolves with one day's
- * measurements, taken after the warm-up.
+ * that a round adds must be removed or expire. `arbiter` defaults to true, unless the app has `defaults` and the
+ * cluster settings rule it out. Resolves with one day's measurements, taken after the warm-up.
  *
  * @example
  * ```ts
@@ -333,7 +332,10 @@ function addTimeline(report: Error, lines: readonly string[]): void {
   if (stack !== undefined) report.stack = stack.replace(message, () => report.message)
 }
 
-/** Fills in the logger and test defaults from the initial app. Other app settings come from each node's own release. */
+/**
+ * Takes the logger and option defaults from the app that the test starts with. Other settings come from the release
+ * that each node runs.
+ */
 function withDefaults<Options extends TestAppOptions>(
   { settings, defaults }: App,
   options: Options,
