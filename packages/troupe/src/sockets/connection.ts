@@ -77,7 +77,6 @@ export class Connection<Failure> {
     this.#failures = 0
   }
 
-  /** Drops the connection and tries the next address after a pause. */
   fail(failure: Failure): void {
     this.#hangUp()
     this.#turn++

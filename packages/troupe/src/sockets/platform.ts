@@ -1,6 +1,5 @@
 /** The timers, randomness and network that a WebSocket client uses. */
 export interface SocketPlatform {
-  /** Starts a timer, and returns its cancel function. */
   after(delayMs: number, callback: () => void): () => void
   /** Returns a number in [0, 1). */
   random(): number
@@ -24,7 +23,6 @@ export interface ClientSocket {
   close(): void
 }
 
-/** WebSocket close codes. */
 export const Close = {
   goingAway: 1001,
   malformed: 1002,

@@ -30,7 +30,8 @@ export async function openStore(
     throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
-  // Drop the `headBytes` argument of `peek`, because a store wrapper may be unable to decode a truncated state.
+  // If `peek` is wrapped or custom, drop its `headBytes` argument, because it may be unable to decode a truncated
+  // state.
   const mayDecode = !!store.peek && store.peek !== Reflect.get(store, 'unwrappedPeek')
   return withMethods(store, {
     ...(mayDecode && { peek: (id) => (store as Required<PersistenceStore>).peek(id) }),

@@ -31,12 +31,13 @@ export class StoreWatch {
   #version = 0
   #trustedUntil = -Infinity
   /**
-   * Counts failed store calls and unexpectedly low revisions, so that `read` can detect any that occur while it waits.
+   * Counts signs of a restore: failed store calls and unexpectedly low revisions. `read` checks whether the count rose
+   * while it waited.
    */
   #failures = 0
   /** The pending restore check, which loads and writes wait for. */
   #checking: Promise<void> | undefined
-  /** Whether data was written since this node last raised the record's version. */
+  /** Whether data was written since `#poll` last tried to raise the record's version. */
   #hasWritten = false
   #advancedAt = -Infinity
   #isStopped = false
@@ -51,8 +52,8 @@ export class StoreWatch {
   }
 
   /**
-   * Starts watching; call before the node joins. Unless the store is the arbiter, joining nodes with the same store
-   * `identity` must prove that they use this store.
+   * Starts watching; call before the node joins. If the store is not the arbiter, also requires joining nodes that
+   * report the same `identity` to prove that they use this store.
    */
   async start(identity = ''): Promise<void> {
     const { isArbiter, isFolder } = this.#options
@@ -68,7 +69,7 @@ export class StoreWatch {
     if (!isArbiter || isFolder) this.#pollLater()
   }
 
-  /** Stops watching for a restore. Call before closing the records. */
+  /** Call before closing the records. */
   stop(): void {
     this.#isStopped = true
   }
@@ -117,7 +118,7 @@ export class StoreWatch {
 
   #whenTrusted<T>(call: () => Promise<T>): Promise<T> {
     const isTrusted = this.#isStopped || this.#timers.elapsed() < this.#trustedUntil
-    // To keep calls in order, wait for a pending restore check even while `isTrusted`.
+    // Wait for a pending restore check even if `isTrusted`, so that this call cannot overtake waiting calls.
     if (isTrusted && this.#checking === undefined && this.#shared.stopReason === undefined)
       return call()
     return (this.#checking ?? this.#hold(this.#check())).then(call)
@@ -147,8 +148,8 @@ export class StoreWatch {
     if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
     this.#distrust()
     const { id, after, fence } = write
-    // A lower stored revision suggests a restore only if the write has a fence, because such writes build on confirmed
-    // revisions. Revision 0 may just mean that the entity was removed.
+    // A lower stored revision suggests a restore only if the write has a fence, because the store has already confirmed
+    // the revision that such a write expects. Revision 0 may just mean that the entity was removed.
     if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
     const examined = store.peek(id).then(({ revision, generation }) => {
       // A later generation means that the entity was recreated, not restored.
@@ -205,7 +206,7 @@ export class StoreWatch {
     if (record === undefined || !advances) return
     this.#hasWritten = false
     this.#advancedAt = now
-    // A lost swap is harmless, because another node has then raised the version.
+    // Losing the race is harmless, because another node has then raised the version.
     await this.swap(record.version, record.value).catch(() => (this.#hasWritten = true))
   }
 }
@@ -218,7 +219,7 @@ const POLL_MS = 500
 const TRUST_MS = 2 * POLL_MS
 const ADVANCE_MS = 1_000
 /**
- * The minimum interval between version increments in a folder store. It exceeds `ADVANCE_MS`, because each increment
+ * How long `#poll` waits between version increments in a folder store. It exceeds `ADVANCE_MS`, because each increment
  * costs two disk flushes.
  */
 const ADVANCE_FOLDER_MS = 5_000

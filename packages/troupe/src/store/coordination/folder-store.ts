@@ -87,7 +87,6 @@ export class FolderRecords implements Records {
 
   async close(): Promise<void> {}
 
-  /** Creates a record by renaming a draft directory. Returns false if the record exists. */
   async #create(folder: string, id: string, value: string): Promise<boolean> {
     const draft = `${folder}.${id}`
     await mkdir(draft)

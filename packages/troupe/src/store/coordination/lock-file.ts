@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { TroupeError } from '../../errors.ts'
 
-/** The kind of lock holder: a single launcher or import, or a group of nodes that share the folder. */
+/** The kind of lock holder. `launcher` is one launcher or import; `nodes` is a group of nodes that share the folder. */
 type User = 'launcher' | 'nodes'
 
 /**

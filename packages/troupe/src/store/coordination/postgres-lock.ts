@@ -92,8 +92,9 @@ function inUse(place: string, user: string): TroupeError {
 const KEY = 0x74_72_6f_75_70_65
 const TRY_LOCK = `pg_try_advisory_xact_lock(${KEY})`
 /**
- * Selects the connections of other nodes. Skips those idle for 5 s, because a pooler may keep them open. Connections of
- * other database roles are never skipped, because PostgreSQL hides their idle time.
+ * Selects the coordination connections of running nodes. Skips connections that have been idle for 5 s, because a
+ * pooler may keep them open after their node exits. Connections of other database roles are never skipped, because
+ * PostgreSQL hides their idle time.
  */
 const OTHER_NODES = `select from pg_stat_activity where datname = current_database()
   and application_name = 'troupe-coordination' and pid <> pg_backend_pid()

@@ -16,7 +16,7 @@ export class PostgresRecords implements Records {
   readonly #database: PostgresDatabase
   readonly #layouts: readonly PostgresLayout[]
 
-  /** With `isApp`, `check` and `open` cover the tables of entities and durable keys too. */
+  /** If `isApp` is true, `check` and `open` also handle the tables of entities and durable keys. */
   constructor(url: string, isApp: boolean) {
     this.#database = new PostgresDatabase(
       { url, connectionsMax: 2 },

@@ -2,8 +2,9 @@ import type { Lease } from '@troupe/cluster'
 import type { Records } from './records.ts'
 
 /**
- * A lease stored in one record, whose value names the holder. After each write, the holder trusts the lease for
- * `VALID_MS` on its own monotonic clock. Another owner may take it after `EXPIRED_MS` on the store's clock.
+ * A lease stored in one record, whose value names the holder. The holder trusts the lease for `VALID_MS` on its own
+ * monotonic clock, counted from the start of its last successful acquisition or renewal. Another owner may take it
+ * `EXPIRED_MS` after the last write, on the store's clock.
  */
 export class RecordLease implements Lease {
   readonly #name: string

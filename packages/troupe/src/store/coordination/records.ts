@@ -68,5 +68,5 @@ export const UNFINISHED_IMPORT =
   '(none: an import has not finished; wait for it or run troupe import again, and do not rename the app)'
 
 export const ROSTER = 'roster'
-/** The record whose version is watched to detect a database restore, if the store is not the cluster's arbiter. */
+/** If the store is not the cluster's arbiter, nodes watch this record's version to detect a database restore. */
 export const TIMELINE = 'timeline'

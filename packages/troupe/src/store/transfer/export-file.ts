@@ -73,7 +73,7 @@ export async function openInput(path: string): Promise<InputFile> {
   }
 }
 
-/** Whether `path` is reserved for a file of the store in `folder`. */
+/** Whether the store in `folder` uses, or could use, `path` for its own files. */
 export function isStoreFile(folder: string, path: string): boolean {
   if (!fs.existsSync(folder)) return false
   const real = fs.existsSync(path)

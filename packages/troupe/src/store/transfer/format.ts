@@ -80,7 +80,6 @@ export class LineError extends Error {
   }
 }
 
-/** Decodes an export file, in chunks of any size, into items. Throws a LineError for invalid input. */
 export class Decoder {
   readonly counts: Counts = noCounts()
   readonly #emit: (item: Item, line: number) => void
