@@ -52,7 +52,9 @@ export async function injectFaults(
     await waitFor(backend, () => backend.machines.every(trustsStore), 60_000)
 }
 
-/** Returns whether the node considers its store healthy. Always true without the `expectsFaultErrors` switch. */
+/**
+ * Returns whether the node considers its store healthy. Always true if the app's `expectsFaultErrors` setting is off.
+ */
 function trustsStore({ node, release }: Machine): boolean {
   const isHealthy = node?.persistence.health.isHealthy !== false
   return isHealthy || !switchesOf(release.app.defaults).expectsFaultErrors

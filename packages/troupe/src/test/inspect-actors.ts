@@ -33,7 +33,7 @@ function comparable(actor: ActorInspection): ActorInspection {
   return Object.defineProperties(actor, { children: hidden, childCount: hidden })
 }
 
-/** Defaults that give an actor's report the shape of an `Inspection`. A persistent actor overrides `isStored`. */
+/** Defaults for the storage fields of an `Inspection`. A persistent actor reports its own `isStored`. */
 const NOTHING_STORED = {
   isStored: false,
   stateBytes: 0,

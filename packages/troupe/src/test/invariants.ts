@@ -71,8 +71,8 @@ export class Invariants {
   }
 
   /**
-   * Throws any violation when the test stops. Outside `exploreApp` and `simulateApp`, a `t.sometimes` condition that
-   * was never true is a violation too.
+   * Throws any violation that `check` has not thrown yet. Outside `exploreApp` and `simulateApp`, a `t.sometimes`
+   * condition that was never true is a violation too.
    */
   checkAtStop(): void {
     if (!this.#isSearch) this.violation ??= neverHeld(this.#coverage, 'this test')

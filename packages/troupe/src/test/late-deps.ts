@@ -21,7 +21,6 @@ export type OnCall = (
   result: Promise<unknown>,
 ) => Promise<unknown>
 
-/** Reports a dependency call that cannot be delayed. */
 export type OnMissed = (path: string, kind: BlindSpot) => void
 
 /**
@@ -39,10 +38,14 @@ export class LateDeps {
   readonly #originals = new WeakMap<object, object>()
   readonly #onMissed: OnMissed
   readonly #isDeep: boolean
-  /** Pairs of dependency names: the factory of `user` accessed the database client `driver` without a proxy. */
+  /**
+   * Pairs of dependency names. The factory of `user` got the database client `driver` without a proxy, directly or
+   * through another dependency.
+   */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
   /**
-   * The dependencies that have an async factory. Such a factory might use a database client just to load initial data.
+   * The dependencies whose factory returned a promise. Such a factory might use a database client just to load initial
+   * data.
    */
   readonly #loaded = new Set<string>()
   /** The query builders and clients that are inside a transaction. */
@@ -54,7 +57,10 @@ export class LateDeps {
     this.#isDeep = isDeep
   }
 
-  /** Runs `factory` to create the dependency named `user`. The factory gets proxies of `deps` only with `isDeep`. */
+  /**
+   * Runs `factory` to create the dependency named `user`. With `deepDeps`, the factory sees proxies of the other
+   * dependencies.
+   */
   async create(user: string, deps: object, factory: () => unknown): Promise<unknown> {
     const before = Object.getOwnPropertyDescriptors(deps)
     for (const [name, own] of Object.entries(before)) {

@@ -26,8 +26,8 @@ export class OwnedDeps {
 
   /** Disposes the remaining dependencies on real time, after the nodes have stopped. Failures only warn. */
   async disposeAll(): Promise<void> {
-    // With `disposesInReverse`, dispose each node's dependencies in reverse order of creation. Without it, dispose all
-    // concurrently.
+    // If `disposesInReverse` is on, dispose each node's dependencies in reverse order of creation. Otherwise, dispose
+    // all concurrently.
     const queues = new Map<object, CreatedDep[]>()
     for (const created of this.#open.values()) {
       const key = (created.node.system as SystemCore).switches.disposesInReverse
@@ -58,7 +58,6 @@ export class OwnedDeps {
     }
   }
 
-  /** Returns whether the caller must dispose `dep`. True at most once. */
   async #take(dep: object): Promise<boolean> {
     const created = this.#open.get(dep)
     this.#open.delete(dep)
@@ -84,7 +83,7 @@ async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
 }
 
 /**
- * Returns whether `work` finishes in time. If earlier work for `factory` hung, the timeout is short, to keep repeated
+ * Returns whether `work` finishes in time. The timeout is short if `factory` is in `slowFactories`, to keep repeated
  * runs fast.
  */
 async function finishes(factory: object, work: Promise<unknown>): Promise<boolean> {
@@ -95,7 +94,7 @@ async function finishes(factory: object, work: Promise<unknown>): Promise<boolea
   return isDone
 }
 
-/** Prints a warning once. Bypasses `TestRecord`, which prints nothing in runs with faults. */
+/** Prints a warning once. Bypasses `TestRecord`, which prints nothing when `exploreApp` injects faults. */
 function warn(problem: string, advice: string): void {
   if (!printed.has(problem))
     globalThis.console.error(`Warning at the end of the test: ${problem}. ${advice}`)
@@ -107,7 +106,7 @@ const printed = new Set<string>()
 const factoryOf = new WeakMap<object, object>()
 /** The factories assumed to create a new object on each call. */
 const freshFactories = new WeakSet<object>()
-/** The factories for which a call or a disposal timed out, and has not finished since. */
+/** The factories whose call or disposal timed out. A factory is removed when any of its calls or disposals finishes. */
 const slowFactories = new WeakSet<object>()
 const WAIT_MS = 1_000
 const BRIEF_WAIT_MS = 10

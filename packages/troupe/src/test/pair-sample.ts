@@ -19,7 +19,10 @@ export class PairSample {
     for (const each of singles) countIn(this.#usual, each)
   }
 
-  /** Adds candidate pairs of `first` with each `later` fault. `earlier` lists the faults possible before `first`. */
+  /**
+   * Adds candidate pairs of `first` with each `later` fault. `earlier` and `later` are the faults possible before and
+   * after `first` in its run.
+   */
   offer(
     first: PlannedFault,
     earlier: readonly PlannedFault[],

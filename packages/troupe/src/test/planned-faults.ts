@@ -44,22 +44,25 @@ export function faultsAt(
     }
   }
   if (fault !== 'lag-one') return [planned()]
-  // For a `WriteLocal`, the writing node lags. For other writes, each other node lags in its own run. The nodes that do
-  // not lag must form a majority.
+  // For a `WriteLocal`, the writing node lags. For other writes, plan one fault for each of the other nodes. The nodes
+  // that do not lag must form a majority.
   const isLocal = traced.type === 'WriteLocal'
   return nodes
     .filter((node) => nodes.length > 2 && (node === traced.node) === isLocal)
     .map((node) => planned(node))
 }
 
-/** Returns an `overtake` fault that lets one more message pass, or undefined for other faults and at `PASSES_MAX`. */
+/**
+ * Returns a copy of an `overtake` fault in which one more message overtakes. Returns undefined for other faults and at
+ * `PASSES_MAX`.
+ */
 export function further(planned: PlannedFault): PlannedFault | undefined {
   const { fault, number, passes = 1 } = planned
   if (fault !== 'overtake' || passes === PASSES_MAX) return undefined
   return { ...planned, passes: passes + 1, id: `overtake-${number}.${passes + 1}` }
 }
 
-/** Returns whether an `overtake` timed out, which makes it a plain `delay`. */
+/** Returns whether an `overtake` timed out before enough messages had overtaken. It then acts as a `delay`. */
 export function wasLate({ fault, passes = 1 }: PlannedFault, point: FaultPoint): boolean {
   return fault === 'overtake' && point.overtakers.length < passes
 }

@@ -28,7 +28,7 @@ export class RandomHolds {
   readonly #calls: Call[] = []
   readonly #sockets = new Map<object, number>()
 
-  /** `kept` restricts the delays to those keys, for shrinking. */
+  /** If `kept` is given, only the delays with those keys happen. This is used to shrink a failure. */
   constructor(seed: number, kept?: ReadonlySet<string>) {
     this.#seed = seed
     this.#kept = kept
@@ -79,8 +79,8 @@ export class RandomHolds {
       (value) => settle(valueText(value, text)).then(() => value),
       (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
     )
-    // Mark `late` as handled, because the dependency may have handled `result`'s rejection. Truly unhandled rejections
-    // still surface in `exploreApp`'s non-random runs.
+    // Mark `late` as handled, because the dependency itself may handle the rejection of `result`. `exploreApp`'s
+    // non-random runs still report unhandled rejections.
     late.catch(() => {})
     return late
   }
@@ -95,7 +95,7 @@ export class RandomHolds {
     return holdMs
   }
 
-  /** Picks a random delay for the next occurrence of the event `name`: milliseconds, or 0 for none. */
+  /** Returns a random delay in milliseconds for the next occurrence of `name`, or 0 for none. */
   #hold(name: string, event: (ms: number) => string): number {
     const count = (this.#counts.get(name) ?? 0) + 1
     this.#counts.set(name, count)

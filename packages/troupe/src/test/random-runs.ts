@@ -4,7 +4,7 @@ import type { RunPlan, RunResult } from './explored-run.ts'
 import { RandomHolds } from './random-holds.ts'
 
 export interface RandomFailure {
-  /** What went wrong, as the start of a sentence. */
+  /** What caused the failure, as the start of a sentence. */
   readonly event: string
   readonly advice: string
   readonly failure: RunResult['failure']

@@ -1,4 +1,3 @@
-/** A test cluster in this process, on real time and loopback sockets. */
 import { ActorSystem, Behaviors, type Logger, nodePlatform, type Random } from '@troupe/actor'
 import { Cluster, localClusterSettings } from '@troupe/cluster'
 import type { PersistenceStore } from '@troupe/persistence'
@@ -37,8 +36,8 @@ export class RealBackend implements Backend {
   readonly roster: MemoryRoster = new MemoryRoster()
   readonly slots: SlotKeys = new SlotKeys()
   /**
-   * Tracks dependencies, so that those shared between tests are not disposed. On real time, each node disposes its
-   * unshared dependencies itself, even after `crash`.
+   * Prevents the disposal of dependencies that tests share. On real time, each node disposes its other dependencies
+   * itself, even after `crash`.
    */
   readonly owned: OwnedDeps | undefined
   #delays: ReadonlyMap<string, number> = new Map()
