@@ -39,7 +39,10 @@ export function checkEncodable(value: unknown, name: string): void {
   toJson(value, { path: [name], bytesMax: Infinity, bytes: 0, isCheck: true })
 }
 
-/** Decodes the output of `encode`. Throws SyntaxError for bad JSON, INVALID_VALUE for a bad tag. */
+/**
+ * Decodes the output of `encode`. Throws SyntaxError for bad JSON, and INVALID_VALUE for an invalid tagged value or
+ * excessive nesting.
+ */
 export function decode(text: string): unknown {
   return text === '[]' ? [] : revived(JSON.parse(text), text)
 }
@@ -49,7 +52,7 @@ export function revived(json: unknown, text: string): unknown {
   return text.includes('$type') ? fromJson(json, 0) : json
 }
 
-/** Decodes a client's arguments. Throws if they nest too deeply, so that they do not reach another process. */
+/** Decodes a client's arguments. Rejects arguments that nest too deeply, before they can reach another process. */
 export function decodeArguments(text: string): unknown {
   const args = decode(text)
   // Shorter text cannot nest too deeply, since each level takes two brackets.
@@ -60,7 +63,7 @@ export function decodeArguments(text: string): unknown {
 interface Walk {
   readonly path: (string | number)[]
   readonly bytesMax: number
-  /** A lower bound of the encoded size so far, kept tight so that oversized values fail early. */
+  /** A lower bound of the encoded size so far. It stays close to the true size, so that oversized values fail early. */
   bytes: number
   readonly isCheck: boolean
 }

@@ -81,8 +81,8 @@ export class SteadyCheck {
         timerDays = Math.max(timerDays, longestTimerDays(nodes()))
       }
     }
-    // Filters out suspected leaks that a long timer eventually cleans up. Waits without running rounds, which is
-    // faster.
+    // Drops the suspected leaks that a long timer eventually cleans up. For speed, time advances without running
+    // rounds.
     const withoutExpiring = async (suspects: readonly Growth[]): Promise<readonly Growth[]> => {
       for (
         let i = 0;
@@ -193,7 +193,6 @@ export class SteadyCheck {
   }
 }
 
-/** Returns the days until the last pending timer fires, ignoring timers beyond `TIMER_DAYS_MAX`. */
 function longestTimerDays(nodes: readonly RunningNode[]): number {
   let longest = 0
   for (const { system } of nodes)
@@ -210,8 +209,8 @@ function risesEachDay({ name, values }: Growth): boolean {
 }
 
 /**
- * Returns whether heap growth keeps most of its rate in the second interval, which is twice as long as the first. A
- * cache that fills up slows down instead.
+ * Returns whether the heap grows in the first interval, and at nearly that rate in the second, which is twice as long.
+ * A cache slows down as it fills.
  */
 function keepsItsPace({ values: [a = 0, b = 0, c = Infinity] }: Growth): boolean {
   return b - a >= HEAP_BYTES_MIN && c - b >= 1.4 * (b - a)
@@ -224,8 +223,8 @@ function check(isValid: boolean, name: string, expected: string, got: unknown): 
 
 const DAY_MS = 86_400_000
 /**
- * The minimum and maximum number of daily measurements to compare. After deploys stop, `UNDEPLOYED_DAYS_MAX` replaces
- * the maximum.
+ * The minimum and maximum number of daily measurements to compare. After deploys stop, the maximum is based on
+ * `UNDEPLOYED_DAYS_MAX`.
  */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
 /**
@@ -239,10 +238,10 @@ const UNDEPLOYED_DAYS_MAX = 33
  */
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
 /**
- * How many times to wait out the longest timer for cleanup. Idle passivation takes up to five timer periods, and a
- * period may be underestimated by a day.
+ * How often to wait for the longest timer's duration, so that cleanup can run. Idle passivation takes up to five timer
+ * periods, and a period may be underestimated by a day.
  */
 const TIMER_PERIODS = 6
-/** The smallest daily byte growth that counts. Less may just be numbers gaining digits. */
+/** The smallest daily growth in bytes that counts as a leak. Smaller growth may come from numbers gaining digits. */
 const DAILY_BYTES_MIN = 10
 const HEAP_BYTES_MIN = 200

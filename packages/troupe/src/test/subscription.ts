@@ -7,7 +7,6 @@ import type { Backend, Machine } from './backend.ts'
  */
 export class TestSubscriptions {
   readonly #backend: Backend
-  /** The pending reads: each one's abort controller, and the promise that advances virtual time for it. */
   readonly #waits = new Map<AbortController, Promise<unknown>>()
   #isStopped = false
 

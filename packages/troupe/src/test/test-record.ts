@@ -24,13 +24,13 @@ export class TestRecord implements TimelineSink {
   readonly timeline: Timeline = new Timeline()
   /** The unexpected errors. The test may remove those that it expects. */
   readonly errors: Error[] = []
-  /** Whether an error of a reminder, send or task was ignored because a fault explains it. */
+  /** Whether an error was ignored because `#followsFault` returned true. */
   hasExcused = false
   faultRounds = 0
   /** Runs once at the end of the test, while its nodes still run. */
   lastCheck: (() => void) | undefined
   readonly #reports = new WeakMap<Error, string>()
-  /** The keys of the errors added to `errors`, to avoid adding duplicates on retries. */
+  /** The keys of the errors and data mismatches already reported, to avoid duplicates on retries. */
   readonly #seen = new Set<string>()
   readonly #downings: { readonly at: number; readonly text: string }[] = []
   readonly #started = new Set<string>()
@@ -50,8 +50,8 @@ export class TestRecord implements TimelineSink {
   #hasThrown = false
 
   /**
-   * `printed` holds the errors already printed, shared across a simulation's seeds. If it is undefined, nothing is
-   * printed.
+   * `printed` holds the errors already printed, shared across a simulation's seeds. If it is undefined, or `logger` is
+   * set, nothing is printed.
    */
   constructor({ logger, strict }: TestAppOptions, printed: Set<string> | undefined) {
     this.#logger = logger
@@ -82,8 +82,8 @@ export class TestRecord implements TimelineSink {
   }
 
   /**
-   * Returns whether `error` is a lost request that a current or recent fault explains. An actor that never replies is
-   * still reported, because retries keep failing after `RECOVERY_MS`.
+   * Returns whether `error` is a failed request that a current or recent fault explains. An actor that never replies is
+   * still reported, because its requests still fail `RECOVERY_MS` after the fault.
    */
   #followsFault(error: Error, beganAt: number): boolean {
     if (!this.#expectsFaultErrors || ![error, error.cause].some(isLostRequest)) return false
@@ -155,7 +155,7 @@ export class TestRecord implements TimelineSink {
 
   /**
    * Prints a warning once. `strict: 'warnings'` also adds it to `errors`, unless it is only advice or a fault may
-   * explain it.
+   * explain it. Other modes ignore warnings marked `isSuspicion`.
    */
   #warn(
     { fields, phrase, subject, mayFollowFault, isSuspicion, isAdvice }: Mistake,
@@ -193,7 +193,9 @@ export class TestRecord implements TimelineSink {
     if (!this.#isClosed) this.#print(stack, printableLines(`a route failed: ${stack}`))
   }
 
-  /** Reports a warning that stored data does not match the deployed release. */
+  /**
+   * Reports that stored data does not match the deployed release. If `isFault` is true, also adds an error to `errors`.
+   */
   mismatch(fields: object, message: string, isFault: boolean): void {
     const report = printable(`${message}: ${JSON.stringify(fields)}`)
     const key = JSON.stringify({ ...fields, id: undefined })
@@ -251,7 +253,6 @@ export class TestRecord implements TimelineSink {
     this.lastCheck = undefined
   }
 
-  /** Under `strict`, throws if `errors` is not empty. Throws at most once. */
   check(): void {
     this.#runLastCheck()
     const { errors } = this

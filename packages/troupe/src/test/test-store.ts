@@ -21,7 +21,6 @@ export class TestStore {
   readonly #store: PersistenceStore
   readonly #random: Random
   readonly #stalled = new Set<Promise<unknown>>()
-  /** When each entity's next work is due. */
   readonly dueTimes: Map<string, number> = new Map()
   /** The entities written since `settled` last read their pending work. */
   readonly changed: Set<string> = new Set()
@@ -33,8 +32,8 @@ export class TestStore {
   writes = 0
   failingShare = 0
   /**
-   * If set, some of the failing store calls await this function before they fail. Its promise must settle even if the
-   * calling node crashes.
+   * If set, this function delays some failing store calls, or the writes that they make. Its promise must settle even
+   * if the calling node crashes.
    */
   stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined
@@ -175,7 +174,7 @@ export class TestStore {
     return this.#store.close()
   }
 
-  /** Runs `act` after the injected delay. If the delay exceeds `TIMEOUT_MS`, rejects at that timeout instead. */
+  /** Runs `act` after the injected delay. Rejects after `TIMEOUT_MS` if the request is still delayed or cut off. */
   #reach<T>(node: string, travel: () => Promise<void>, act: () => Promise<T>): Promise<T> {
     const { delayMs } = this
     if (delayMs === 0) return this.#pastCuts(node, travel, act)
@@ -216,7 +215,7 @@ export class TestStore {
     if (this.#random.below(2) === 0) return await this.#failure(travel)
     const landed = this.#stalling(() => this.#apply(write))
     if (landed === undefined) await this.#apply(write)
-    // Sometimes fail before the write lands, so that later writes can overtake it.
+    // Wait for the stalled write only half of the time, so that later writes can overtake it.
     else if (this.#random.below(2) === 0) await landed
     throw injected()
   }
@@ -242,10 +241,6 @@ export class TestStore {
     throw injected()
   }
 
-  /**
-   * If `stall` is set, then with a 50% chance awaits `stall` and runs `act`. In all other cases, returns undefined
-   * without running `act`.
-   */
   #stalling(act: () => Promise<unknown>): Promise<unknown> | undefined {
     if (this.stall === undefined || this.#random.below(2) === 0) return undefined
     const stalled = this.stall().then(act)

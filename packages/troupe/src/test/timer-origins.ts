@@ -29,6 +29,8 @@ export async function timerOrigins(
   return [...counts].sort(([, a], [, b]) => b - a)
 }
 
-/** Matches a stack trace from the simulator's first frame onward, which includes the test's own frames. */
+/**
+ * Matches the end of a stack trace, starting at the simulator's first frame. That part includes the test's own frames.
+ */
 const FROM_KIT = /testkit[/\\]\w+[/\\]cluster[/\\](world|fast-forward)\..*/s
 const FRAME = /^ +at (?!async )(?:.*? \()?(.+:\d+):\d+\)?$/gm

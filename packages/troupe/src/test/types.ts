@@ -30,7 +30,8 @@ export interface TestAppOptions<Deps = unknown> {
   /**
    * Whether the store decides which side survives a partition, as under `troupe start`. Store faults then also affect
    * membership. With false, the downing strategy decides. Default: true if the app has `defaults` and its cluster
-   * settings allow it (for example, no `seeds` or `downing`).
+   * settings allow it (for example, no `seeds` or `downing`). `expectSteady` also enables it for an app without
+   * `defaults`.
    */
   readonly arbiter?: boolean
   /** Dependencies to use in place of the app's factories. All nodes share them. */
@@ -48,7 +49,10 @@ export interface TestAppOptions<Deps = unknown> {
    * Default: `'warnings'` for an app with `defaults`, and otherwise false.
    */
   readonly strict?: boolean | 'all'
-  /** Receives the logs of all nodes. Default: only the app's errors and warnings are printed. */
+  /**
+   * Receives the logs of all nodes. Default: the app's `settings.logger`. Without a logger, only the app's errors and
+   * warnings are printed.
+   */
   readonly logger?: Logger
   /** Cluster settings for all nodes. */
   readonly cluster?: Partial<ClusterSettings>
@@ -56,7 +60,10 @@ export interface TestAppOptions<Deps = unknown> {
   readonly sharding?: Partial<ShardingSettings>
 }
 
-/** The allowed dependency overrides: the factory's result type, or the type that the entities require. */
+/**
+ * The types allowed in `deps`. Each dependency may have its factory's result type, or the type that the entities
+ * require.
+ */
 export type TestDeps<E, Deps> = {
   [K in keyof Deps]: Deps[K] | (K extends keyof RequiredDeps<E> ? RequiredDeps<E>[K] : never)
 }
@@ -208,7 +215,10 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   readonly nodes: readonly HarnessNode<E, Deps>[] &
     Readonly<Record<0 | 1 | 2, HarnessNode<E, Deps>>> &
     Pick<readonly TestNode<E, Deps>[], 'includes' | 'indexOf' | 'lastIndexOf'>
-  /** Returns an entity's node, state, reminders and outbox. A state above 768 KiB is omitted. */
+  /**
+   * Returns an entity's node, state, reminders and outbox. Omits the state if it exceeds 768 KiB, including its index
+   * entries.
+   */
   inspect<Type extends keyof E & string>(
     type: Type,
     id: string,
@@ -236,7 +246,8 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
   /**
    * The errors thrown by reminders, sends and tasks. Omits `UserError`s, transient errors such as CALL_TIMED_OUT, and
-   * some errors that injected faults explain. `strict` can add other errors. Remove the errors that the test expects.
+   * some errors that injected faults explain. `strict` can add other errors, and so can stored data that does not match
+   * a deployed release. Remove the errors that the test expects.
    */
   readonly errors: Error[]
 }

@@ -63,8 +63,8 @@ export async function virtualBackend(
   const store = new TestStore(opened, random, roster)
   store.after = (ms, happen) => world.after(ms, happen)
   const slots = roster && new SlotKeys()
-  // Node leases do not expire in skipped time. So after a store fault, forbid skipping until the fault has taken
-  // effect.
+  // Node leases do not expire while idle time is skipped. So after a store fault, forbid skipping until the fault has
+  // taken effect.
   if (roster !== undefined)
     store.onFault = () => {
       for (const node of cluster.nodes.filter(({ isStarted }) => isStarted))
