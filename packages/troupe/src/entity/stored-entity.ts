@@ -88,7 +88,6 @@ export class StoredEntity {
   /** The callbacks awaiting the write in flight, if any. `#next` holds those awaiting the next write. */
   #writing: Waiter[] | undefined
   #next: Waiter[] | undefined
-  /** The size of the replies that wait for a write. */
   #waitingBytes = 0
   #readingReminders: Promise<unknown> | undefined
   #readingOutbox: Promise<unknown> | undefined
@@ -170,7 +169,9 @@ export class StoredEntity {
     if (this.#writing === undefined) void this.#writeAll()
   }
 
-  /** Starts a write to occupy the next revision, so that the store rejects an earlier unconfirmed write. */
+  /**
+   * Starts a write that takes the next revision, so that the store rejects any unconfirmed write from an earlier load.
+   */
   fenceEarlierWrite(): void {
     this.#isFencing = true
     this.changed()
@@ -232,8 +233,8 @@ export class StoredEntity {
         'CALL_ENDED',
         `${this.storeId} has lost its store or moved, so the call will be retried`,
       )
-    // If this node is fenced, a newer owner may have written these rows. Force a write: if a newer owner exists, the
-    // write fails and the reply is withheld.
+    // Without a node lease, these rows may come from a newer owner. Force a write: if a newer owner exists, the write
+    // fails and the reply is withheld.
     if (this.owner.environment.cluster.isFenced) this.changed()
     return value as T
   }
@@ -345,8 +346,8 @@ export class StoredEntity {
         const write = this.record.nextWrite(this.owner.epoch, this.#fence, this.now())
         this.#isUnanswered = true
         let outcome = await persistence.write(write)
-        // A conflict with a `generation` means that another entity of the shard was removed, which incremented the
-        // shard's generation. This entity has no record yet, so retry with the new generation.
+        // If a conflict has a `generation`, another entity of the shard was removed, which incremented the shard's
+        // generation. This entity has no stored record yet, so retry with the new generation.
         for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
           if (outcome.generation === undefined || this.failure !== undefined) break
           this.#generation = outcome.generation
@@ -385,7 +386,7 @@ export class StoredEntity {
 export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Loaded' }> {
   const { persistence, keepsRows, mayUseRows } = owner.environment
   const id = qualified(owner.definition.name, owner.id)
-  // Nodes on release 0.2.0 ignore shard fences, so also fence the entity's id while such nodes may be members.
+  // Nodes on release 0.2.0 ignore shard fences. While the cluster may include such nodes, also fence the entity's id.
   const fence = keepsRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
   const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
   if (loaded.type === 'Loaded') return loaded

@@ -105,7 +105,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
       const admitted = this.#admitted.splice(0, ADMITTED_MAX)
       const room = { bytes: UPDATE_BYTES }
       const results = this.#admitted.length > 0 ? [] : this.#takeResults(source, room)
-      // Resend each stream's end position, so that new followers start from the current one.
+      // Resend each stream's current end position, so that new followers start there.
       if (admitted.length > 0) for (const stream of this.#streams.values()) stream.sent = undefined
       const tails = this.#takeTails(source, room)
       if (admitted.length + results.length + tails.length > 0) return { admitted, results, tails }
@@ -129,7 +129,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     const queries = new Set<string>()
     let [count, isFull] = [0, false]
     for (const member of this.#stale) {
-      // Even if the update is full, add watchers whose query result it already contains, to avoid sending that result
+      // A full update still takes watchers whose query result is already in the update. This avoids sending that result
       // twice.
       if (isFull && !queries.has(member.name + member.args)) continue
       const outcome = source.evaluate(member)
@@ -203,6 +203,6 @@ interface Room {
 }
 
 const UPDATE_BYTES = 512 * 1024
-/** The limit on new subscribers confirmed per update, so that their ids fit beside a 1 MiB result. */
+/** The most new subscribers that one update confirms, so that their ids and a 1 MiB result fit in one message. */
 const ADMITTED_MAX = 5_000
 const SHARING_MAX = 8_000

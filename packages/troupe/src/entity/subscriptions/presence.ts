@@ -5,7 +5,7 @@ export class Presence {
   /** Increases whenever `users` changes. */
   version = 0
   /**
-   * The `User` of each subscription, grouped by user id, oldest first. `users` lists the oldest `User` of each group.
+   * Maps each user id to its subscriptions, oldest first. `users` lists the `User` of each id's oldest subscription.
    */
   readonly #byId = new Map<string, Map<object, User>>()
   #users: readonly User[] | undefined

@@ -42,8 +42,8 @@ export class Publisher {
   #size = 0
   #subscribedBytes = 0
   /**
-   * The entity's size when it last passed the memory check. Kept when subscribers disconnect, so that they are not
-   * refused on reconnecting.
+   * The entity's size when it last passed the memory check. It is kept after subscribers disconnect, so that
+   * reconnecting does not trigger another check.
    */
   #grantedBytes = 0
   readonly #userSizes = new Map<string, number>()
@@ -230,8 +230,8 @@ export class Publisher {
   }
 
   /**
-   * Adds `size` to the memory used by the entity's subscriptions and by the user's. Returns false if either total
-   * exceeds its limit.
+   * Adds `size` to the subscription memory totals of the entity and of the user. Returns false if either total exceeds
+   * its limit.
    */
   #count({ user }: Member, size: number): boolean {
     this.#size += size
@@ -279,8 +279,8 @@ export class Publisher {
     }
     member.status = 'Validating'
     const blame = member.isRetry ? environment.guard.blame(member) : undefined
-    // Clear `isRetry`, which makes the crash guard track async callbacks. Queries and access rules are synchronous, so
-    // they need no such tracking.
+    // While `isRetry` is set, the crash guard tracks async callbacks. Clear the flag, because queries and access rules
+    // are synchronous.
     Object.assign(member, { isRetry: false })
     const pending =
       blame === undefined
@@ -345,8 +345,8 @@ export class Publisher {
       this.#loadAt =
         timers.elapsed() +
         (failure ? backoffMs(this.#loadFailures, system.platform.random.next()) : 0)
-      // Fail only new subscriptions. Resumed subscriptions keep waiting, because a rolling deploy may have caused the
-      // load failure.
+      // Fail only new subscriptions. Subscriptions resent after a reconnect keep waiting, because a rolling deploy may
+      // have caused the load failure.
       if (failure?.type === 'Failure')
         for (const member of this.#joining) if (!member.isRetry) this.#remove(member, failure)
       this.flushSoon()

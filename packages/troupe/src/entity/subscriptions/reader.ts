@@ -127,7 +127,7 @@ export class Reader implements Holder {
     try {
       result = guard.run(use, () => code(self as never, ...use.values))
     } finally {
-      // Count the older state's encoded text too, because only this cache keeps it in memory.
+      // Count the older state's encoded text too, because only this cache keeps that text in memory.
       const [newer, older] = this.#views
       const bytes = (newer?.bytes ?? 0) + (older ? older.bytes + older.text.length : 0)
       memory.use(this.#holding, 'Cache', bytes)

@@ -143,7 +143,8 @@ export class Upstream {
 }
 
 /**
- * A stream's buffered entries are dropped after this long without an update. They serve followers that lag slightly.
+ * A stream's buffered entries are dropped after this long without an update. The buffer serves followers that lag
+ * slightly.
  */
 const RECENT_MS = 5_000
 const ADDED_CHARACTERS_MAX = 256 * 1024

@@ -1,4 +1,3 @@
-/** Runs a task's commit function as a transaction of its entity. */
 import { TroupeError } from '../../errors.ts'
 import { toError } from '../../record/failure.ts'
 import type { Reply } from '../../record/protocol.ts'
