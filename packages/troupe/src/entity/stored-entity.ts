@@ -189,7 +189,10 @@ export class StoredEntity {
     return new Promise((resolve) => this.whenDurable(resolve))
   }
 
-  /** Handles a wake from the scheduler: starts due sends and erasures, and rewrites a stale due time in the store. */
+  /**
+   * Handles a wake from the scheduler. Starts due sends and row erasures. If the store wrongly lists the entity as due,
+   * starts a write to correct that.
+   */
   woken(): void {
     this.owner.planSends(this)
     this.#erase()

@@ -107,7 +107,7 @@ export class Follower extends LocalSubscription {
   readonly #environment: Environment
   readonly #upstream: Upstream
   readonly #request: FollowRequest
-  /** Selects the entries still to read. After the first event, only `after` is set. */
+  /** Selects the stream entries that remain to be read. After the first event, this holds only the `after` option. */
   #options: StreamOptions
   #era: string | undefined
   #hasPosition = false
