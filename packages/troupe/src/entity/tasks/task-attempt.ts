@@ -184,7 +184,7 @@ export class TaskAttempt {
     const { caller } = this.entity.owner.environment
     const request = caller.prepare(type, id, method, args, options)
     request.signal?.throwIfAborted()
-    // A task may be retried indefinitely, so keep its calls' idempotency keys until the task finishes.
+    // Keep the call's idempotency key until the task finishes, because the task may be retried indefinitely.
     const key = request.key && {
       ...request.key,
       holder: this.entity.storeId,
@@ -212,8 +212,8 @@ export class TaskAttempt {
   }
 
   /**
-   * Detects task code that keeps retrying after its attempt ended. Immediate rejections would let such a loop block the
-   * event loop.
+   * Detects task code that keeps retrying after its attempt ended. If each retry were rejected immediately, the retries
+   * would block the event loop.
    */
   #isInsisting(): boolean {
     return this.#isClosed && ++this.#refusals > PROMPT_REFUSALS
@@ -226,7 +226,7 @@ export class TaskAttempt {
   }
 }
 
-/** Identifies a task's code to the crash guard. All runs with the same key share this identity. */
+/** Identifies a task's code to the crash guard. All runs of the task with the same key share this identity. */
 export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
   // Runs share an id because a callback left by an earlier run may crash the node.
   const attemptId = `task/${task.key}`

@@ -49,7 +49,7 @@ export class TaskDriver implements Supervisor {
   readonly #waits = new Map<Lane, () => void>()
   /** Each task's pending store read or crash guard check. The task starts no run until that finishes. */
   readonly #busy = new Map<Lane, Promise<void>>()
-  /** Task runs that the crash guard has checked without finding a new crash to blame on them. */
+  /** Task runs that the crash guard has checked and has not blamed for a new crash. */
   readonly #cleared = new WeakSet<StoredTask>()
   /**
    * The errors of commits that the store refused, by task id. Each counts as a task failure after the entity reloads.
@@ -71,7 +71,6 @@ export class TaskDriver implements Supervisor {
     return this.#attempts.size + this.#waits.size + this.#busy.size > 0
   }
 
-  /** Ends attempts that can no longer commit, starts due attempts, and sets a timer for work due soon. */
   plan(entity: StoredEntity): void {
     const { tasks } = entity.record
     if (tasks === undefined || this.#isStopped) return
@@ -151,7 +150,7 @@ export class TaskDriver implements Supervisor {
     this.#cancelTimer?.()
     this.#timerAt = Infinity
     if (!hasWork) return
-    // If this reload fails too, the scheduler wakes the entity when the task lease expires.
+    // If the reload fails, the scheduler wakes the entity when the task lease expires.
     const reload = (): void => void this.#actor.ready().catch(() => {})
     this.#cancelTimer = detached(() => this.#actor.environment.timers.after(RELOAD_MS, reload))
   }
@@ -283,7 +282,7 @@ export class TaskDriver implements Supervisor {
       lane.isWaiting = false
       this.#waits.delete(lane)
     }
-    // Defer to a microtask, because `grant` runs inside the entity that frees the slot.
+    // Defer to a microtask, because `grant` is called from the entity that frees the slot.
     const grant = (): void =>
       void detached(async () => {
         await Promise.resolve()
@@ -384,7 +383,7 @@ export class TaskDriver implements Supervisor {
     if (hasEnded) return
     this.#end(task, reason)
     const next = interrupted(task, entity.now())
-    // Delay the retry, because the interruption's cause may persist. A stopping entity needs no delay.
+    // Delay the retry, because the interruption's cause may persist. Skip the delay if the entity is stopping.
     this.#put(entity, this.#isStopped ? next : { ...next, dueAt: entity.now() + RELOAD_MS })
   }
 

@@ -19,8 +19,8 @@ export class TaskSlots {
   #lastTakenAt = 0
   #bookedUntil = 0
   /**
-   * When an entity was first postponed for lack of slots. `take` resets it if no entity waits and at most half the
-   * slots and bytes are used.
+   * When the backlog began: the first time an entity was postponed for lack of slots. `take` clears this field if no
+   * entity waits and at most half the slots and bytes are used.
    */
   #backlogSince: number | undefined
 
@@ -82,8 +82,8 @@ export class TaskSlots {
   }
 
   /**
-   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is capped, because it is based
-   * on attempt durations, which process pauses inflate. The cap grows while the backlog lasts.
+   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is estimated from attempt
+   * durations. Process pauses inflate those durations, so the delay is capped. The cap grows while the backlog lasts.
    */
   book({ now, jitter }: Moment): number {
     const gapMs = Math.max(this.#heldMs, now - this.#lastTakenAt) / this.#concurrency

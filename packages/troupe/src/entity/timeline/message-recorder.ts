@@ -104,7 +104,7 @@ export class MessageRecorder implements TraceListener {
   }
 
   called({ cause: run, flow }: Sender, id: string): void {
-    // Skip entity methods and tasks, which have no `flow`, because they report their own calls.
+    // Skip calls from entity methods and tasks, which record their own calls. These senders have no `flow`.
     if (run !== undefined && flow !== undefined)
       this.#keep(flow, { event: { run, starts: [id] }, bytes: RECORD_BYTES })
   }

@@ -64,7 +64,8 @@ export class Recorder {
   }
 
   /**
-   * Records a load that fails with a `TroupeError`, because the entity's reminders, sends and tasks then cannot run.
+   * Records a load that fails with a `TroupeError`, because that failure blocks the entity's reminders, sends and
+   * tasks.
    */
   watchLoad(subject: Subject, loading: Promise<unknown> | undefined): void {
     loading?.catch((error: unknown) => {
@@ -190,7 +191,7 @@ function cut(text: string): string {
 }
 
 /**
- * Checks for a `UserError`, a transient error from a crash, partition or outage, or an error with a transient `cause`.
+ * Returns true for a `UserError`, or if the error or its `cause` is transient, as after a crash, partition or outage.
  */
 function isExpected(error: unknown): boolean {
   const isTransient = (each: unknown): boolean =>

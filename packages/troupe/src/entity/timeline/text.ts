@@ -1,7 +1,6 @@
 import { inspect } from 'node:util'
 import type { ActorEntry, TimelineChange } from './types.ts'
 
-/** A timeline entry with its values formatted as text. */
 export interface ShownEntry extends Omit<ActorEntry, 'args' | 'caller' | 'result' | 'changes'> {
   readonly args: string
   readonly caller: string | undefined

@@ -20,7 +20,7 @@ export interface Selection {
   /** Includes the messages of behaviors and the writes of replicated data. */
   readonly withActors?: boolean | undefined
   readonly onlyFailures?: boolean | undefined
-  /** Selects all attempts of the root cause of the entry with this `seq`. */
+  /** Follows the causes of the entry with this `seq` back to the root, and selects all attempts of that root. */
   readonly rootOf?: number | undefined
   /** Adds the entries that the selected entries caused, and the node events since the first selected entry. */
   readonly withEffects?: boolean | undefined
@@ -162,7 +162,7 @@ export class Timeline {
     if (begun.work !== '') history.latest.set(begun.work, run)
     this.#runs.set(begun.run, run)
     const { runs } = history
-    // Keep an entity's unfinished entries, so that a running task is not displaced by its own commits.
+    // Evict only an entity's finished entries, so that a running task is not displaced by its own commits.
     if (runs.size >= ENTITY_RUNS_MAX) {
       const ended = [...runs].filter(({ progress }) => progress.status !== undefined)
       this.#drop(
@@ -246,8 +246,8 @@ function writeCounts(
 }
 
 /**
- * If `runs` includes actor messages, shortens it to `last` entries. Omits the older entries of the largest groups of
- * similar entries.
+ * If `runs` includes actor messages, shortens the list to `last` entries. Groups similar entries, and drops the oldest
+ * from the largest groups.
  */
 function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
   if (runs.length <= last || runs.every(({ begun }) => begun.flow === undefined)) return runs
@@ -330,12 +330,12 @@ export function sizeOf(value: unknown): number {
   return bytes
 }
 
-/** Prefixes the `#entities` keys of message flows. No entity type's name starts with this character. */
+/** The prefix of keys in `#entities` that name a message flow. No entity type's name starts with this character. */
 const FLOW = '#'
 const FAILURES_KEPT = 100
 const BYTES_MAX = 32 * 1024 * 1024
 /**
  * The most entries per entity or message flow, so that a busy entity cannot displace all other entries. An entity's
- * unfinished entries may exceed it.
+ * unfinished entries may exceed this limit.
  */
 const ENTITY_RUNS_MAX = 1_000

@@ -117,7 +117,9 @@ export interface Begun extends Pick<
    * events.
    */
   readonly work: string
-  /** Identifies the entry that caused this one. It equals that entry's `run` or one of its `starts`. */
+  /**
+   * Identifies the entry that caused this one. The value is that entry's `run` field, or an id in its `starts` field.
+   */
   readonly link: string
   readonly args: string
   readonly caller?: string | undefined
