@@ -46,7 +46,7 @@ export class Transaction implements Self<unknown> {
   readonly #cause: Cause
   readonly #chain: readonly string[] | undefined
   /**
-   * Whether this work may have run before. If so, its nested calls are marked as retries, so that their targets check
+   * Whether this work may have run before. If so, nested calls are marked as retries, so that the called entities check
    * for earlier crashes.
    */
   readonly #isRerun: boolean
@@ -99,8 +99,8 @@ export class Transaction implements Self<unknown> {
     // returned.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
-    // Assigning a field that was filled from defaults must store the migrated state. Read-only methods must leave the
-    // old version stored, so that the previous release can still read it.
+    // If the method assigns a field that was filled from defaults, store the migrated state. After a read-only method,
+    // keep the old version stored, so that the previous release can read it.
     const filled = this.#isDeleted ? undefined : this.#entity.record.unmigrated?.filled
     if (filled) watchAssignments(this.#draft, filled, () => (this.#isAssigned = true))
     return this.#draft
@@ -463,8 +463,8 @@ export class Transaction implements Self<unknown> {
   }
 
   /**
-   * Passes the client's remaining time to a nested call, so that an overloaded target can drop it. That aborts this
-   * run, so it is allowed only while this run has had no effect outside its entity.
+   * Passes the client's remaining time to a nested call, so that an overloaded target can drop the call. Dropping the
+   * call aborts this run, and is allowed only while this run has had no outside effect.
    */
   #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
     const { arrival } = this.#cause

@@ -20,7 +20,7 @@ export class UnconfirmedWrites {
     this.#overflowEndsAt = now + OVERFLOW_MS
   }
 
-  /** Removes the entity, and returns whether the caller must fence its earlier write. */
+  /** Stops tracking the entity. Returns whether the caller must fence the entity's earlier write. */
   take(id: string, now: number): boolean {
     if (!this.#ids.delete(id)) return now < this.#overflowEndsAt
     this.#characters -= id.length
@@ -29,5 +29,5 @@ export class UnconfirmedWrites {
 }
 
 const CHARACTERS_MAX = 1024 * 1024
-/** How long the effect of an overflow lasts. This is longer than TCP keeps retransmitting a write. */
+/** After an overflow, all loads fence earlier writes for this long. TCP stops retransmitting a write sooner. */
 const OVERFLOW_MS = 3_600_000

@@ -68,7 +68,7 @@ export function upgradeState(
   const { defaults, migrate } = definition
   if (version === definition.version) return { state: defaults.fill(state), filled: [], lost: [] }
   const initial = decode(definition.initialState)
-  // Find these fields first, because `migrate` may mutate `state`.
+  // Find the already `undefined` or `NaN` fields first, because `migrate` may mutate `state`.
   const cleared = valuelessFields(initial, state)
   const migrated = migrate?.(state, version)
   if (migrated === undefined) throw new Error(`migrate returned nothing for version ${version}`)

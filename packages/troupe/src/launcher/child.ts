@@ -18,7 +18,7 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   /** Starts the node. Resolves with its HTTP port once it serves calls. */
   start(config: NodeConfig): Promise<number>
   metrics(): Promise<string>
-  /** Returns the messages and writes recorded for the timeline since the previous `collect`. */
+  /** Returns the actor messages and replicated writes recorded for the timeline since the previous `collect`. */
   collect(): Collected | undefined
   answer(query: Query): unknown
   /** Reports that the member at `address` has exited. */
@@ -31,10 +31,7 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   delay(ownMs: number, msByPort: ReadonlyMap<number | undefined, number>): void
   suspendDowning(isSuspended: boolean): void
   send(message: ActorMessage): Promise<string>
-  /**
-   * Opens the Node.js inspector and returns its port. A subsequent `start` uses the debugging clock that all nodes
-   * share.
-   */
+  /** Opens the Node.js inspector and returns its port. A node started afterward uses the shared debugging clock. */
   openInspector(port: number): number
   /** Sets how far this node's debugging clock may advance. Returns true if all calls from this node have finished. */
   grant(grant: Grant): boolean

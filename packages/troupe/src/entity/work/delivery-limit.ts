@@ -61,7 +61,6 @@ interface InFlight {
   startsSum: number
 }
 
-/** Estimates the memory that the batch uses on its sender and target. */
 function bytesOf({ sends }: Batch): number {
   return sends.reduce((sum, { args }) => sum + args.length, 2 * sends[0].args.length + BATCH_BYTES)
 }

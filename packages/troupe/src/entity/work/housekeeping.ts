@@ -14,7 +14,8 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
       if (history.release(id, entity.now())) entity.record.isUntidy = true
       history.rows.forget(id)
     }
-    // If the entity has state and no receipt rows, wait for its next write. A later sweep repeats any lost release.
+    // If the entity has state and no receipt rows, let its next write store the change. If the change is lost, a sweep
+    // releases the receipts again.
     if (entity.record.isUntidy && (history.hasRows || entity.record.state === undefined))
       entity.changed()
   }
@@ -22,7 +23,7 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
 
 /**
  * Erases a page of expired receipts. If a receipt is kept for another entity's reminder, send or task, asks that entity
- * whether the work has finished, and if so calls `release`. The returned `asking` resolves after the last reply.
+ * whether the work has finished, and if so calls `release`. `asking` resolves once those entities have replied.
  */
 export async function sweepReceipts(
   entity: StoredEntity,

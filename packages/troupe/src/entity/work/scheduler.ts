@@ -15,8 +15,8 @@ import { DUE_TAG } from '../../record/tags.ts'
  * the store, or may not know a new entity type during a rolling deploy.
  *
  * During a long transaction, PostgreSQL keeps dead index entries, and a full scan reads them all. So most scans resume
- * where the previous scan ended. Such scans miss new entries with an earlier due time, but the entity that wrote them
- * is loaded and runs that work itself. In case that entity's node crashes, a full scan runs after each membership
+ * where the previous scan ended. Such scans miss new entries with an earlier due time, but the entity that wrote such
+ * an entry is loaded and runs that work itself. That entity's node may crash, so a full scan runs after each membership
  * change and every 30 seconds.
  */
 export class Scheduler {
@@ -150,7 +150,7 @@ export class Scheduler {
 interface Scan {
   /** The index entries whose entities were woken. They may still be in the index. */
   readonly entries: ReadonlyMap<string, Entry>
-  /** The due time from which the next scan reads. It starts earlier if one of `entries` needs another wake. */
+  /** The due time at which the next scan starts, unless an earlier entry in `entries` needs another wake. */
   readonly resumeAt: number
 }
 

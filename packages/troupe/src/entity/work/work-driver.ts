@@ -26,7 +26,6 @@ export interface Worker extends Owner {
   readonly inbox: Inbox
   /** The entity, or undefined while it is not loaded, has failed, is being repaired or has stopped. */
   readonly loaded: StoredEntity | undefined
-  /** Waits for any write backlog, then resolves with the loaded entity. */
   ready(): Promise<StoredEntity>
   /** Restarts the timeout of the actor's current message. */
   keepAlive(): void
@@ -47,8 +46,8 @@ export class WorkDriver {
   #granted: WorkLimit | undefined
   #cancelGrantTimer: (() => void) | undefined
   /**
-   * Whether a granted permit expired while the entity handled calls. If so, its next permit request goes first in its
-   * type's queue.
+   * Whether a granted permit expired while the entity handled calls. If so, the entity's next permit request goes first
+   * in the queue for its type.
    */
   #isOwed = false
   #onGrant: (() => void) | undefined
@@ -56,8 +55,8 @@ export class WorkDriver {
   #releases: string[] = []
   #askingCount = 0
   /**
-   * The reasons why the store refused reminders' writes, by call id. The reminder's next turn records the refusal as a
-   * failure.
+   * The store's reason for each reminder write that it refused, by call id. The reminder's next attempt records the
+   * refusal as a failure.
    */
   readonly #refused = new Map<string, string>()
   #prefersBatch = false
@@ -121,10 +120,10 @@ export class WorkDriver {
   }
 
   /**
-   * Before a call, runs the reminders that were due when it arrived, except those that failed before. A periodic
-   * reminder's later occurrences start only within the first `BRIEF_MS`, and only if the call has not already waited
-   * for a reminder. Returns false if this took `BRIEF_MS` or more and the node is leaving. The call must then move to
-   * another node.
+   * Before a call, runs the reminders that were due when the call arrived, except reminders that failed before. A
+   * periodic reminder's later occurrences start only within the first `BRIEF_MS`, and only if the call has not already
+   * waited for a reminder. Returns false if the reminders took `BRIEF_MS` or more and the node is leaving. The call
+   * must then move to another node.
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Waiting): Promise<boolean> {
     if (entity.record.freshAt > arrivedAt) return true
@@ -364,8 +363,8 @@ export class WorkDriver {
   }
 
   /**
-   * Stores the start of an attempt, unless earlier crashes postpone it. Ignores crashes before the time `since`,
-   * because other work caused them.
+   * Stores the start of an attempt, unless earlier crashes postpone the attempt. Ignores crashes before the time
+   * `since`, because other work caused them.
    */
   async #storeAttempt(
     entity: StoredEntity,
