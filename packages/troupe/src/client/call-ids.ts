@@ -4,7 +4,10 @@ import { TroupeError, UserError } from '../errors.ts'
 export interface CallNumber {
   readonly session: string
   readonly sequence: number
-  /** Acknowledges replies: this session's calls to the entity with sequence numbers below `floor` all have a reply. */
+  /**
+   * Acknowledges replies: the session has received a reply to each of its calls to this entity with a sequence number
+   * below `floor`.
+   */
   readonly floor: number
 }
 
@@ -45,8 +48,8 @@ export class CallIds {
     try {
       return await attempts(formatCallId({ session: session.id, sequence, floor }))
     } catch (error) {
-      // Start a new session, because the call may still be in flight. The old session's next call would acknowledge it,
-      // and the entity would then refuse to run it.
+      // Start a new session, because the failed call may still be in flight. A later call in the old session would
+      // acknowledge the failed call, and the entity would then refuse to run it.
       if (!isReply(error) && this.#session === session) this.#session = undefined
       throw error
     } finally {

@@ -34,7 +34,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   #clockOffsetMs = 0
   /**
    * Whether the `Troupe-Time` header reaches this client. A proxy configured for release 0.2.0 may hide it. If a call
-   * then expires, or if CORS rejects `Troupe-Deadline`, later attempts omit `Troupe-Deadline`.
+   * expires before the header was ever seen, this becomes `'hidden'`, and later attempts omit `Troupe-Deadline`.
    */
   #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
   #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
@@ -70,8 +70,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // The gateway infers from the id's hyphens that this client retries after OVERLOADED, unlike clients up to
-      // release 0.3.0.
+      // A call id with hyphens tells the gateway that this client retries after OVERLOADED. Clients up to release 0.3.0
+      // do not retry.
       'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),
@@ -198,8 +198,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       signal?.throwIfAborted()
       this.#closed?.throwIfAborted()
       const cause = ((error as Error).cause ?? error) as Error & { code?: string }
-      // These errors suggest a wrong URL if the gateway was never reached. Any other error counts as reaching it, which
-      // enables retries.
+      // These errors suggest a wrong URL. After any other error, assume that the gateway exists, which enables retries.
       if (!/^(ECONNREFUSED|ENOTFOUND|bad port)$|CERT|SSL/.test(cause.code ?? cause.message))
         this.#wasReached = true
       throw new TroupeError(

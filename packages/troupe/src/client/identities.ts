@@ -4,10 +4,7 @@
  */
 export interface Identity {
   readonly order: number
-  /**
-   * The token. Empty after a sign-out. Undefined until a synchronous token function returns one, so always undefined
-   * for other token sources.
-   */
+  /** The token, or empty after a sign-out. Only a synchronous token function sets it; otherwise it stays undefined. */
   token: string | undefined
   /** The user's id, once a node has confirmed it. Empty for a service. */
   user: string | undefined
@@ -15,7 +12,7 @@ export interface Identity {
 
 export type TokenSource = string | undefined | (() => unknown)
 
-/** Notices when the token of a client changes. Runs in browsers too. */
+/** Notices when a client's token changes. Runs in browsers too. */
 export class Identities {
   latest: Identity = { order: 0, token: undefined, user: undefined }
   /** Whether to call the token source before each request. False for a fixed token or an asynchronous function. */
@@ -44,8 +41,8 @@ export class Identities {
   }
 
   /**
-   * Checks only for a sign-out. New tokens are ignored, so that a source that creates a token on every call causes no
-   * extra server-side checks.
+   * Checks only for a sign-out. Ignores new tokens, because a token function may return a new one each time, and the
+   * node would have to check each.
    */
   noticeSignOut(): void {
     if (!this.isWatched) return
@@ -58,7 +55,6 @@ export class Identities {
     }
   }
 
-  /** Fetches the token and identity for a hello frame. Rejects if the source fails. */
   async forHello(): Promise<[token: string, identity: Identity]> {
     const started = this.#started
     this.#started = undefined
@@ -81,8 +77,8 @@ export class Identities {
   }
 
   /**
-   * Checks whether this identity is older than the first one that a node accepted, as when a stale token is refreshed
-   * at page load. False after a sign-out or user change.
+   * Checks whether the identity's token was replaced before a node accepted any token, as when a stale token is
+   * refreshed at page load. False after a sign-out or user change.
    */
   wasRefreshedAtLoad({ order }: Identity): boolean {
     return order < (this.#first?.order ?? 0)
@@ -99,8 +95,8 @@ export class Identities {
 
   #note(token: string): void {
     const { latest } = this
-    // Give the first token to the existing identity, because its requests may have started just before the app obtained
-    // a token.
+    // Give the first token to the existing identity, so that requests started just before the app had a token use it
+    // too.
     if (latest.token === undefined) latest.token = token || undefined
     else if (token !== latest.token) this.#begin(token)
   }

@@ -26,7 +26,7 @@ export interface FollowRequest extends Target {
   readonly kind: 'Follow'
   readonly after?: number | undefined
   readonly last?: number | undefined
-  /** When resuming: the `era` of an earlier event. It changes when the entity is deleted. */
+  /** When resuming: the `era` of an earlier event. Deleting the entity changes its era. */
   readonly era?: string | undefined
 }
 

@@ -49,8 +49,9 @@ export type ToNode =
   /** Acknowledges received frames of this total length. */
   | { readonly t: 'got'; readonly length: number }
   /**
-   * Asks the node which user a token belongs to. If that is the connection's user and `isNewer` is set, the token
-   * determines `self.caller` of later requests, unless a check with a higher `ref` already does.
+   * Asks the node which user a token belongs to. If it belongs to the connection's user and `isNewer` is set, the node
+   * adopts the token for `self.caller` of later requests. It never replaces a token adopted from a check with a higher
+   * `ref`.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }

@@ -28,7 +28,6 @@ export class RemoteSubscription implements Subscription {
     this.#onClose = onClose
   }
 
-  /** Queues an event or error. A new watch value replaces everything queued. */
   push(event: LiveEvent | Error): void {
     if (!(event instanceof Error) && event.type === 'Value') this.#events = []
     this.#events.push(event)

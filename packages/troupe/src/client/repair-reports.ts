@@ -45,8 +45,8 @@ export interface WorkItem {
   /** When the next attempt is due, or when the running attempt started, in epoch milliseconds. */
   readonly dueAt: number
   /**
-   * For a reminder, when it first fell due. For a send, when it first failed, or else a due time. For a task, when it
-   * began waiting or failing.
+   * For a reminder, when it first fell due. For a send, when it first failed; before any failure, its entity's due
+   * time, capped at now. For a task, when it began waiting or failing.
    */
   readonly since: number
   readonly lastError: string | null
@@ -82,7 +82,7 @@ export type RawPage = readonly (readonly [key: string | number, value: RawBytes]
 export interface Repaired {
   /**
    * Whether this request was applied. False if the reminder, send, task or entity no longer exists, for example because
-   * of an earlier request.
+   * of an earlier request. A purge also returns false if the entity's generation has changed.
    */
   readonly isApplied: boolean
 }
