@@ -88,7 +88,7 @@ export class SocketClient {
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
-  /** Every `#pollStride`th poll checks for a new token. The other polls detect only sign-outs. */
+  /** Only one poll in every `#pollStride` looks for a new token. The other polls detect only sign-outs. */
   #pollStride = 1
   #pollsLeft = 1
   #cancelPoll: (() => void) | undefined
@@ -165,8 +165,8 @@ export class SocketClient {
       timeoutMs,
       signal,
       (call, ref, leftMs, nodeNow) => {
-        // Keep each retry's deadline close to the first attempt's. The monotonic clock may stop while the device
-        // sleeps, but the result stored for deduplication still expires.
+        // Cap each retry's deadline near the first attempt's. Otherwise a device's sleep, which may stop the monotonic
+        // clock, could delay a retry until the result stored for deduplication has expired.
         latestDeadline ??= nodeNow + leftMs + SKEW_MS_MAX
         const deadline = Math.floor(Math.min(nodeNow + leftMs, latestDeadline))
         if (deadline - nodeNow < 1) return undefined
@@ -207,7 +207,6 @@ export class SocketClient {
     const tell = (t: 'more' | 'close'): void => {
       if (subscription.isSent && this.#subscriptions.has(ref)) this.#send({ t, ref })
     }
-    // Only a new subscription times out; a resumed one waits indefinitely.
     const cancel = request.isRetry
       ? undefined
       : this.#platform.after(CALL_TIMEOUT_MS, () => {
@@ -323,7 +322,9 @@ export class SocketClient {
       this.#checks.set(identity, false)
   }
 
-  /** Polls for token changes while subscriptions are open. Checks less often if every check finds a new token. */
+  /**
+   * Polls for token changes while subscriptions are open. Looks for a new token less often if it finds one every time.
+   */
   #poll(): void {
     this.#cancelPoll = this.#platform.after(POLL_MS, () => {
       this.#poll()
@@ -345,8 +346,8 @@ export class SocketClient {
     if (welcome === undefined) return
     this.#sendCalls(welcome)
     if (this.#checks.size === 0) return
-    // Reconnect instead of sending a check if the node cannot check tokens (release 0.3.0), or the token must still be
-    // fetched.
+    // Reconnect instead of sending a check if the node cannot check tokens (release 0.3.0), or if the asynchronous
+    // token function's result is still needed.
     if (!welcome.checksTokens || this.#identities.latest.token === undefined)
       return this.#sent.size === 0 ? this.#reconnect() : undefined
     let open = 0
@@ -391,8 +392,8 @@ export class SocketClient {
   }
 
   /**
-   * Sends a subscription once its token is confirmed for the connection's user. Ends the subscription if the token is
-   * another user's.
+   * Sends a subscription once the node has confirmed that its token belongs to the connection's user. Ends the
+   * subscription if the token is another user's.
    */
   #sendSubscription(ref: number, subscription: RemoteSubscription): void {
     const { request, identity } = subscription
@@ -502,8 +503,8 @@ export class SocketClient {
     for (identity of this.#checks.keys()) if (identity.order === order) break
     if (identity?.order !== order) throw new Error('no such check is open')
     this.#checks.delete(identity)
-    // If the rejected token was replaced before a node accepted any token, as at page load, treat requests made with it
-    // as the current user's.
+    // If the rejected token was replaced before a node accepted any token, as at page load, attribute the rejected
+    // token's requests to the current user.
     const user = named ?? (this.#identities.wasRefreshedAtLoad(identity) ? this.#user : undefined)
     identity.user = user
     const isLatest = identity === this.#identities.latest
@@ -618,7 +619,8 @@ export class SocketClient {
       (failure?.code === 'UNREACHABLE' &&
         (this.#wasReached || this.#tokenFailures > 0 || !WRONG_URL.test(failure.message)))
     if (failure !== undefined && !isTransient) {
-      // A rejected token fails only the requests made under it or earlier tokens, because a later token may work.
+      // If a token was rejected, fail only the requests made with that token or earlier ones, because a later token may
+      // work.
       const { order } =
         failure.code === 'UNAUTHENTICATED' && this.#tokenFailures === 0
           ? this.#greeted

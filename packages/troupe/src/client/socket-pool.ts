@@ -38,7 +38,6 @@ export class SocketPool {
     }
   }
 
-  /** Picks the next socket round-robin. Uses the main socket instead of an offline extra socket. */
   #next(): Socket {
     if (++this.#turn % SAMPLE_CALLS === 0) this.#renew()
     const extra = this.#extras[this.#turn % (this.#extras.length + 1)]

@@ -9,7 +9,7 @@ export interface StreamRequest extends StreamOptions {
   readonly id: string
   readonly name: string
   readonly as?: User | undefined
-  /** The `era` of the previous page. It changes when the entity is deleted. */
+  /** The `era` of the previous page. Deleting the entity changes its era. */
   readonly era?: string | undefined
 }
 

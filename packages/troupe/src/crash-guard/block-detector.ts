@@ -19,10 +19,12 @@ export type Verdict = 'Slow' | 'Blocked' | 'Stuck'
 
 /**
  * Creates a detector that decides, from a sample every `intervalMs`, whether one execution blocks the event loop. Pure.
- * A process pause adds at most two intervals to the blocked time. The execution must also have spent a minimum time
- * computing or in a blocking call; waiting for a CPU does not count. That minimum is low enough to detect an endless
- * loop before the node is evicted, even with an eighth of a CPU. The watchdog evaluates this function's source text, so
- * the function must not reference this module.
+ *
+ * Each verdict requires a minimum blocked time, to which a process pause adds at most two intervals. It also requires a
+ * minimum of the execution's own time, spent computing or in a blocking call, not waiting for a CPU. This second
+ * minimum is low enough to detect an endless loop before the node is evicted, even with an eighth of a CPU.
+ *
+ * The watchdog evaluates this function's source text, so the function must not reference this module.
  */
 export function blockDetector(intervalMs: number): (sample: Sample) => Verdict | undefined {
   const stages: readonly (readonly [verdict: Verdict, blockedMs: number, ownMs: number])[] = [
@@ -41,7 +43,8 @@ export function blockDetector(intervalMs: number): (sample: Sample) => Verdict |
       suspect = { token, blockedMs: 0, ownMs: 0, stage: 0 }
       return undefined
     }
-    // Do not reset `suspect`: other code can run between that execution's callbacks while the event loop stays blocked.
+    // Do not reset `suspect`: other code can run between the suspected execution's callbacks while the event loop stays
+    // blocked.
     if (token === 0 || thread?.state === 'Stopped') return undefined
     const elapsedMs = sample.now - before.now
     const stepMs = Math.min(elapsedMs, 2 * intervalMs)

@@ -42,7 +42,7 @@ export class Watchdog {
   readonly #port: MessagePort
   readonly #heartbeat: NodeJS.Timeout
   #lastNode = 0
-  /** The number of `Record` messages sent to the watchdog thread, which counts the finished ones in `CELL.done`. */
+  /** The number of `Record` messages sent to the watchdog thread. That thread counts finished writes in `CELL.done`. */
   #requested = 0
   #isRunning = true
 
@@ -110,7 +110,7 @@ export class Watchdog {
       'Exited',
       (node) => `called process.exit() on node ${node}`,
     )
-    // Clear the running execution's token, so that the watchdog does not blame it for the blocking wait below.
+    // Clear the token, so that the watchdog does not blame the running execution for the blocking wait below.
     Atomics.store(this.attribution.cells, CELL.token, 0)
     this.#finishWrites()
   }
@@ -187,5 +187,5 @@ function kindOf(error: unknown): string {
 }
 
 const HEARTBEAT_MS = 500
-/** How long an exit waits for incidents to be stored. It is below the default failover time of roughly 5 s. */
+/** How long an exit waits for incidents to be stored. This limit is below the default failover time of roughly 5 s. */
 const EXIT_TIMEOUT_MS = 4_000
