@@ -13,12 +13,15 @@
  * burst, or a fixed number of callers awaiting replies, does not cause growth.
  */
 export class Backlog {
-  /** When the current streak of waiting calls began, or Infinity if there is none. */
+  /** When calls began having to wait, or Infinity if they currently do not. */
   #since = Infinity
   #lastArrivalAt = 0
   #lastStartAt = 0
   #lastShedAt = -Infinity
-  /** Decaying totals of the calls run during the backlog, and of the time between their starts (`#runMs`). */
+  /**
+   * `#runs` counts the calls run during the backlog, and `#runMs` sums the time between their starts. Both decay over
+   * time.
+   */
   #runs = 0
   #runMs = 0
   #periodStartedAt = 0

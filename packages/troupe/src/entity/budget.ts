@@ -66,8 +66,8 @@ export class Budget {
   }
 
   /**
-   * Decides whether to refuse a request for lack of memory. A request that adds to no backlog has a higher threshold,
-   * and is refused only if the heap is running out or the app set `waitingBytesMax`.
+   * Decides whether to refuse a request for lack of memory. If `addsToBacklog` is false, the threshold is higher, and
+   * applies only if the heap is running out or the app set `waitingBytesMax`.
    */
   refuses(addsToBacklog: boolean): boolean {
     if (addsToBacklog) return this.isFull
@@ -223,7 +223,7 @@ const LOADS_PAUSE_MS = 1_000
 const BACKLOG_MS = 1_000
 const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024
-/** An entity without stored state is passivated after one to two idle periods of this length. */
+/** An entity without stored state is passivated after being idle for one to two times this duration. */
 const EMPTY_MS = 3_000
 /** `loads()` examines at most this many entities with stored state, and this many without. */
 const REPORTED_MAX = 10_000

@@ -78,7 +78,8 @@ export class Exchange {
       this.close(subject)
       const [access, name] =
         typeof subject === 'string' ? ['write', sent?.name] : ['read', subject.key.name]
-      // The error needs the key's name, which only a write in flight provides. The next upload will report the refusal.
+      // Without a write in flight, the key's name is unknown and no error can be built. The next upload will report the
+      // refusal.
       if (name === undefined) return undefined
       const error = new EdgeError(
         message.code,

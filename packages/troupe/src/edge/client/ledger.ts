@@ -72,8 +72,8 @@ export class Ledger {
   }
 
   /**
-   * If the storage was cleared or rolled back since this client saw the record `last`, restores that record's counts
-   * and replaces the secret.
+   * `last` is the latest record that this client saw. If the storage has since been cleared or rolled back, restores
+   * the counts of `last` and replaces the secret.
    */
   recover(last: LedgerRecord): void {
     if (last.id === this.#stored.id && last.revision <= this.#stored.revision) return
@@ -117,7 +117,7 @@ export class Ledger {
 
   /**
    * Records that the cluster stored `sent`. If the cluster's count under the current replica id exceeds the local
-   * total, switches ids and returns false.
+   * total, switches to a new replica id and returns false.
    */
   confirm(sent: Slot, held: Counts): boolean {
     const slot = this.#slots.get(slotId(sent))

@@ -106,8 +106,8 @@ export class Mirror {
   }
 
   /**
-   * Starts a subscription. Remembers this client's confirmed slots, because the node's majority read will include them
-   * unless the cluster dropped them.
+   * Starts a subscription. Remembers this client's confirmed slots. If the node's majority read lacks one of these
+   * slots, the cluster has dropped it.
    */
   open(): void {
     this.#snapshot = undefined

@@ -24,7 +24,7 @@ export class EdgeReplica implements Edge {
   readonly #unsaved = new Set<Mirror>()
   readonly #observers = new Set<() => unknown>()
   readonly #pauses = new Map<Pause, () => void>()
-  /** The error messages already reported. Cleared when synced or full. */
+  /** The error messages already reported. Cleared when the replica is synced or the set is full. */
   readonly #reported = new Set<string>()
   #ledger: LedgerRecord
   #pending: ReadonlyMap<string, Slot>
