@@ -62,7 +62,6 @@ interface OpenCall {
   readonly bytes: number
 }
 
-/** The unfinished calls to one entity, oldest first, and their memory. */
 type OpenCalls = OpenCall[] & { bytes: number }
 
 /** The calling side of a node: gives each call an id and retries it until its deadline. */
@@ -98,8 +97,8 @@ export class Caller {
   }
 
   /**
-   * Returns an entity's load. `share` is the memory of its unfinished calls, relative to the average for entities that
-   * have such calls.
+   * Returns an entity's load. `share` is the memory of this node's unfinished calls to the entity, divided by the
+   * average over all entities with unfinished calls.
    */
   loadOf(type: string, id: string, now: number): { share: number; isBacklog: boolean } {
     const open = this.#open.get(qualified(this.types.get(type)?.definition.name ?? type, id))
@@ -183,7 +182,7 @@ export class Caller {
     const timers = this.#timers
     const isBatch = more !== undefined
     const metrics = isBatch ? undefined : this.#metrics.methods.get(type)?.get(method)
-    // Track batches of sends separately from calls, because calls can overtake them.
+    // Track batches of sends separately from calls, because a call can overtake a batch.
     const target = isBatch ? `${qualified(type, id)}\0` : qualified(type, id)
     const isSetup = request.isSetup ?? this.isInSetup
     const open = this.#open.get(target) ?? noCalls()
@@ -351,7 +350,7 @@ export class Caller {
   }
 
   /**
-   * Checks whether a member runs a release before 0.4.0, and so ignores probes. Such members lack the `ClientSessions`
+   * Checks whether any member ignores probes, as releases before 0.4.0 do. Such members lack the `ClientSessions`
    * feature.
    */
   #hasOldMember(): boolean {
@@ -402,8 +401,8 @@ export class Caller {
         if (held.has(call.sequence)) this.#postpone(call)
         else {
           call.isMissing = true
-          // Earlier probes went unanswered, so the entity may have moved. Delay the resend, because its previous node
-          // may still reply.
+          // If earlier probes went unanswered, the entity may have moved. Delay the resend, because the entity's
+          // previous node may still reply.
           if (call.unanswered > 0) call.resendAt = this.#timers.elapsed() + OVERTAKEN_MS
           call.unanswered = 0
         }
@@ -582,7 +581,7 @@ const BATCH_WAIT_MS = 3_600_000
 const HOLDS_TIMEOUT_MS = 5_000
 const RESEND_MS = 3_000
 const PAUSE_MS_MAX = 500
-/** How long before a resend the entity is asked whether it already has the call. */
+/** How long before a resend a probe asks whether the entity already has the call. */
 const PROBE_MS = 1_500
 /**
  * A probe's timeout. It exceeds the longest interval between probes, so some probe is always pending while an entity

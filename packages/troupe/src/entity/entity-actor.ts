@@ -166,8 +166,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged into that call. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // Skip the memory estimate for an enqueued call. The entity cannot be evicted until the call ends, when the
-    // estimate is updated.
+    // Skip the memory estimate for an enqueued call. The entity cannot be evicted until the call ends, and the estimate
+    // is updated then.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
@@ -402,8 +402,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (isRead) return this.#query(call)
     const isSend = kindOf(call) === 'Send'
     const isFull = inbox.count >= this.#capacity
-    // Limit batches of sends to half the mailbox capacity (at least one batch), because they can wait in the sender's
-    // outbox.
+    // Limit batches of sends to half the mailbox capacity (at least one batch), because further batches can wait in the
+    // sender's outbox.
     const mustWait =
       isSend &&
       inbox.batches > 0 &&
@@ -477,8 +477,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.#serveBeside(replyTo, async (entity) => {
       entity.woken()
       this.plan()
-      // Reply only after the tasks are read, because the scheduler bounds memory use by limiting its unanswered Wake
-      // requests.
+      // Reply only after the tasks are read, because the scheduler bounds memory use by limiting the number of
+      // unanswered Wake requests.
       if (this.#tasks !== undefined) await this.#tasks.reads()
       return (await entity.durable()) ?? NOTHING
     })

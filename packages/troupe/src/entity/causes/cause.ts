@@ -14,15 +14,15 @@ export interface Cause {
   /** The id by which the crash guard recognizes retries of this run. */
   readonly attemptId: string
   /**
-   * The reminder, send or task that can retry this run without a time limit. Receipts of nested calls are kept until it
-   * finishes.
+   * The reminder, send or task that can retry this run without a time limit. Receipts of nested calls are kept until
+   * that holder finishes.
    */
   readonly holder: Pick<CallKey, 'holder' | 'work'> | undefined
   /** The latest time at which a retry of this run can repeat its nested calls. A `holder` can repeat them later. */
   readonly retriedUntil: number
   /** Whether the cause is a send, reminder or task. These continue the trace stored in `message`. */
   readonly isStoredWork: boolean
-  /** Whether the app's `setup` may have caused this run, and so may be waiting for it. */
+  /** Whether the app's `setup` may have caused this run, and so may be waiting for the run to end. */
   readonly isSetup: boolean
   readonly message: { readonly trace?: Trace | undefined }
   /** The encoded `self.caller`, if a user made the call. */
@@ -32,11 +32,11 @@ export interface Cause {
    * key.
    */
   readonly isForUser?: boolean
-  /** The hash of the method and arguments of the call with an idempotency key: this call or an enclosing call. */
+  /** If this call or an enclosing call has an idempotency key, the hash of that call's method and arguments. */
   readonly fingerprint?: string | undefined
   /**
-   * When this call's stored failure expired, if it had one. The time is added to the ids of nested calls, so that they
-   * also run again.
+   * The expiry time of the failure stored under this call's key, if any. It becomes part of nested call ids, so that
+   * the nested calls run again too.
    */
   readonly failureEndedAt?: number | undefined
   /** A call's client deadline, and whether the client has disconnected. */

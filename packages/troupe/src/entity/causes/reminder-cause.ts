@@ -31,7 +31,10 @@ export class ReminderCause implements Cause {
     return this.#entity.now() + KEY_RETENTION_MS
   }
 
-  /** Whether the app's `setup` is running. Meanwhile, an entity runs reminders only if `setup` has called it. */
+  /**
+   * Whether the app's `setup` is running. During `setup`, an entity runs reminders only if `setup` has called that
+   * entity.
+   */
   get isSetup(): boolean {
     return this.#entity.owner.environment.isInSetup
   }
