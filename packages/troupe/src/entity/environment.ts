@@ -31,12 +31,12 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   /** Traces actor messages. Undefined in production. */
   readonly tracer: MessageTracer | undefined
   /**
-   * Whether this node is running the app's `setup`. Meanwhile, its entities accept only calls that originate from any
-   * node's `setup`.
+   * Whether this node is running the app's `setup`. During that time, the node's entities accept only calls that
+   * originate from a `setup` on any node.
    */
   readonly isInSetup: boolean
   readonly workLimit: WorkLimit
-  /** A single permit for work suspected of having crashed a node. */
+  /** Lets only one piece of work that is suspected of crashing a node run at a time. */
   readonly suspectLimit: WorkLimit
   readonly eraseLimit: WorkLimit
   readonly hub: { watchOver(publisher: Ticked): void }

@@ -4,7 +4,7 @@ import { type Call, isFromClient, kindOf } from '../record/protocol.ts'
 export interface Arrival {
   call: Call
   readonly arrivedAt: number
-  /** `arrivedAt` on the monotonic clock. */
+  /** The arrival time on the monotonic clock. */
   readonly queuedAt: number
   /** When the client stops waiting, on the monotonic clock. */
   expiresAt: number

@@ -66,7 +66,7 @@ export interface PendingWork {
 export interface PendingTask extends PendingWork {
   /** The run's status. A `failed` run has no attempts left, and awaits `troupe work retry` or `troupe work drop`. */
   readonly status: 'waiting' | 'running' | 'failed'
-  /** The number of its latest attempt; 0 before the first. */
+  /** The number of the run's latest attempt; 0 before the first. */
   readonly attempt: number
 }
 

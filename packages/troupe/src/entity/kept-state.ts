@@ -1,6 +1,6 @@
 /**
- * Under `strict: 'warnings'`, detects mutations of an entity's state after a method has ended. Large states and objects
- * that the method added are not watched.
+ * Under `strict: 'warnings'`, detects mutations of an entity's state after a method has ended. It watches neither large
+ * states nor objects that the method added.
  */
 import { mistakeLog } from '@troupe/actor/spi'
 import type { StoredEntity } from './stored-entity.ts'

@@ -112,8 +112,8 @@ function histogramOf({ buckets, totalMs }: MethodMetrics): [string, number][] {
 }
 
 /**
- * Sums failures by code across methods. Unused codes are exported as zero only in these totals, because per-method
- * zeros would multiply the time series.
+ * Sums failures by code across methods. Codes that never occurred are exported as zero only in these totals, because
+ * per-method zeros would multiply the number of time series.
  */
 function failuresOf({ methods }: AppMetrics): Map<string, number> {
   const totals = new Map<string, number>()

@@ -1,4 +1,6 @@
-/** Limits clients' concurrent store reads, round-robin by user. All reads that have no user share one turn. Pure. */
+/**
+ * Limits clients' concurrent store reads, round-robin by user. Reads without a user count as one user's reads. Pure.
+ */
 export class ReadQueue {
   waiting = 0
   #free: number

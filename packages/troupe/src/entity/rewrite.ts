@@ -33,7 +33,10 @@ export function shapeOf({ version, defaults }: Definition): string {
   return digest(JSON.stringify([version, defaults.fields.map(([name]) => name).sort()]))
 }
 
-/** Rewrites the entity. Fails if the function of `index` fails or, without `index`, if any index function fails. */
+/**
+ * Rewrites the entity. If `index` is given, fails if that index's function fails. Otherwise, fails if any index
+ * function fails.
+ */
 async function write(
   entity: StoredEntity,
   storesMigration: boolean,

@@ -17,7 +17,6 @@ export class Fill {
   /** The scan's cursor, or undefined after the last page. */
   #after: string | undefined = ''
   #toVisit: readonly string[] = []
-  /** Why each entity could not be indexed, by id. */
   readonly #failed = new Map<string, string>()
   #isReported = false
   #retries = 0

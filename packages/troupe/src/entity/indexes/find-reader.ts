@@ -59,8 +59,7 @@ export async function readFindPage(
     }
     if (hits !== undefined && stale.length === 0)
       return { found, hasMore: found.length === limit || bytes >= PAGE_BYTES }
-    // Migration changes the index entries of the `stale` entities, so ask those entities to store their migrated
-    // states.
+    // The `stale` entities have different index entries after migration, so ask them to store their migrated states.
     await Promise.all(stale.map((id) => filler.visit(index, id, true)))
     if (attempt < ATTEMPTS_MAX && (hits !== undefined || (await filler.wait(known)))) continue
     let problem = hits
