@@ -16,7 +16,7 @@ export class Debugging {
   readonly #report: (child: Child, message: string) => void
   #grant = firstGrant(hostMs())
   /**
-   * After a breakpoint, nodes count as busy until this time, so that delayed calls can start before the wall clock
+   * After a breakpoint, nodes count as busy until this time. This lets delayed calls start before the nodes' wall clock
    * jumps to real time.
    */
   #busyUntil = -Infinity

@@ -57,7 +57,6 @@ export class DelayedLink implements Link {
     this.#hold(() => this.#link.close(code, reason))
   }
 
-  /** Closes at once, without sending the delayed frames. */
   abort(code: number, reason: string): void {
     this.#link.close(code, reason)
     this.delay(0)

@@ -7,7 +7,8 @@ import { CONTESTED } from './env-yield.ts'
 /**
  * Reads a `.env` file. A file such as `.env.local` may override some variables, but env loaders never replace a
  * variable that is already set. So if the app may load env files itself, the result omits the overridden variables.
- * Otherwise the result keeps them, and its `CONTESTED` variable lists those that the environment `given` does not set.
+ * Otherwise the result keeps the `.env` values. It then adds a `CONTESTED` variable, which lists the overridden
+ * variables that are unset in the `given` parameter.
  */
 export function readEnvFile(
   path: string | undefined,

@@ -11,8 +11,8 @@ import { fileURLToPath } from 'node:url'
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
- * Unsets a variable listed in `CONTESTED` when this process synchronously reads an env file that sets the variable,
- * because env loaders never replace an existing value. A microtask then restores the variable if no loader has set it.
+ * Env loaders never replace an existing value. So when this process synchronously reads an env file, this hook unsets
+ * that file's variables listed in `CONTESTED`. A microtask then restores each variable that no loader has set.
  * Meanwhile the old value is on the prototype of `process.env`, where ordinary reads see it but loaders do not.
  */
 export function yieldToEnvLoaders(): void {

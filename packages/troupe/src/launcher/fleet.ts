@@ -56,7 +56,7 @@ const FAULT_EVENTS: Readonly<Record<Fault, string>> = {
 export class Fleet {
   readonly slots: Slot[] = []
   readonly timeline: Timeline = new Timeline()
-  /** While true, the proxy holds calls and app requests, so that they allocate no shards before all nodes are up. */
+  /** While true, the proxy holds calls and app requests, so that no shard is allocated before all nodes are up. */
   isDeploying = true
   readonly debugging: Debugging | undefined
   readonly #source: string
@@ -65,7 +65,7 @@ export class Fleet {
   readonly #secret = randomBytes(32).toString('hex')
   /** All running processes, including those still loading a new version. */
   readonly #children = new Set<Child>()
-  /** Addresses of recently exited processes. Each node is told about them once it is up. */
+  /** Addresses of recently exited processes. Each node receives these addresses when it comes up. */
   readonly #ended = new Set<string>()
   readonly #names = new MemberNames()
   readonly #spares = new Map<Slot, Child>()
@@ -362,7 +362,7 @@ export class Fleet {
   }
 
   async #start(slot: Slot): Promise<void> {
-    // End any `isolate --hold` partition, because the new process would not have downing suspended.
+    // End any `isolate --hold` partition, because downing would not be suspended in the new process.
     void this.#release()
     const child = this.#fork(slot)
     this.#adopt(slot, child)

@@ -66,7 +66,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
         (child, timeout, isRetry) =>
           child.request(timeout + 250, 'call', {
             ...call,
-            // Functions cannot be sent over IPC.
+            // Omit this callback, because IPC cannot carry functions.
             hasHungUp: undefined,
             // A retry must not fail with OVERLOADED, because that code means "not started" and an earlier attempt may
             // have run.

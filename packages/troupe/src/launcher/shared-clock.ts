@@ -8,7 +8,7 @@ export interface Grant {
   readonly stoppedMs: number
   /** The shared clock stops at this time, until the next grant. */
   readonly untilMs: number
-  /** How much of `stoppedMs` the nodes' wall clock has recovered by jumping forward. */
+  /** How far the nodes' wall clock has jumped forward to make up for `stoppedMs`. */
   readonly caughtUpMs: number
 }
 

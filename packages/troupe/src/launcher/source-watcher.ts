@@ -12,7 +12,7 @@ export class SourceWatcher {
   #stamps = new Map<string, string>()
   /** Folder listings, which are watched after a failed reload because a new file may fix the failure. */
   #listings = new Map<string, string>()
-  /** The changes seen by the previous poll. They are reported if the next poll sees the same. */
+  /** The changes seen by the previous poll. They are reported only if the next poll sees identical changes. */
   #pending = ''
   #timer: NodeJS.Timeout
 

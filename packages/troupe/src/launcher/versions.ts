@@ -12,8 +12,8 @@ export class Versions {
   readonly #watcher: SourceWatcher | undefined
   readonly #folder = mkdtempSync(join(tmpdir(), 'troupe-'))
   /**
-   * The contents of the compiled app's two files. One holds the last good version, and each reload overwrites the
-   * other.
+   * The compiled app is written to one of two files, whose contents this map holds. One file keeps the last good
+   * version, and each reload overwrites the other.
    */
   readonly #contents = new Map<string, Buffer>()
   readonly #poller: NodeJS.Timeout | undefined
