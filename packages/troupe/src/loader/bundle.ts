@@ -84,8 +84,8 @@ async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
     }).catch((error: Partial<BuildFailure>) => error)
     return errors.some(({ text }) => text.startsWith('Top-level await'))
   }
-  // Only top-level awaits in static imports count. `SKIP_DYNAMIC_IMPORTS` costs a round trip to esbuild per import, so
-  // use it only to confirm a match.
+  // Only top-level awaits in statically imported modules count. `SKIP_DYNAMIC_IMPORTS` costs a round trip to esbuild
+  // per import, so use that plugin only to confirm a match.
   return paths.length > 0 && (await isFound([])) && isFound([SKIP_DYNAMIC_IMPORTS])
 }
 
@@ -145,8 +145,8 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
     const isAlias = !isInstalled(found) && packageOf(dirname(found)) === packageOf(resolveDir)
     if (!own && (isAlias || isTypeScript(found) || found.endsWith('.json'))) return undefined
     const [url, isRequired] = [pathToFileURL(found).href, kind.startsWith('require')]
-    // Import the package by name, because monitoring agents hook packages by name. Use its path if the name resolves
-    // differently from the entry's folder.
+    // Import the package by name, because monitoring agents hook packages by name. Use the package's path if resolving
+    // the name from the entry's folder gives a different result.
     const atEntry = await bundler.resolve(path, { kind, resolveDir: folder, pluginData: true })
     if (atEntry.path !== found) return { path: isRequired ? found : url, external: true }
     packages[isRequired ? 'requires' : 'imports'][path] = url

@@ -231,7 +231,7 @@ function finish(
     )
     const directive = isConverted || body.startsWith('\n"use strict"') ? '"use strict"; ' : ''
     prologue = `${directive}require = ${REQUIRE_FOR}(__filename, require);`
-    // In a file converted to CommonJS, a package must have the same exports as with `import`.
+    // A file converted to CommonJS must see the same package exports that `import` would provide.
     if (body.includes('__troupeImport'))
       prologue += ` var __troupeImport = (m) => m?.[Symbol.toStringTag] === 'Module' && !Object.isExtensible(m) ? m : __toESM(m, 1);`
     if (body.includes('__troupeMeta'))
@@ -244,8 +244,8 @@ function finish(
 }
 
 /**
- * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, returns false if `path` is
- * `.mjs`, `.mts` or in a `"type": "module"` package, or if `specifier` names a package.
+ * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, returns false if the
+ * importing file is `.mjs`, `.mts` or in a `"type": "module"` package, or if `specifier` names a package.
  */
 function unwrapsDefault(path: string, specifier: string): boolean {
   if (/\.m[jt]s$/.test(path)) return false

@@ -1,4 +1,3 @@
-/** Returns this process's extra conditions for resolving package `exports` and `imports`. */
 export function conditions(): string[] {
   const flags = `${process.execArgv.join(' ')} ${process.env['NODE_OPTIONS'] ?? ''}`
   const given = flags.matchAll(/(?:^| )(?:--conditions[= ]|-C )(\S+)/g)

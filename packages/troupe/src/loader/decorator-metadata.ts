@@ -50,8 +50,8 @@ export async function withDecoratorMetadata(
     importsOf(transform(false).code).flatMap((each) => [...each.bindings.keys()]),
   )
 
-  // Tolerate missing values for imports that only decorator metadata uses: they may be types, or uninitialized classes
-  // in an import cycle.
+  // If only decorator metadata uses an import, tolerate a missing value. The import may be a type, or an uninitialized
+  // class in an import cycle.
   const edits: Edit[] = []
   for (const { specifier, bindings, start, end } of importsOf(code)) {
     const kept = [...bindings].filter(([local]) => used.has(local))

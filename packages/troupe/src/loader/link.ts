@@ -22,7 +22,7 @@ interface Lexed {
 export class Linker {
   readonly #snapshot: Snapshot
   readonly #lexed = new Map<Source, Lexed>()
-  /** The names that other files import through an `export *` of a CommonJS file. */
+  /** For each `export *` of a CommonJS file, the names that other files import through that statement. */
   readonly #starred = new Map<ImportStatement, Set<string>>()
 
   constructor(snapshot: Snapshot) {

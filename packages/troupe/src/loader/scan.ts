@@ -29,7 +29,7 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
 }
 
 /**
- * Follows the imports of the source code `statements` transitively, starting in `folder`. Reads and checks each file,
+ * Treats `statements` as a source file in `folder`, and follows its imports transitively. Reads and checks each file,
  * except JavaScript in installed packages. The result includes `statements` under the key `ROOT`. Fills `stamps` even
  * if the scan fails.
  */
@@ -261,6 +261,6 @@ function stampConfig(path: string, stamps: Stamps): void {
       else stampConfig(existsSync(file) || base.endsWith('.json') ? file : `${file}.json`, stamps)
     }
   } catch {
-    // Ignore unreadable configs: esbuild reports those that it needs.
+    // Ignore unreadable configs, because esbuild reports any that it needs.
   }
 }

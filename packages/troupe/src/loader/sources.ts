@@ -30,7 +30,9 @@ export class Sources {
   readonly #shared: string | undefined
   readonly #convertsRequired: boolean
 
-  /** With `convertsRequired`, an ES module first loaded by a computed `require` becomes CommonJS. */
+  /**
+   * If `convertsRequired` is set, an ES module becomes CommonJS when first loaded by `require` with a computed path.
+   */
   constructor(version: Version, convertsRequired = false) {
     this.#convertsRequired = convertsRequired
     if (typeof version !== 'string') this.#add(version)
@@ -184,9 +186,9 @@ export function pathOf(url: string | undefined): string {
 }
 
 /**
- * Checks whether `url`, resolved by other module hooks, agrees with `found`, resolved by the compiler. Returns false if
- * `url` is a different file, such as a second copy of Troupe. The other hooks run first, because monitoring agents hook
- * packages by name.
+ * Compares the compiler's resolution (`found`) with that of other module hooks (`url`). Returns false if `url` is a
+ * different file, such as a second copy of Troupe. The other hooks run first, because monitoring agents hook packages
+ * by name.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)

@@ -28,8 +28,9 @@ export function checkDeadline(deadline: number, timeoutMs: number, now: number):
 
 /**
  * Adds the key by which the entity deduplicates attempts. Throws CALL_EXPIRED if the deadline is at least `SKEW_MS` in
- * the past. The key is kept for at least `3 * SKEW_MS` after the deadline. The attempt times out within the first
- * `SKEW_MS`. The entity still accepts the attempt during the second. The third allows for clock skew between nodes.
+ * the past. After the deadline, the key is kept for at least three periods of `SKEW_MS`. The attempt times out within
+ * the first period. The entity still accepts the attempt during the second period. The third period allows for clock
+ * skew between nodes.
  */
 export function withAttempt(request: Request, attempt: Attempt, now: number): Request {
   const { callId, isRetry, deadline } = attempt
