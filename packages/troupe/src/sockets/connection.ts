@@ -1,12 +1,14 @@
 import type { ClientSocket, Frame, SocketPlatform } from './platform.ts'
 
-/** Why a connection has ended: the step that failed, or a close code. */
+/**
+ * Why a connection ended: a WebSocket close code, a failure to connect, get a token or handle a frame, or a heartbeat
+ * timeout.
+ */
 export type Problem = 'Dial' | 'Token' | 'Frame' | 'Silence' | number
 
 export interface Dialect<Failure> {
   readonly ping: Frame
   readonly backoffMsMax: number
-  /** Builds the hello frame, which holds the token. */
   hello(): Promise<Frame>
   receive(frame: Frame): void
   failure(problem: Problem, cause: unknown, url: string): Failure

@@ -30,8 +30,7 @@ export async function openStore(
     throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
-  // If `peek` is wrapped or custom, drop its `headBytes` argument, because it may be unable to decode a truncated
-  // state.
+  // Pass no `headBytes` to a wrapped or custom `peek`, which may be unable to decode a truncated state.
   const mayDecode = !!store.peek && store.peek !== Reflect.get(store, 'unwrappedPeek')
   return withMethods(store, {
     ...(mayDecode && { peek: (id) => (store as Required<PersistenceStore>).peek(id) }),

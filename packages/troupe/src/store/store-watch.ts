@@ -19,7 +19,8 @@ interface Options {
  * Stops the cluster if its store is restored to an earlier state.
  *
  * It watches one record whose version keeps rising, so a lower version proves a restore. A restore interrupts store
- * calls. So after a failure or a long pause, loads and writes wait until that record has been read again.
+ * calls. So after a failed call, or a second without reading the record, loads and writes wait until the record has
+ * been read again.
  */
 export class StoreWatch {
   readonly #records: Records
@@ -52,8 +53,8 @@ export class StoreWatch {
   }
 
   /**
-   * Starts watching; call before the node joins. If the store is not the arbiter, also requires joining nodes that
-   * report the same `identity` to prove that they use this store.
+   * Starts watching; call before the node joins. If the store is not the arbiter, a joining node that reports the same
+   * store `identity` must prove that it uses this store.
    */
   async start(identity = ''): Promise<void> {
     const { isArbiter, isFolder } = this.#options
@@ -148,8 +149,8 @@ export class StoreWatch {
     if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
     this.#distrust()
     const { id, after, fence } = write
-    // A lower stored revision suggests a restore only if the write has a fence, because the store has already confirmed
-    // the revision that such a write expects. Revision 0 may just mean that the entity was removed.
+    // A lower stored revision suggests a restore only if the write has a `fence`. Such a write expects a revision that
+    // the store has already confirmed. Revision 0 may just mean that the entity was removed.
     if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
     const examined = store.peek(id).then(({ revision, generation }) => {
       // A later generation means that the entity was recreated, not restored.

@@ -10,7 +10,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { TroupeError } from '../../errors.ts'
 
-/** The kind of lock holder. `launcher` is one launcher or import; `nodes` is a group of nodes that share the folder. */
+/**
+ * The kind of lock holder. `launcher` is one launcher or one `troupe import`; `nodes` is a group of nodes that share
+ * the folder.
+ */
 type User = 'launcher' | 'nodes'
 
 /**
@@ -32,7 +35,7 @@ export async function lockFolder(folder: string, user: User): Promise<() => void
     await once(lock.listen({ path, exclusive: true }), 'listening')
   }
   await acquire().catch(() => {})
-  // One node holds the lock for its whole cluster, so keep retrying in case that node stops.
+  // One node holds the lock for its whole cluster. The other nodes keep retrying, in case the holder stops.
   const takeOver = setInterval(
     () => void (lock.listening || acquire().catch(() => {})),
     1_000,

@@ -1,6 +1,6 @@
 /**
- * Gives a launcher's cluster exclusive use of its database. That cluster's nodes join through the launcher, so other
- * nodes using the database would form a second cluster.
+ * Gives a launcher's cluster exclusive use of its database. Nodes that the launcher did not start would form a second
+ * cluster, because they do not join through the launcher.
  */
 import { postgresClientClass, PostgresDatabase } from '@troupe/actor/spi'
 import { setTimeout as sleep } from 'node:timers/promises'

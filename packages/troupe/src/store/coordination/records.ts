@@ -7,8 +7,8 @@ export interface Records {
   readonly place: string
   readonly database?: PostgresDatabase
   /**
-   * Checks the store without changing data, and rejects if it is unusable. Resolves with false if `open` must precede
-   * `read`.
+   * Checks the store without changing data, and rejects if it is unusable. Resolves with false if `read` works only
+   * after `open`.
    */
   check(): Promise<boolean>
   /** Creates or migrates the store. On PostgreSQL, grants `role` the privileges that a node needs. */

@@ -162,7 +162,7 @@ export class Decoder {
   }
 
   #fieldsOf(body: Buffer): Fields {
-    // `,"json":` cannot occur inside a string, where quotes are escaped.
+    // The search cannot match inside a JSON string, because quotes are escaped there.
     const at = body.indexOf(JSON_FIELD)
     let fields: Fields
     try {
