@@ -10,8 +10,8 @@ interface Node {
 }
 
 /**
- * Explains why this node is not ready, if it waits for nodes with another role to coordinate an entity type. Returns
- * undefined if the network, the store or a missing role could be the cause.
+ * Explains why this node is not ready, if an entity type still has no coordinator and only other nodes have the role
+ * for one. Returns undefined if the cause could be the network, the store, or a role that no node has.
  */
 export function awaitedTypesProblem({ app, cluster, shards }: Node): string | undefined {
   if (cluster.selfMember?.status !== 'Up' || cluster.isFenced) return undefined

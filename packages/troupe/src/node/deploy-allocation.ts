@@ -23,8 +23,8 @@ export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
 
 /**
  * Returns the hosts that run the app version being deployed. Versions are ordered by their oldest member, so restarting
- * an old node does not make its version the newest. The deploy counts as rolled back if a node of the newest version is
- * stopping, and the youngest host is younger and runs another version.
+ * an old node does not make its version the newest. If a node of the newest version is stopping, the deploy may be
+ * rolling back. The youngest host's version is then used instead.
  */
 export function stayingHosts(
   hosts: readonly ShardHost[],

@@ -130,7 +130,8 @@ export class RepairTools {
   async #edit(entity: Target, action: 'Retry' | 'Drop', workId: string): Promise<Repaired> {
     const first = await this.#firstSend(entity, workId)
     if (action === 'Retry' && first !== undefined) {
-      // If the send has crashed nodes, its target entity may postpone it too, so send `Retry` there as well.
+      // If the send has crashed nodes, the target entity may also be postponing the send. Send `Retry` to that entity
+      // too.
       const slash = first.key.indexOf('/')
       const target = { type: first.key.slice(0, slash), id: first.key.slice(slash + 1) }
       if (await this.#postpones(target, first.workId))

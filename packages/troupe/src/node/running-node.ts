@@ -192,7 +192,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     const directory = directoryOf(node, app, node.actors)
     directories.set(node.system, directory).set(node.deps, directory)
     node.#drainTasks(options.drainMs ?? DRAIN_MS)
-    // Use the store directly: this check only warns, so its failure must not mark `persistence` unhealthy.
+    // Bypass `persistence`. This check only warns, so its failure must not mark `persistence` unhealthy.
     node.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})
     // Read `mayUseRows` early, because its first read starts asking the other members whether they support rows. The
     // first entity can then use rows without waiting.
@@ -307,8 +307,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const { share, isBacklog } = caller.loadOf(type, id, now)
     if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
-    // A call to a lightly loaded entity waits only for calls that arrived at an empty inbox (`firsts`). Queries bypass
-    // the backlog.
+    // Estimate how many calls are ahead. For a lightly loaded entity, count only calls that arrived at an empty inbox.
+    // Queries bypass the backlog.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (
       caller.types.get(type)?.definition.queries.has(method) ||
@@ -431,8 +431,8 @@ export class RunningNode implements AppNode, Environment, Transport {
           const dispose = owned ?? disposerOf(dep)
           if (dispose === undefined) return
           await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
-          // If the app has tasks, `timeoutMs` includes the wait for aborted tasks, so subtract that from the disposer's
-          // time.
+          // If the app has tasks, `timeoutMs` includes a grace period for aborted tasks. The disposer gets only the
+          // rest.
           const limitMs =
             disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
           await disposeWithin(dispose, limitMs, this.timers)
@@ -514,8 +514,8 @@ export class RunningNode implements AppNode, Environment, Transport {
 }
 
 /**
- * Decides whether entities may store rows, based on the store's startup self-test. If the test was inconclusive, they
- * may only if the app needs rows.
+ * Decides whether entities may store rows, based on the store's startup self-test. If the test was inconclusive, rows
+ * are allowed only if the app needs them.
  */
 function trustsRows(app: App, { rowProbe }: ProbedStore): boolean {
   if (rowProbe?.type !== 'Inconclusive') return rowProbe?.type !== 'Failed'
@@ -548,7 +548,6 @@ function checkStore(app: App, store: ProbedStore, log: Pick<Logger, 'warn'>): vo
   }
 }
 
-/** Returns all durable keys: the app's own, those that edge clients write, and those of remembered entities. */
 export function durableKeysOf({ durableKeys = [], entities, edge }: App): readonly string[] {
   const remembers = Object.values(entities).some((each) => 'type' in each && each.rememberEntities)
   const written = edge?.write?.map(({ name }) => name) ?? []

@@ -136,8 +136,9 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // An app with `entity()` types needs one shared store. Nodes with the same store identity must prove that they
-    // share the store, so use a constant identity: an import can change the store's own.
+    // An app with `entity()` types needs one shared store. Nodes must prove that they share a store only if they report
+    // the same identity. So all its nodes report a constant, because a data import can change the store's real
+    // identity.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store

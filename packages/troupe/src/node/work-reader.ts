@@ -27,7 +27,7 @@ export interface StoredWork extends EntityWork, Pick<WorkItems, 'repeating'> {}
 export async function listWork(
   environment: Environment,
   query: WorkQuery,
-  // The retry of failing work is due within `PAUSE_MS_MAX`. The extra minute covers clock skew.
+  // Failing work is always due for a retry within `PAUSE_MS_MAX`. The extra minute covers clock skew.
   until: number = query.isFailing
     ? environment.timers.now() + PAUSE_MS_MAX + 60_000
     : Number.MAX_SAFE_INTEGER,
