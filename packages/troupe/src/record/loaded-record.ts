@@ -293,7 +293,8 @@ export class LoadedRecord {
     const rows = changes.length > 0 ? changes : undefined
     let dueAt = Math.min(this.wakeAt(now), this.#tasks?.wakeAt(now) ?? Infinity)
     if (state === undefined && dueAt === Infinity) {
-      // A deleted entity keeps its receipts while retries can still arrive, and is then woken to remove them.
+      // A deleted entity keeps its receipts while retries can still arrive. Afterwards it is woken to remove the
+      // receipts.
       const endAt = Math.max(this.history.sessionsEndAt, this.#attempts?.lastExpiry(now) ?? 0)
       if (endAt < now && !record.hasReceipts && !hasRows(record))
         return this.#removal({ id, epoch, after, fence }, rows, now)

@@ -24,7 +24,9 @@ export interface DataChange {
 }
 
 export interface Garbage extends KeyRange {
-  /** The stream whose trimmed entries these are; undefined if the rows remain from a deletion of the entity. */
+  /**
+   * The stream whose trimmed entries this range holds; undefined if the rows are left over from the entity's deletion.
+   */
   readonly stream: string | undefined
   readonly deletions: number
 }

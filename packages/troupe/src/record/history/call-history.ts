@@ -198,8 +198,8 @@ export class CallHistory {
 
   /**
    * Returns the expiry time of the failure stored under this call's key, if any. After that time, the method may run
-   * again. The receipts of its old nested calls stay while a reminder, send or task can retry it, so the new run needs
-   * different nested call ids.
+   * again. The new run includes this time in its nested call ids, because a reminder, send or task can keep the old
+   * run's nested receipts alive.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
     const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
@@ -223,8 +223,8 @@ export class CallHistory {
 
   /**
    * Drops the log's expired receipts. Returns the receipts whose `checkAt` has passed, so that the caller can ask each
-   * `holder` entity whether it still needs them. `heldRows` are the ids that `ReceiptRows.sweep` returned; load their
-   * receipts first.
+   * receipt's `holder` entity whether the receipt is still needed. `heldRows` are the receipt ids that
+   * `ReceiptRows.sweep` returned. Load those receipts first.
    */
   sweep(heldRows: readonly string[], now: number): Receipt[] {
     const held: Receipt[] = []
@@ -281,8 +281,9 @@ export class CallHistory {
   }
 
   /**
-   * Returns the record's `forgotten` value: retries with a deadline up to this time are refused. Releases up to 0.3.0
-   * cannot read client sessions, so the value is raised to cover the calls in those sessions.
+   * Returns the record's `forgotten` value. Retries with a deadline up to this time are refused. Releases up to 0.3.0
+   * cannot read client sessions, and would run a retried call again. So the value is raised to cover the calls in
+   * client sessions.
    */
   #forgottenByReleased(): number | undefined {
     const { forgotten } = this.#sessions
@@ -347,7 +348,6 @@ export class CallHistory {
     return isLive(receipt, now) ? receipt : undefined
   }
 
-  /** Stores a receipt. A new receipt goes into the log, or into a row if the log is full and rows are available. */
   #put(receipt: Receipt, now: number): void {
     const log = this.#log
     const isRow =

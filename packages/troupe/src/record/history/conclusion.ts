@@ -37,7 +37,10 @@ export interface Conclusion {
   readonly session: SessionEntry
   /** The key under which the outcome is stored. */
   readonly receipt: CallKey | undefined
-  /** The key of a second receipt. Only a retry finds it, unlike a user's new call with the same idempotency key. */
+  /**
+   * The key of a second receipt, for this call's retries only. A user's new call with the same idempotency key does not
+   * match it.
+   */
   readonly attemptReceipt: CallKey | undefined
 }
 
@@ -51,8 +54,8 @@ export function conclusionOf(
   const isApplied = hasChanged || (reach !== undefined && hasLastingEffect(call, reply, reach))
   if (!isApplied) {
     const isSmall = sizeOf(toStored(reply)) <= READ_LENGTH_MIN
-    // Store the outcome of a retry, except for a large result. Another attempt may still arrive, and must not succeed
-    // after the caller has received a failure.
+    // Store a retry's outcome, unless it is a large result. Otherwise a delayed attempt could succeed after the caller
+    // has received a failure.
     const isStored = call.isRetry && (reply.type === 'Failure' || isSmall)
     if (!isStored) return isSmall ? VOLATILE : FORGOTTEN
   }
@@ -90,9 +93,9 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
 }
 
 /**
- * Returns a receipt's expiry. An end user can deliberately resend a call id, so such ids are kept for a day. For a
- * user's call or a failed call, the receipt must outlive those of its nested calls. Otherwise the method could run
- * again while its nested calls are skipped.
+ * Returns a receipt's expiry. A receipt for an end user is kept for at least a day, because the user can deliberately
+ * resend the call id. The receipt of a user's call or a failed call must also outlive the receipts of its nested calls.
+ * Otherwise the method could run again while its nested calls are skipped as duplicates.
  */
 function retainedUntil(call: Call, reply: Outcome, reach: Reach, now: number): number {
   const { until } = call.key as CallKey

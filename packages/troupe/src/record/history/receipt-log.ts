@@ -4,11 +4,9 @@ import { parseBytes, toBytes } from '../record.ts'
 import { expiryOf, isLive, type Receipt } from './receipt.ts'
 
 /**
- * Receipts stored as events, and all held in memory (format 1). Pure.
- *
- * A write appends new receipts and drops the oldest events once they expire, so its cost does not usually depend on the
- * log's size. A long-lived receipt would keep its event from being dropped. So whenever the log doubles, writes
- * gradually copy the live receipts to its end.
+ * Receipts stored as events, and all held in memory (format 1). Pure. A write appends new receipts and drops the oldest
+ * expired events, so its cost does not usually depend on the log's size. One long-lived receipt would keep its event
+ * from being dropped. So whenever the log doubles, writes gradually copy the live receipts to the log's end.
  */
 export class ReceiptLog {
   bytes = 0

@@ -166,8 +166,8 @@ const RECEIPTS = rowsOf('c')
 /** The limit on receipt ids that one `sweep` returns. It is low, because each receipt may hold a 1 MiB result. */
 const HELD_MAX = 32
 /**
- * The number of lookups per page of rows scanned into the Bloom filter. A quiet entity thus rarely scans, and a busy
- * entity scans faster than it adds rows.
+ * One page of rows is scanned into the Bloom filter after this many lookups. A quiet entity thus rarely scans, and a
+ * busy entity scans faster than it adds rows.
  */
 const LOOKUPS_PER_SCAN = 8
 const EMPTY = new Uint8Array(0)

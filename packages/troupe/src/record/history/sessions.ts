@@ -46,7 +46,7 @@ export class Sessions {
     const isExpired =
       call.sequence < (session?.floor ?? 0) ||
       isOverdue(call, now) ||
-      // The retry's session may have been dropped before the call's deadline, by a node with a wrong clock.
+      // A node with a wrong clock may have dropped this call's session before the call's deadline.
       (call.isRetry && call.deadline <= (this.#forgotten ?? -Infinity))
     return isExpired ? 'Expired' : undefined
   }
