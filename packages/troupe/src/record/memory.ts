@@ -28,8 +28,8 @@ export class Memory {
   readonly bytesMax: number
   evictions = 0
   /**
-   * The bytes by which waiting calls exceed their own memory budget. They lower the limit, but not below a quarter of
-   * `bytesMax`.
+   * The bytes by which waiting calls exceed their own memory budget. This amount is subtracted from `bytesMax`, but at
+   * least a quarter remains.
    */
   lent = 0
   readonly #lists: Readonly<Record<Kind, RecencyList>> = {

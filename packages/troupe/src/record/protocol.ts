@@ -184,8 +184,8 @@ export type Reply =
   | (Outcome & {
       readonly isVolatile?: true
       /**
-       * Set if a nested call left its own entity unchanged, but may have changed another entity, or read `callId` while
-       * running for an end user.
+       * Set if a nested call left its own entity unchanged, but may have had other effects. It may have changed another
+       * entity, or it read `callId` while running for an end user.
        */
       readonly hasNestedChange?: true
       /** How many sends of the batch were applied. Default: 1 for a result, 0 for a failure. */

@@ -36,8 +36,8 @@ export interface EntityRecord {
    */
   readonly forgotten?: number | undefined
   /**
-   * The client sessions, which releases up to 0.3.0 cannot read. To make those releases refuse these clients' retries,
-   * the record's `forgotten` is raised. Its original value is kept in `clients.forgotten`.
+   * The client sessions. Releases up to 0.3.0 cannot read them, so the record's `forgotten` is raised to make those
+   * releases refuse the clients' retries. `clients.forgotten` keeps the original value.
    */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
@@ -128,8 +128,8 @@ export interface TaskSummary {
   /** No task run counts as failing after this time. This lets a write set `FAILING_TAG` without reading the runs. */
   readonly failingUntil?: number | undefined
   /**
-   * When this record was last written. A new owner keeps the old value until it has handled the attempts that were left
-   * running.
+   * When this record was last written. A new owner does not update this time until it has rescheduled the task attempts
+   * that were left running.
    */
   readonly aliveAt: number
   readonly names: Readonly<Record<string, ReminderSummary>>

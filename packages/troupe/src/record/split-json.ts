@@ -26,7 +26,7 @@ export class SplitJson {
     const parts = nextParts([json], true, this.#parts)
     if (parts === this.#parts) return this
     const text = textOf(parts)
-    // Start over with one part if there are too many. Parts never merge, so a large item moving through a list leaves
+    // If there are too many parts, start over with one. Parts never merge, so a large item moving through a list leaves
     // many tiny parts.
     return new SplitJson(text, partCount(parts) * PART_LENGTH_MIN > text.length ? undefined : parts)
   }
@@ -120,8 +120,8 @@ function nextParts(
 }
 
 /**
- * Splits the changed children in `run` into parts. Estimates their size from `before`, the part they replace, to avoid
- * serializing them twice.
+ * Splits the changed children in `run` into parts. To avoid serializing the children twice, estimates their size from
+ * the old part, `before`.
  */
 function divided(run: readonly unknown[], isArray: boolean, before: Part): Part[] {
   if (before.text.length < 2 * PART_LENGTH) return [flat(run, isArray)]

@@ -46,9 +46,9 @@ export class Attempts {
   }
 
   /**
-   * Checks whether to store an attempt before it runs, to detect a crash. A suspect's attempts are always stored.
-   * Otherwise, normally only the first overdue attempt is. If later work crashes the node, the next owner either finds
-   * that stored attempt or runs the later work first.
+   * Checks whether to store an attempt before it runs, to detect a crash. A suspect's attempts are always stored. Of
+   * other work, normally only the first overdue attempt is stored. If later work crashes the node, the next owner
+   * either finds the stored attempt and then stores all overdue attempts, or runs the later work first.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
     return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))

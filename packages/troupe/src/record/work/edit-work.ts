@@ -126,7 +126,7 @@ function editParcels(
       rows.push({ type: 'Put', key: first.key, bytes: toBytes({ ...first.parcel, dueAt: 0 }) })
       return { send, parts: { sendRows: { ...summary, dueAt: now } } }
     }
-    // A row's retry state belongs to its first send, so dropping that send resets the retry state.
+    // A row's retry state describes only the row's first send, so reset it when that send is dropped.
     const left = {
       type,
       id,
