@@ -1,7 +1,6 @@
 /** Formats dependency calls for reports, hiding URL passwords and any text after a word such as "secret". */
 import { messageText } from '@troupe/actor/spi'
 
-/** Returns a call with its arguments, such as `db.query('select 1')`. */
 export function callText(path: string, args: readonly unknown[]): string {
   const texts = args.map((arg) => valueText(arg, path))
   const last = texts.findIndex((text) => text.endsWith(HIDDEN))

@@ -50,7 +50,9 @@ export interface Index {
   readonly bytes?: undefined
 }
 
-/** A node slot that has durable keys. New nodes inherit the slots in the order of these items. */
+/**
+ * A node slot (a node's storage name) that has durable keys. New nodes inherit the slots in the order of these items.
+ */
 export interface Slot {
   readonly kind: 'slot'
   readonly slot: string

@@ -17,7 +17,10 @@ export function slotsIn(folder: string): string[] {
   })
 }
 
-/** Opens the gate file, whose write lock is held while opening or committing to the state file. See `lmdbStore`. */
+/**
+ * Opens the gate file. Its write lock, the gate lock, guards each opening of the state file and each commit to it. See
+ * `lmdbStore`.
+ */
 export function openGate(folder: string): RootDatabase {
   const path = join(folder, `${STATE_FILE}-gate`)
   checkLmdbFile(path)

@@ -27,8 +27,8 @@ export class FolderSource implements Source {
   }
 
   /**
-   * Emits a consistent snapshot. Durable keys are stored outside the state file. To keep them consistent with the
-   * entities, it reads their last changes under the gate lock, which blocks entity commits.
+   * Emits a consistent snapshot. Durable keys are stored outside the state file. So that the keys match the entities,
+   * their last changes are read under the lock of `openGate`, which blocks entity commits.
    */
   async read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void> {
     const path = join(this.place, STATE_FILE)
@@ -177,7 +177,6 @@ class KeyReader {
   }
 }
 
-/** Yields each entity, followed by its rows, merging the tables that are sorted by id. */
 function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const [heads, states, dueTimes, extras] = [
     pages.cursor(tables.get('heads')),

@@ -25,8 +25,9 @@ const { BASE_VERSION, KEY_LENGTH_MAX, MODE, openTables, pack, rowPrefixOf, VERSI
 type Tables = ReturnType<typeof openTables>
 
 /**
- * Imports into a folder, in many commits. Meanwhile, placeholder values in the app name record and the state file's
- * format record stop programs from opening the store. Each commit of data checks that no later import has taken over.
+ * Imports into a folder, in many commits. Until the import finishes, the app name and the state file's format version
+ * hold placeholders, so that programs refuse to open the store. Each commit of data checks that no later import has
+ * taken over.
  */
 export class FolderTarget implements Target {
   readonly place: string
@@ -255,7 +256,7 @@ function put<V>(table: Database<V, string>, id: string, value: V): void {
   if (isAppended !== true) table.putSync(id, value)
 }
 
-/** Estimates the memory needed to commit an item. A key inserted out of order changes several pages. */
+/** Estimates the memory needed to commit an item. Each out-of-order insert into a table changes several pages. */
 function weightOf(item: Item, previous: Item | undefined): number {
   let places = 0
   if (item.kind === 'entity') {

@@ -158,7 +158,7 @@ export class PostgresTarget implements Target {
     const [app] = tables.has('coordination')
       ? await session.query<{ value: string }>(READ_RECORD, [APP])
       : []
-    // Skip checking the data tables, because a running import would block the reads.
+    // Without the lock, skip the data tables: the import may still be running, and would block the reads.
     if (app?.value === UNFINISHED_IMPORT && !isLocked) return
     let refusal = refusalOfOwner(app?.value)
     for (const table of app === undefined ? [...DATA_TABLES, 'coordination'] : DATA_TABLES) {

@@ -2,7 +2,8 @@ import { APP, ROSTER, UNFINISHED_IMPORT } from '../coordination/records.ts'
 import type { Item } from './items.ts'
 
 /**
- * The exported coordination records: the app's name, and the calls, reminders and tasks that blocked or crashed a node.
+ * The exported coordination records: the app's name, and `culprits`, which lists the calls, reminders and tasks that
+ * blocked or crashed a node.
  */
 export const SETTINGS: readonly string[] = [APP, 'culprits']
 /** The coordination records that an export reads and an import writes. */
@@ -42,7 +43,6 @@ export function rosterOf(vacant: readonly string[]): [name: string, value: strin
   return [ROSTER, JSON.stringify({ format: 1, founder: '', nodes: [], vacant })]
 }
 
-/** Returns why an import refuses a store owned by `app`, or undefined. */
 export function refusalOfOwner(app: string | undefined): string | undefined {
   if (app === undefined || app === UNFINISHED_IMPORT) return undefined
   return `it is in use or not empty: it belongs to the app ${JSON.stringify(app)}`
