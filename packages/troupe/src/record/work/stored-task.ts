@@ -24,7 +24,10 @@ export interface StoredTask extends Reminder {
   readonly startedAt?: number | undefined
   /** The incarnation of the node that made the latest attempt. */
   readonly node?: string | undefined
-  /** The crash count that sets the delay before the next attempt. It is capped once an attempt lasts `BRIEF_MS`. */
+  /**
+   * The crash count that sets the delay before the next attempt. It is capped if the crashed attempt lasted at least
+   * `BRIEF_MS`.
+   */
   readonly crashes?: number | undefined
   /** The number of consecutive crashes. A crash after `HEALTHY_MS` resets it to 0. Read it with `streakOf`. */
   readonly streak?: number | undefined
@@ -92,9 +95,8 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
 /**
  * Records that the run's node crashed, without using up an attempt. The node was last alive at `aliveAt`. Repeated
  * crashes postpone the run, but the delay is shorter after a long attempt. Jitter separates runs that crashed together.
- *
- * If attempts are long, the time between their starts grows only quadratically with the number of crashes, because the
- * cause is unknown. The run may slowly exhaust memory, or its nodes may fail for other reasons. A crash counts less if
+ * A long attempt may have slowly exhausted memory, or its node may have failed for another reason. As a compromise, the
+ * time between the starts of long attempts grows only quadratically with the number of crashes. A crash counts less if
  * the attempt made commits, because commits usually mean progress.
  */
 export function crashed(
@@ -129,7 +131,10 @@ export function streakOf({ crashes, streak }: StoredTask): number {
   return crashes === undefined ? 0 : (streak ?? crashes)
 }
 
-/** Checks whether the run may be causing the crashes. With fewer than `FAILING_STREAK` in a row, it probably is not. */
+/**
+ * Checks whether the run may be causing the crashes. That is unlikely with fewer than `FAILING_STREAK` consecutive
+ * crashes.
+ */
 export function keepsCrashing(task: StoredTask): boolean {
   return streakOf(task) >= FAILING_STREAK
 }

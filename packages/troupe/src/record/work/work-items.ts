@@ -19,8 +19,8 @@ export function workIdOf(callId: string): string {
 }
 
 /**
- * Checks whether an item has failed attempts. A task no longer counts once its current attempt has run for
- * `recoveryMs`.
+ * Checks whether an item is failing, meaning that attempts have failed. A task stops failing once its current attempt
+ * has run for `recoveryMs`.
  */
 export function isFailing({ attempts, status, dueAt, lastError }: WorkItem, now: number): boolean {
   return attempts > 0 && !(status === 'running' && now - dueAt >= recoveryMs(lastError === CRASHED))

@@ -97,8 +97,8 @@ export class Hub {
     if (reply.type === 'ModifyFailure') throw reply.cause
     if (reply.type !== 'UpdateSuccess')
       throw new Unavailable(`too few nodes stored a write (${reply.type})`)
-    // A write that changed nothing here may still be missing on other nodes. If other writes in the batch changed the
-    // counter, only their delta was replicated. An empty update then replicates the whole value.
+    // A write that changed nothing on this node may still be missing on others. If other writes in the batch changed
+    // the counter, only their delta was replicated. So make an empty update, which replicates the whole value.
     if (changed > 0 && changed < writes.length) await this.#store(key, [])
   }
 }

@@ -47,7 +47,8 @@ export function addActorRoutes(
 const MAY_FOLLOW_THROW = ['CALL_TIMED_OUT', 'ASK_TIMED_OUT', 'HANDLER_FAILED', 'NOT_DELIVERED']
 
 /**
- * Describes the target actor's exception from the call timeline, because the error of a failed ask may not include it.
+ * Looks up the target actor's exception in the call timeline, because a failed ask's error may not include the
+ * exception.
  */
 async function failureSince(since: number, target: string, backend: Backend): Promise<string> {
   await backend.collectMessages?.()

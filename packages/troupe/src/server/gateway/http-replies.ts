@@ -20,7 +20,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   isReady(): boolean
   isCutOff?(): boolean
   missingRoles?(): readonly string[]
-  /** Explains why the node is not ready, if it may be waiting for a deploy to nodes with another role. */
+  /** Explains why the node is not ready, if the cause may be that nodes with another role need a deploy first. */
   deployProblem?(): string | undefined
   now(): number
   metrics(): Promise<string>
