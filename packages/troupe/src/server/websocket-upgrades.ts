@@ -50,8 +50,8 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
 }
 
 /**
- * Marks `server` as created by the node. Upgrades outside Troupe's paths go to `app` if `app.wants` them, except for
- * `h2c`. The rest are served as plain requests.
+ * Marks `server` as created by the node. An upgrade outside Troupe's paths goes to `app` if `app.wants` it and it is
+ * not `h2c`. Otherwise it is served as a plain request.
  */
 export function markOwnServer(server: Server, app: OtherUpgrades): void {
   ownServers.set(server, app)
@@ -65,8 +65,8 @@ export function checkServer(server: Server, name: string): void {
 }
 
 /**
- * Applies the `exclusive` option. Ignores anything else, because existing programs pass `serveGateway`'s options or a
- * `forEach` index as `options`.
+ * Applies the `exclusive` option. Tolerates other properties and non-objects, because existing programs pass
+ * `serveGateway`'s options or a `forEach` index.
  */
 export function applyUpgradeOptions(server: Server, options: UpgradeOptions | undefined): void {
   const exclusive = options?.exclusive ?? false
@@ -150,8 +150,9 @@ function hideHandshake(request: IncomingMessage, socket: Duplex): void {
 }
 
 /**
- * Makes Node.js serve unwanted upgrades as plain requests, if it supports `shouldUpgradeCallback`. Node.js 26 consumes
- * an upgrade request's body, so `serveWithoutUpgrade` would wait forever for that body.
+ * Makes Node.js serve unwanted upgrades as plain requests, if it supports `shouldUpgradeCallback`.
+ * `serveWithoutUpgrade` cannot do this on Node.js 26, which has already consumed the request's body. It would wait
+ * forever for that body.
  */
 export function declineUpgrades(
   server: Server & { shouldUpgradeCallback?: (request: IncomingMessage) => boolean },

@@ -24,8 +24,8 @@ export function refusalOf(error: unknown, audience: Audience, name: string): Ref
     return audience === 'Local' ? { code: 'INTERNAL', message: String(error) } : undefined
   const { code, message } = error
   if (audience !== 'User') return { code, message }
-  // Show a user only the validation errors of the user's own call. A nested call's error would reveal another entity or
-  // method.
+  // Show a validation error only if it concerns the user's own call. A nested call's error would reveal another entity
+  // or method.
   const isOwn =
     message.startsWith(`${name} has no schema`) ||
     /^invalid arguments for [\w-]+\.(.*?): /s.exec(message)?.[1] === name

@@ -130,8 +130,8 @@ export class Session implements Channel, Member {
     else if (head.t === 'check') void this.#check(head, this.#requests)
     else {
       this.#requests.receive(head, value)
-      // Under overload, only calls from clients that retry are refused. For other requests, pause reading from the
-      // socket instead, because older clients give up on a refused call, and all clients end a refused subscription.
+      // Under overload, the node refuses only calls from clients that retry. For other requests, it pauses reading from
+      // the socket, because older clients give up on a refused call, and all clients end a refused subscription.
       const isCall = head.t === 'call' || head.t === 'page'
       if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
       this.#slowedUntil = this.#now + SLOWED_MS

@@ -168,7 +168,8 @@ export function userEntrance(node: RunningNode): Entrance {
     audience: 'User',
     async identify(token) {
       const user: unknown = token ? await Sessions.of(node).authenticate(token) : undefined
-      // Wrap the result in an object. If `authenticate` returns `true`, the client must not be admitted as a service.
+      // Convert the result to an object, because `true` from `authenticate` would otherwise admit the client as a
+      // service.
       return user === undefined || user === null || user === false
         ? undefined
         : (Object(user) as User)
