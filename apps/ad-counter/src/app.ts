@@ -1,4 +1,3 @@
-/** The ad counter and its demo page as one app, for `troupe dev`. */
 import { type App, defineApp } from 'troupe'
 import { pageRoutes } from './cli/page.ts'
 import { defaultConfig } from './config.ts'
@@ -12,7 +11,8 @@ const counter = adCounterApp([round])
 const app: App = defineApp({
   ...counter,
   async setup(node) {
-    // View counts survive a restart but the ad set does not, so republish the ads that are below the view limit.
+    // View counts survive a restart but the set of active ads does not, so republish the ads that are below the view
+    // limit.
     const { data } = node
     await data.whenComplete({ timeoutMs: 30_000 })
     const isActive = (id: string): boolean =>

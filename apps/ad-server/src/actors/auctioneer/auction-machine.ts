@@ -32,16 +32,16 @@ export type AuctionStep<Bids> =
 export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
   /**
-   * The next auction, if one is due. Further triggers merge into it. It replaces any unfinished pass at the next
-   * `TurnStarted`.
+   * The next auction, if one is due. Further `AuctionDue` events merge into it. At the next `TurnStarted`, this auction
+   * starts and any unfinished pass is dropped.
    */
   #due: { readonly isUrgent: boolean } | undefined
   /** The next page to write, round-robin, so that frequent auctions cannot starve the last pages. */
   #nextPage = 0
   #deferredPages = 0
   /**
-   * The campaigns whose price change waits for the auction to write it. While this is undefined, a price change is
-   * written at once.
+   * The campaigns whose price changes are left for the auction to write. The first price change is written at once and
+   * creates this set; later changes are added to the set.
    */
   #waitingPrices: Set<string> | undefined
 
@@ -50,8 +50,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns whether to postpone a page's `repriced` price changes to the second pass. Frequent catalog edits can keep
-   * that pass from running, so at most `PAUSE_FACTOR` pages are postponed in a row.
+   * Returns whether to postpone a page's price changes to the second pass; `repriced` is their number. Frequent catalog
+   * edits can keep that pass from running, so at most `PAUSE_FACTOR` pages are postponed in a row.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'

@@ -53,8 +53,8 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
     const open = (): (() => void)[] => [
       parts.directory.onChange((change) => self.tell({ type: 'CampaignChanged', change })),
       parts.catalog.onLoad(() => self.tell({ type: 'CatalogChanged' })),
-      // If a campaign was paused only briefly, another node may remove the campaign's ads although this node saw no
-      // catalog change. Rerun the auction to restore those ads.
+      // Another node may see a brief campaign pause that this node missed, and remove the campaign's ads. Rerun the
+      // auction to restore those ads.
       parts.replica.onRemoteRemoval(entity.id, (slot, view) => {
         if (parts.catalog.allows(entity.id, slot, view)) self.tell({ type: 'Reauction' })
       }),

@@ -75,8 +75,8 @@ export class CampaignOffers {
       const entry = catalog.campaign(record.campaignId)
       if (record.status !== 'Active' || entry?.campaign.status !== 'Active') continue
       if (!targets(record, site.siteId, categories)) continue
-      // Check the catalog's targeting too. A campaign that just stopped targeting this site would reply with no bid,
-      // and that reply would be cached for all sites.
+      // The catalog entry may be newer than `record`, so check its targeting too. A campaign that just stopped
+      // targeting this site would reply with no bid, and that reply would be cached for all sites.
       if (!targets(entry.campaign, site.siteId, categories)) continue
       const known = this.#offers.get(record.campaignId)
       const isExpired = known?.expiresAt !== undefined && (isFresh || known.expiresAt <= now)
@@ -107,8 +107,8 @@ export class CampaignOffers {
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    // Request one targeted category from the campaign's directory record and one from its catalog entry. After a
-    // catalog edit, the campaign entity may be using either version.
+    // A campaign bids only on categories that it targets. After a catalog edit, the campaign entity may use the
+    // targeting of `record` or of `campaign`, so request one category from each.
     const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {
@@ -119,7 +119,8 @@ export class CampaignOffers {
     }
     const send = async (): Promise<void> => {
       const owner = this.#parts.campaign(record.campaignId)
-      // A bid that is up to `PAUSE_MS` late can miss this auction, but is cached for the next one.
+      // A reply that arrives up to `PAUSE_MS` after the bid timeout can miss this auction, but is cached for the next
+      // one.
       const replied = request(owner, ask, { timeoutMs: BID_MS + PAUSE_MS }).then(settle, () => {})
       await this.#within(BID_MS, replied)
       if (offer.reply === undefined) settle()

@@ -332,8 +332,8 @@ export function freshBudget(
 }
 
 /**
- * Returns the index of the `booked` entry with the same creative and site as `line`, or the next free index. `guess` is
- * usually right, because successive spend reports use the same order.
+ * Returns the index of the `booked` entry with the same creative and site as `line`, or the next free index. The index
+ * `guess` is tried first, and is usually right because successive spend reports use the same order.
  */
 function positionOf({ booked, positions }: Lease, line: Line, guess: number): number {
   const known = booked[guess]

@@ -83,7 +83,6 @@ export interface CampaignEntityParts {
   /** Sends a batch of charges to the campaign's report entity. Resolves when the batch is stored. */
   report(campaignId: string, source: Source, batch: Batch): Promise<unknown>
   spendInfo(entityId: string): Promise<SpendInfo>
-  /** Replicates the campaign's record to all nodes. */
   publish(record: CampaignRecord): void
   countClick(creativeId: string): void
   /** Whether the node may still be running, in which case its leases are not reclaimed. */
@@ -171,8 +170,8 @@ class CampaignOwner {
       case 'ReportLease': {
         const { report, replyTo } = message
         if (!isMoney(report.spentMicros)) return Effect.unhandled
-        // Reply only to final reports. The node could mistake a late reply to an interim report for confirmation that
-        // the lease is closed.
+        // Reply only to final reports. Otherwise the node could mistake a late reply to an interim report for
+        // confirmation that the lease is closed.
         return this.#reply(
           campaign,
           campaign.budget.settleLease(report),
@@ -360,8 +359,8 @@ const TICK_MS = 500
 /** The minimum time before a removed campaign's entity passivates, so that its leases can be settled. */
 const LINGER_MS = 900_000
 /**
- * Caps a non-reserve lease at this fraction of the budget, but not below `leastMicros` or the cost of 20 impressions.
- * The cap is low because a crashed node's lease stays locked for minutes.
+ * Caps a non-reserve lease at this fraction of the budget, but not below the request's `leastMicros` or the cost of 20
+ * impressions. The cap is low because a crashed node's lease stays locked for minutes.
  */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }
