@@ -279,7 +279,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     })
     const ref = system.systemActorOf(restarted(behavior), 'serving')
     system.coordinatedShutdown.addTask('service-stop', 'return budget leases', async () => {
-      // A downed node cannot reach any campaign, so it does not return its leases.
+      // A downed node cannot reach any campaign entity, so it does not return its budget leases.
       if (!cluster.isShutDown)
         await ref.ask<'Returned'>((replyTo) => ({ type: 'ReturnLeases', replyTo }), {
           timeoutMs: 2_000,

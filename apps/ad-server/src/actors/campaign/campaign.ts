@@ -26,7 +26,7 @@ export interface CampaignState {
 /**
  * A campaign's bidding and budget logic. `CampaignEntity` handles storage and replies.
  *
- * Invariant: the epoch rises exactly when an active campaign stops being active, and never falls.
+ * Invariant: the campaign's `epoch` rises exactly when the campaign stops being active, and never falls.
  */
 export class Campaign {
   readonly budget: Budget

@@ -2,7 +2,7 @@ import type { Retired } from '../../catalog/retired.ts'
 import type { SpendInfo } from './campaign-protocol.ts'
 
 /**
- * Tracks a campaign's spend under its former advertisers, each of which has its own campaign entity. Only replies with
+ * Tracks a campaign's spend under its former advertisers, by querying the campaign entity of each. Only replies with
  * the status `Ended` are used, because an ended entity grants no more leases.
  */
 export class FormerSpend {
@@ -25,7 +25,7 @@ export class FormerSpend {
 
   /**
    * Sets the former advertisers' entities to track. If the campaign returned to an advertiser and left again, that
-   * entity is queried again, since it may have spent more.
+   * advertiser's entity is queried again, since it may have spent more.
    */
   follow(retired: readonly Retired[]): void {
     this.#formers = retired.map((each) => this.#find(each) ?? { retired: each })

@@ -8,7 +8,10 @@ export class WriteSchedule {
   #startedAt = 0
   readonly #waiting: (() => void)[] = []
 
-  /** `phase` staggers different campaigns' writes, so that a request does not wait behind a burst of writes. */
+  /**
+   * `phase` is a time offset that staggers different campaigns' writes, so that a request does not wait behind a burst
+   * of writes.
+   */
   constructor(phase: number) {
     this.#phaseMs = phase % REPORT_MS
   }

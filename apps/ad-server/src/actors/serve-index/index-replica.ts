@@ -117,7 +117,8 @@ export class IndexReplica {
     if (key === undefined) return
     for (const creativeId of changed) {
       const view = bucket.get(creativeId)
-      // This node's own removals reach no listener, because `write` has already removed those entries from `flat`.
+      // Report removals by other nodes. This node's own removals reach no listener, because `write` has already removed
+      // those entries from `flat`.
       if (isNotified && view === undefined) {
         this.#reportRemoval(key.namespace, creativeId)
         this.#tombstones.add(name)

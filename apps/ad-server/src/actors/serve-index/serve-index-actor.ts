@@ -54,8 +54,8 @@ export interface IndexScope {
 }
 
 /**
- * The reply to `Remove`. After `RemoveFailed`, completed removals still replicate, and each site's next auction removes
- * the rest.
+ * The reply to `Remove`. After `RemoveFailed`, the removals made so far still replicate, and each site's next auction
+ * removes the remaining entries.
  */
 export type RemoveReply =
   | { readonly type: 'Removed'; readonly entries: number }

@@ -27,7 +27,7 @@ export interface BucketEntries {
 /** Buckets by number. Empty buckets may be omitted. */
 export type Buckets = ReadonlyMap<number, BucketEntries>
 
-/** One bucket's edits. Unchanged buckets do not appear in a plan. */
+/** One bucket's edits. A plan returns none for an unchanged bucket. */
 export interface BucketEdit {
   readonly bucket: number
   readonly upserts: readonly ServeView[]

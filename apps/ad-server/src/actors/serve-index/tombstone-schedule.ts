@@ -15,8 +15,8 @@ export class TombstoneSchedule {
   #waitUntilMs = 0
 
   /**
-   * Tracks a bucket that received a tombstone. The next `takeDue` checks the bucket, because a slower node may have
-   * resent a tombstone that was already pruned.
+   * Tracks a bucket that received a tombstone. The bucket is due at once, because a slower node may have resent a
+   * tombstone that was already pruned.
    */
   add(name: string): void {
     this.#names[secondOf(name)]?.add(name)
