@@ -34,8 +34,8 @@ interface Outcome {
   /** Whether the last fault was an `overtake` that timed out before enough messages overtook the held message. */
   readonly isLate: boolean
   /**
-   * The faults that were possible until the run injected its last fault. `later` lists those possible afterwards. Both
-   * are empty unless `findsFaults` was passed to `#run`.
+   * The faults that this run could have injected, up to and including its last injection. `later` lists those possible
+   * afterwards. Both are empty unless `#run` was called with `findsFaults`.
    */
   readonly earlier: readonly PlannedFault[]
   readonly later: readonly PlannedFault[]
@@ -67,7 +67,6 @@ class Search {
   readonly #blindSpots = new BlindSpots()
   readonly #showProgress = searchProgress()
   readonly #received: string[] = []
-  /** The fault-free run's duration, in virtual time. */
   #tookMs = Infinity
   #total = 1
 
@@ -171,14 +170,15 @@ class Search {
   }
 
   /**
-   * Executes `runs`. Repeats an `overtake` run with one more overtaking message, until it times out or reaches
-   * `PASSES_MAX`. Returns how many runs were left out because of `runsMax`.
+   * Executes `runs`. Each `overtake` run is repeated with one more overtaking message each time, until the overtake
+   * times out or the count reaches `PASSES_MAX`. Returns how many runs were left out because of `runsMax`.
    */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()
     /** The ids of `delay` runs to skip, because a timed-out `overtake` already caused the same delay. */
     const covered = new Set<string>()
-    // Defer the error of a timed-out `overtake` run, because a later run can often report the same failure as a race.
+    // A timed-out `overtake` looks like a mere delay. Defer its error, because a later run can often report the same
+    // failure as a race.
     let lateError: Error | undefined
     while (stack.length > 0 && this.runs + 1 <= this.#runsMax) {
       const run = stack.pop() as Run
@@ -248,7 +248,8 @@ class Search {
 
   #isSelected({ stage, traced, isDefault }: FaultPoint): boolean {
     const { messages } = this.#options
-    // Pass writes and outgoing entity calls to the `messages` filter only if an enabled fault applies to them.
+    // Pass store writes, replicated writes and outgoing entity calls to the `messages` filter only if an enabled fault
+    // applies to them.
     const isMessage = stage === 'Arriving' || stage === 'Received'
     if (!isMessage && !this.#faults.some((fault) => STAGES[fault].includes(stage))) return false
     if (typeof messages === 'function')

@@ -42,7 +42,10 @@ export interface RunPlan {
   /** Returns how many milliseconds to delay a request on a client socket. */
   readonly onRequest?: ((request: SocketRequest) => number) | undefined
   readonly deepDeps?: boolean
-  /** Whether `clock.advance` skips idle time for durations from one second, instead of only above a minute. */
+  /**
+   * If true, `clock.advance` skips idle time when advancing by a second or more. Otherwise it does so only above a
+   * minute.
+   */
   readonly skipsIdleTime?: boolean
 }
 
@@ -99,8 +102,7 @@ export async function runScenario(
       sockets.delay = (request) => (isAppCalling() ? onRequest({ ...request, note }) : 0)
       sockets.blockedMs = BLOCKED_MS
     }
-    // Abort the scenario from outside after a failed restart or at the time limit, because the scenario might catch a
-    // thrown error.
+    // After a failed restart or at the time limit, stop awaiting the scenario, which might catch a thrown error.
     let abort!: (error: unknown) => void
     const aborted = new Promise<never>((_, reject) => (abort = reject))
     let restart: Promise<void> | undefined

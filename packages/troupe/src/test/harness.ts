@@ -243,7 +243,8 @@ class Router implements Transport {
   readonly #preferred: (() => App) | undefined
 
   /**
-   * If `preferred` is given, the router prefers nodes running the release it returns, and fails over when a node stops.
+   * `preferred` returns the release whose nodes the router prefers. Passing it also makes calls fail over when a node
+   * stops.
    */
   constructor(
     backend: Backend,
@@ -263,8 +264,8 @@ class Router implements Transport {
     const { store, hasArbiter } = this.#backend
     const reach = ({ name, node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
-      // An evicted node still sees all members, so rank fenced nodes below healthy ones, and nodes cut off from the
-      // store lower still.
+      // An evicted node still sees all members, so its member count misleads. Rank fenced nodes below healthy ones, and
+      // nodes cut off from the store lower still.
       if (store.isCutOff(name)) return 0.25
       if (hasArbiter && node.cluster.isFenced) return 0.5
       const { members, unreachable } = node.cluster.state
@@ -391,7 +392,7 @@ function testDirectory(router: Router): Directory {
       const { node } = router.machine
       return node === undefined ? ref : (ref = refOn(node))
     }
-    // A test may send this proxy in a message, so the runtime unwraps it to the real ref through `guardianRef`.
+    // A test may send this proxy in a message. The runtime then reads `guardianRef` to get the real ref.
     const proxy =
       known.get(ref) ??
       new Proxy(ref, {

@@ -56,7 +56,7 @@ export async function heapFigures(): Promise<Figures> {
         // For a library function, follow only its properties, such as a memoization cache.
         if (isFunction && (field === 'prototype' || (type !== 'property' && !isApp(script)))) return
         if (namesItsFields) {
-          // The items of a collection subclass belong to no field, so count them here.
+          // An instance of a collection subclass holds its items outside any field, so count them here.
           if (type === 'internal' && ITEMS.test(field)) stack.push([to, true])
         } else if (
           !hasItems &&

@@ -208,7 +208,8 @@ export async function simulateApp<E, Deps, const Strict = never>(
           },
         }),
       )
-      // If an error was ignored because of an injected fault, let retries show whether it persists.
+      // If an error was ignored because it followed an injected fault, advance time so that retries show whether the
+      // error persists.
       if (record.hasExcused) await backend.skip(RETRIES_MS)
       const replicas = awaitReplicas(backend)
       if (replicas !== undefined) await replicas
