@@ -33,7 +33,8 @@ export default defineApp({
     readyWhenCutOff: readyWhenCutOff(),
     replicator: {
       expireAfterMs: {
-        // The ad index's keys share no prefix, so `*` matches them. Each key must outlive the ads stored under it.
+        // The ad index's keys share no prefix, so they need the catch-all `*`. Each key must outlive the ads stored
+        // under it.
         '*': CANDIDATE_TTL_MS + 3_600_000,
         campaigns: Infinity,
         takedowns: Infinity,

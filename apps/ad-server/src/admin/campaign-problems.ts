@@ -58,7 +58,7 @@ function sizeOf({ width, height }: { readonly width: number; readonly height: nu
   return `${width}x${height}`
 }
 
-/** Formats micro-dollars as dollars without rounding, so that bidding the displayed amount reaches the floor price. */
+/** Formats micro-dollars as dollars without rounding, so that a bid equal to a displayed floor price is high enough. */
 function dollars(micros: number): string {
   return `$${(micros / MICROS_PER_DOLLAR).toFixed(6).replace(/0{1,4}$/, '')}`
 }

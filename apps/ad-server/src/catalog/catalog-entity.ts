@@ -14,8 +14,8 @@ export interface Head {
   /** The ids of the latest takedowns (pauses and removals), so that each is applied once. */
   readonly takedowns: readonly string[]
   /**
-   * Hashes of recently removed items. In production, a startup import may restore one only if `fileTakedowns` also
-   * lists it.
+   * Hashes of recently removed items. In production, a startup import may restore such an item only if `fileTakedowns`
+   * also lists it.
    */
   readonly removed?: readonly string[]
   /**
@@ -31,9 +31,9 @@ export interface Head {
 }
 
 /**
- * A pause or removal made by a catalog file, not by the API. `item` is the item's hash. `node` names the node whose
- * reload made the change. Other nodes may not undo that change at startup, because their files may be outdated. If
- * `node` is null, any node's startup import may undo the change.
+ * A pause or removal made by a catalog file, not by the API. `item` is the item's hash. `node` names the node that made
+ * the change by reloading its file. Other nodes may not undo that change at startup, because their files may be
+ * outdated. If `node` is null, any node's startup import may undo the change.
  */
 export type FileTakedown = readonly [item: string, node: string | null]
 
@@ -61,7 +61,6 @@ export const catalogEntity = entity('catalog', {
   state: { current: { revision: 0, parts: [], takedowns: [] } } as CatalogState,
   collections: { parts: [] as Part },
   queries: {
-    /** Returns the current version's metadata if it is newer than revision `known`. */
     head: ({ state }, known: number) =>
       state.current.revision > known ? state.current : undefined,
     revision: ({ state }) => state.current.revision,
@@ -87,8 +86,8 @@ export const catalogEntity = entity('catalog', {
       return true
     },
 
-    // During an upgrade, nodes on release 0.2.0 call `update` and `import`. Both refuse changes, and return the catalog
-    // only while it has the old format.
+    // During an upgrade, nodes on release 0.2.0 call `update` and `import`. Both methods refuse changes, and return the
+    // catalog only while it is stored in the 0.2.0 format.
     update: ({ state }, _takedowns: unknown, change?: unknown) =>
       change === undefined && state.current.catalog ? state.current : refuseUntilUpgraded(),
     import: ({ state }, file: Uint8Array) =>

@@ -86,7 +86,7 @@ export class CatalogSync {
     const { name: node, system, takedowns } = this.#node
     await takedowns.readConfirmed()
     await this.#write(timeoutMs, async (from, readImport) => {
-      // Skip a known file without calling `readImport`, which makes another copy of the catalog.
+      // Try to skip the file before calling `readImport`, which makes another copy of the catalog.
       const skip = isRestart ? reasonToSkip(from.head, id, node) : undefined
       const edit = skip ?? importEdit(from, await readImport(), { file, node, isRestart })
       if (edit === 'Outdated') system.log.warn({}, OUTDATED)

@@ -72,7 +72,7 @@ export function importBytes(input: unknown, bytesMax: number = HEAP_BYTES): numb
 
 /**
  * Returns whether a site's pages have slots. If so, the site's own `slots` list is assumed to duplicate those slots, as
- * in `GET /sites`.
+ * in the `GET /sites` response.
  */
 function hasSlotsOnPages({ pages }: Record<string, unknown>): boolean {
   return Array.isArray(pages) && pages.some((page) => page?.slots?.length > 0)
@@ -101,8 +101,8 @@ const NODE_BYTES = 27_000_000
 const OBJECT_BYTES = 400
 const LIST_BYTES = 32
 /**
- * The estimated heap bytes per item. They understate what release 0.9.0 needs, so that any catalog that fit in that
- * release is still accepted.
+ * The estimated heap bytes per item. The figures are below what release 0.9.0 needs, so that any catalog that fit in
+ * that release is still accepted.
  */
 const ITEM_BYTES = new Map(Object.entries({ creatives: 985, sites: 1_280, pages: 865, slots: 545 }))
 const CHARACTER_BYTES = 4.5

@@ -29,10 +29,12 @@ export function reasonToSkip(
   id: string,
   node: string,
 ): 'Unchanged' | 'Outdated' | undefined {
-  // A node that has made a takedown through a reload may undo it, even with the latest file.
+  // Import even the latest file again if this node made a pause or removal by reloading a file, because this node may
+  // undo that change.
   if (imported?.files.at(-1) === id)
     return fileTakedowns.some(([, origin]) => origin === node) ? undefined : 'Unchanged'
-  // If this node made the latest import, an earlier file means that the user has reverted an edit.
+  // A file that was imported earlier is outdated, unless this node made the latest import. In that case, the user has
+  // reverted an edit.
   return imported?.files.includes(id) && imported.node !== node ? 'Outdated' : undefined
 }
 
@@ -55,7 +57,7 @@ export function importEdit(
   const next = isRestart ? keepingTakedowns(file, previous, { head, catalog }, mustStay) : file
   if (isLatest && isDeepStrictEqual(next, previous)) return 'Unchanged'
   const result = merged(previous, next, catalog) as CatalogData
-  // Record the pauses and removals that this file made. A campaign that was already paused keeps its recorded origin.
+  // Record the pauses and removals that this file made. Skip campaigns that were already paused.
   for (const item of [...pausedIn(result), ...removedItems(catalog, result)])
     if (!paused.has(item)) fileTakedowns.set(item, isRestart ? null : node)
   return {
@@ -105,8 +107,8 @@ function keepingTakedowns(
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
-  // If the file moves a removed slot to another page, `merged` would restore it. Delete the slot from `known`, because
-  // the next loop keeps only unknown items removed.
+  // If the file moves a removed slot to another page, `merged` would restore the slot. Delete it from `known`, because
+  // the next loop preserves removals only for items outside `known`.
   const existing = targetsOf(catalog)
   for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as CatalogData))
     if (kind === 'slot' && !existing.has(name)) known.delete(name)

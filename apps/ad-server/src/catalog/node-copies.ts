@@ -12,7 +12,6 @@ interface CopyingNode {
   isMember(uid: string): boolean
 }
 
-/** A summary of one node's catalog and index. */
 export interface NodeCopy {
   readonly name: string
   readonly revision: number
