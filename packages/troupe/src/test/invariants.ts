@@ -51,7 +51,8 @@ export class Invariants {
   }
 
   /**
-   * Runs `scenario`. If a check fails, throws that check's error instead of any other, even if the scenario caught it.
+   * Runs `scenario`. If a check fails, throws that check's error instead of any other, even if the scenario caught the
+   * error.
    */
   async during(scenario: () => unknown): Promise<void> {
     try {

@@ -39,13 +39,13 @@ export class LateDeps {
   readonly #onMissed: OnMissed
   readonly #isDeep: boolean
   /**
-   * Pairs of dependency names. The factory of `user` got the database client `driver` without a proxy, directly or
-   * through another dependency.
+   * Pairs of dependency names. In each, `driver` is a database client that the factory of `user` got without a proxy,
+   * directly or through another dependency.
    */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
   /**
-   * The dependencies whose factory returned a promise. Such a factory might use a database client just to load initial
-   * data.
+   * The dependencies whose factory returned a promise. Their users do not inherit their `#drivers` entries, because
+   * such a factory might use a database client just to load initial data.
    */
   readonly #loaded = new Set<string>()
   /** The query builders and clients that are inside a transaction. */
@@ -92,7 +92,7 @@ export class LateDeps {
   #proxyOf(path: string, value: object): object {
     if (this.#originals.has(value)) return value
     const isLazy = this.#isDeep && hasMethod(value, 'then')
-    // A function can be reached by several paths, so cache one proxy per path.
+    // A function can be reached by several property paths, such as `db.query`, so cache one proxy per path.
     const key = typeof value === 'function' || isLazy ? path : ''
     const known = this.#views.get(value)?.get(key)
     if (known !== undefined) return known

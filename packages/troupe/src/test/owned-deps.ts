@@ -5,7 +5,7 @@ import { type CreatedDep, disposerOf } from '../node/disposer.ts'
 
 /**
  * Implements `disposeDeps`. A test ends by crashing its nodes, which leaves their dependencies' connections open. This
- * class disposes those dependencies, unless other tests may share them.
+ * class disposes each such dependency, unless other tests may share it.
  */
 export class OwnedDeps {
   readonly #open = new Map<object, CreatedDep>()
@@ -26,8 +26,6 @@ export class OwnedDeps {
 
   /** Disposes the remaining dependencies on real time, after the nodes have stopped. Failures only warn. */
   async disposeAll(): Promise<void> {
-    // If `disposesInReverse` is on, dispose each node's dependencies in reverse order of creation. Otherwise, dispose
-    // all concurrently.
     const queues = new Map<object, CreatedDep[]>()
     for (const created of this.#open.values()) {
       const key = (created.node.system as SystemCore).switches.disposesInReverse
@@ -102,11 +100,14 @@ function warn(problem: string, advice: string): void {
 }
 
 const printed = new Set<string>()
-/** The first factory that has returned each object, in any test of this process. */
+/** Maps each dependency to the first factory that returned it, in any test of this process. */
 const factoryOf = new WeakMap<object, object>()
 /** The factories assumed to create a new object on each call. */
 const freshFactories = new WeakSet<object>()
-/** The factories whose call or disposal timed out. A factory is removed when any of its calls or disposals finishes. */
+/**
+ * The factories for which a call, or the disposal of a result, timed out. A factory is removed when any such call or
+ * disposal finishes.
+ */
 const slowFactories = new WeakSet<object>()
 const WAIT_MS = 1_000
 const BRIEF_WAIT_MS = 10

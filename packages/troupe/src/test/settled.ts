@@ -60,8 +60,8 @@ export class Settler {
   }
 
   /**
-   * Reads the pending work of changed entities, including those that change meanwhile, since one entity can create work
-   * for another.
+   * Reads the pending work of changed entities. Also reads entities that change meanwhile, since one entity can create
+   * work for another.
    */
   async #readChanges(): Promise<void> {
     const { store } = this.#backend
