@@ -1,9 +1,7 @@
 /**
- * Converts real time to scenario (simulated) time, which can run faster.
- *
- * Budget days, index entry lifetimes and periodic auctions use scenario time. Timeouts, lease lifetimes, tokens and
- * rates use real time. All nodes share one origin, so their scenario clocks differ only through wall clock skew, even
- * after a restart.
+ * Converts real time to scenario (simulated) time, which can run faster. Budget days, index entry lifetimes and
+ * periodic auctions use scenario time. Timeouts, lease lifetimes, tokens and rates use real time. All nodes use the
+ * same `ScenarioOrigin`, so their scenario clocks differ only through wall clock skew, even after a restart.
  */
 export class ScenarioClock {
   readonly speed: number

@@ -54,7 +54,10 @@ export class NodeServing {
   readonly #writer: TableWriter
   readonly #cells: LeaseCells<Block>
   readonly #path: ServePath
-  /** Caches each slot's candidates, keyed by its `FlatIndex` array, which is replaced on every change. */
+  /**
+   * Caches each slot's candidates. The key is the slot's array in `FlatIndex`, which replaces that array on every
+   * change.
+   */
   #candidates = new WeakMap<readonly ServeView[], Candidates>()
   #at: Moment
 

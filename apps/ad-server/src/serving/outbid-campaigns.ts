@@ -11,13 +11,13 @@ import { Row, type ServeTable, type TableCampaign } from './table/serve-table.ts
 export class OutbidCampaigns {
   readonly #table: ServeTable
   /**
-   * The search is skipped if fewer campaigns than this are eligible. The value is only half of `candidatesMax`, the
-   * index's limit per slot, because some auction winners may have been removed.
+   * The search is skipped if fewer campaigns than this are eligible, because the index has room for all of them. The
+   * value is only half of `candidatesMax`, the index's limit per slot, because removed campaigns may still fill part of
+   * the index.
    */
   readonly #crowd: number
   /** Active campaigns by creative size, highest `maxCpmMicros` first. */
   #bySize = new Map<string, TableCampaign[]>()
-  /** Caches the eligible campaigns by site, size and page categories. */
   readonly #byPlace = new Map<string, readonly TableCampaign[]>()
   #sorted: { readonly revision: number; readonly turn: number } | undefined
 
@@ -27,7 +27,8 @@ export class OutbidCampaigns {
   }
 
   /**
-   * Yields each eligible campaign's candidate rows, highest `maxCpmMicros` first. `bidOf` returns 0 to skip a campaign.
+   * Yields each eligible campaign's candidate rows, highest `maxCpmMicros` first. Skips a campaign if `bidOf` returns
+   * 0.
    */
   *rowsFor(
     place: Place,

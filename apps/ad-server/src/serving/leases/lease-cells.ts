@@ -15,8 +15,8 @@ export interface CellParts {
 }
 
 /**
- * Puts budget leases into shared memory cells, from which the main and serving threads pay for ads. A withdrawn lease
- * keeps its cell until all its payments are recorded, so a payment's cell always identifies the lease that paid.
+ * Puts budget leases into shared memory cells, from which the main and serving threads pay for ads. A payment
+ * identifies its lease by the cell, so a withdrawn lease keeps its cell until all its payments are recorded.
  */
 export class LeaseCells<Lease extends OpenLease> {
   readonly #parts: CellParts
@@ -53,7 +53,7 @@ export class LeaseCells<Lease extends OpenLease> {
     return !this.#cells.has(lease)
   }
 
-  /** Withdraws all leases of a campaign that left the catalog, so that its cells can be reused. */
+  /** Withdraws all leases of a campaign that left the catalog, so that the campaign's cells can be reused. */
   withdrawAll(campaign: number): void {
     for (let cell = campaign * CELLS; cell < (campaign + 1) * CELLS; cell++) this.#empty(cell)
   }

@@ -32,7 +32,7 @@ export class Leases {
     this.#settings = settings
   }
 
-  /** Records an ad that a thread has paid for from this lease, which may already be closing. */
+  /** Records an ad that a thread has paid for from the lease `block`. The lease may already be closed. */
   book(block: Block, amountMicros: number, now: number, creativeId: string, siteId: string): void {
     block.leftMicros -= amountMicros
     addLine(block, creativeId, siteId, amountMicros)
@@ -72,8 +72,8 @@ export class Leases {
   }
 
   /**
-   * Returns the spend of each unsettled lease that has paid for an ad. Read the `lines` arrays at once, because later
-   * ads mutate them.
+   * Returns the spend of each unsettled lease that has paid for an ad. Read the `lines` arrays immediately, because
+   * later ads mutate the arrays.
    */
   spentByLease(): Map<string, Required<Spend>> {
     const spent = new Map<string, Required<Spend>>()
@@ -118,8 +118,8 @@ export class Leases {
   }
 
   /**
-   * Handles a granted lease. A duplicate grant is ignored. Any other lease without a pending request is given back at
-   * once.
+   * Handles a granted lease. Ignores a duplicate grant. If a new lease matches no pending request, gives it back
+   * immediately.
    */
   granted(campaignId: string, grant: Grant, now: number): LeaseEffect[] {
     const purse = this.#purseOf(campaignId, 1)
@@ -146,8 +146,8 @@ export class Leases {
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
     if (request === purse.reserveRequest) {
-      // Treat a reserve lease as only partly granted if its lifetime is too short. That happens when the campaign
-      // entity runs release 0.2.0.
+      // A reserve that is too short-lived to cover an outage counts as only partly granted. Campaign entities on
+      // release 0.2.0 grant such reserves.
       const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
       replaceReserve(purse, block, isWhole, now)
     } else {
@@ -302,7 +302,7 @@ export class Leases {
    * Sizes the next lease to outlast a campaign entity's failover (about five seconds), without tying up money for long.
    */
   #adapt(purse: Purse, now: number): void {
-    // On the first grant there is no previous one to measure from, so keep the size.
+    // The first grant keeps the lease size, because there is no earlier grant to measure the interval from.
     const sinceMs = purse.grantedAt === -Infinity ? LASTS_LEAST_MS : now - purse.grantedAt
     purse.grantedAt = now
     if (sinceMs < LASTS_LEAST_MS) {
@@ -345,7 +345,7 @@ export interface LeaseSettings {
   readonly impressionsFirst: number
   /** Lease requests stop doubling at this size. The size is limited because a node crash locks the leased money. */
   readonly wantMicrosMax: number
-  /** How long before an ordinary lease expires its replacement is requested. */
+  /** An ordinary lease's replacement is requested this long before the lease expires. */
   readonly renewMs: number
   /** Subtracted from a lease's lifetime to allow for clock drift. */
   readonly marginMs: number

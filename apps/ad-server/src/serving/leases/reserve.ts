@@ -36,7 +36,6 @@ export class Reserve {
       : wantMicros
   }
 
-  /** Schedules the next reserve request after a reply. The wait is longer unless the reserve was granted in full. */
   answered(isWhole: boolean, now: number): void {
     this.#askAgainAt = now + (isWhole ? 1_000 : 10_000)
   }

@@ -21,7 +21,7 @@ export interface ServingParts {
   collect(): void
   /**
    * Returns true if ads were requested since the last call, or if there is a serving thread. After a false result, the
-   * next ad request sends `Spent`.
+   * next ad request sends `Spent` to wake the actor.
    */
   takeActivity(): boolean
   /** Runs the node's once-a-second tasks, such as sharing click statistics. */
@@ -80,7 +80,7 @@ class ServingDriver {
     switch (message.type) {
       case 'Spent':
       case 'Tick': {
-        // Keep ticking while ads are requested, so that spend is journaled once per tick instead of once per ad.
+        // Keep ticking while ads are requested. Otherwise each ad would wake the actor and cause a journal write.
         const isBusy = this.#parts.takeActivity()
         if (isBusy) this.#context.timers.startSingleTimer('tick', { type: 'Tick' }, TICK_MS)
         journal.write('memory', leases.spentByLease())
@@ -117,8 +117,8 @@ class ServingDriver {
     const { leases, journal, clock } = this.#parts
     const spends = leases.spentByLease()
     const wallMs = this.#context.system.platform.clock.wallMs()
-    // Near midnight, journal every lease's spend per creative and site. With only totals, a restarted campaign entity
-    // would wait for lease reports, and could then charge the spend to the next day.
+    // Near midnight, journal every lease's spend per creative and site. If the journal held only totals, a restarted
+    // campaign entity would wait for lease reports, and might then charge the spend to the next day.
     const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
     journal.write('memory', spends)
     journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))

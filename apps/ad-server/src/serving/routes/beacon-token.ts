@@ -58,7 +58,7 @@ export class BeaconTokens {
     const position = digests.indexOf(digest) / DIGEST_LENGTH
     if (digest.length !== DIGEST_LENGTH || !Number.isInteger(position)) return undefined
     return {
-      // `join` copies `responseId`. A concatenation would reference the URL that contains it, and keep that URL in
+      // `join` copies `responseId`. A concatenated string would instead reference the whole request URL, and keep it in
       // memory.
       requestId: [responseId, position].join('.'),
       isExpired: Math.abs(now - Number(issued) * 1_000) > TOKEN_TTL_MS,
