@@ -19,7 +19,7 @@ export function placesOf({ siteId, pages, floorCpmMicros }: SiteData): Place[] {
   )
 }
 
-/** Returns whether a creative may be shown in a slot, given its bid for `category`. */
+/** Returns whether a creative may be shown in a slot, if its campaign bids `cpmMicros` for `category`. */
 export function admits(
   { siteId, page, slot, floorMicros }: Place,
   { campaign, creative }: { readonly campaign: CampaignData; readonly creative: CreativeData },

@@ -238,7 +238,9 @@ export function describeIssue({ path, message }: z.core.$ZodIssue): string {
   return (path.length === 0 ? message : `${z.core.toDotPath(path)}: ${message}`).slice(0, 400)
 }
 
-/** Builds a PATCH schema of all fields but `fixed`, without defaults. Null clears an optional field. */
+/**
+ * Builds a PATCH schema from the fields not listed in `fixed`, without their defaults. Null clears an optional field.
+ */
 function patchOf(title: string, schema: z.ZodObject, ...fixed: string[]) {
   const fields = Object.entries<z.ZodType>(schema.shape)
     .filter(([name]) => !fixed.includes(name))

@@ -43,8 +43,8 @@ export class Takedowns {
     const put = async (consistency: typeof writeLocal): Promise<boolean> =>
       (await this.#data.update(KEY, (map) => map.put(id, takedown), { consistency })).type ===
       'UpdateSuccess'
-    // Also write locally, which needs no other node. If that write fails too, the error blames the store instead of a
-    // missing majority.
+    // Also write locally, which needs no other node. If both writes fail, the error reports an unavailable store
+    // instead of a missing majority.
     let isStored = false
     return withMajority(this.#system, async (majority) => {
       if (!isStored) void put(writeLocal).then((isDone) => (isStored ||= isDone))

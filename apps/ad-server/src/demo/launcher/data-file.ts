@@ -10,7 +10,7 @@ export interface DataFolder {
   release(): Promise<void>
 }
 
-/** Locks the folder `asked`, or creates a temporary one. Throws `DATA_FOLDER_UNUSABLE`. */
+/** Locks the requested folder, or creates a temporary one if `asked` is undefined. Throws `DATA_FOLDER_UNUSABLE`. */
 export async function takeDataFolder(asked: string | undefined): Promise<DataFolder> {
   if (asked === undefined) {
     const path = await mkdtemp(join(tmpdir(), 'troupe-ad-server-')).catch((cause: unknown) => {

@@ -55,7 +55,10 @@ export class LocalNodes {
     })
   }
 
-  /** The ad-serving URLs of running nodes. A node's main port is used until polling finds its serving thread's port. */
+  /**
+   * The ad-serving URLs of running nodes. A node's main port is used until polling finds the port of the node's serving
+   * thread.
+   */
   get urls(): string[] {
     return (this.cluster?.nodes ?? [])
       .filter(({ state }) => state === 'up')
@@ -124,7 +127,7 @@ export class LocalNodes {
       }
       if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
     })
-    // While a node has one of these faults, read the status on every poll, since no event reports its recovery.
+    // While a node is fenced or has no store, read the status on every poll, since no event reports its recovery.
     const hasFault = this.observed.some(({ phase }) => phase === 'fenced' || phase === 'no store')
     if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)

@@ -3,7 +3,6 @@ import { consoleDisplay, jsonDisplay } from '../report/console-display.ts'
 import { SHOW_CURSOR } from '../report/terminal.ts'
 import { runAdServer } from './run-process.ts'
 
-/** Runs the simulator, and returns the exit code. */
 export async function runMain(): Promise<number> {
   // A closed pipe must not prevent a graceful shutdown.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)

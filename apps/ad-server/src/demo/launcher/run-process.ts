@@ -72,7 +72,7 @@ async function driveOf({
     const { readCatalog } = await import('../../catalog/catalog-file.ts')
     return catalogDrive({ ...(await readCatalog(catalogFile)), name: 'catalog' })
   }
-  // The built-in scenario must not replace a user's catalog from an earlier run.
+  // If an earlier run used a user's catalog, reuse that catalog instead of the built-in scenario.
   const file = dataFolder && join(dataFolder, IMPORTED_FILE)
   const last =
     file && existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as CatalogData) : undefined

@@ -15,7 +15,9 @@ export class ScenarioTime {
     this.#scenario = scenario
   }
 
-  /** Returns `drive` starting at the saved time, or unchanged if none is saved for this scenario. */
+  /**
+   * Returns a copy of `drive` that starts at the saved time, or `drive` itself if no time is saved for this scenario.
+   */
   resume(drive: Drive): Drive {
     const startMs = this.#read()
     if (startMs === undefined) return drive

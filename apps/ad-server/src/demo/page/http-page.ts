@@ -82,7 +82,8 @@ export class HttpPage {
           return c.req.header('accept')?.includes('text/html')
             ? c.html(STARTING_PAGE, 503)
             : c.json({ error: 'the nodes are starting; retry in a moment' }, 503)
-        // Drop the `Trailer` header: the proxy forwards no trailers, and Node.js rejects it on unchunked requests.
+        // Drop the `Trailer` header: the proxy forwards no trailers, and Node.js rejects the header on unchunked
+        // requests.
         delete c.env.incoming.headers.trailer
         await proxy
           .web(c.env.incoming, c.env.outgoing, { target })
