@@ -213,7 +213,7 @@ const REVIVERS = new Map<unknown, (value: never) => unknown>([
   ['undefined', () => undefined],
   ['number', Number],
   ['bigint', BigInt],
-  // The `toISOString` call rejects an invalid date string.
+  // `toISOString` throws if `text` is not a valid date.
   ['Date', (text: string | null) => new Date(text === null ? NaN : new Date(text).toISOString())],
   ['Map', (entries: [unknown, unknown][]) => new Map(entries.values())],
   ['Set', (items: unknown[]) => new Set(items.values())],

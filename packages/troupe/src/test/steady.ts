@@ -210,7 +210,7 @@ function risesEachDay({ name, values }: Growth): boolean {
 
 /**
  * Returns whether the heap grows in the first interval, and at nearly that rate in the second, which is twice as long.
- * A cache slows down as it fills.
+ * This excludes caches, whose growth slows as they fill.
  */
 function keepsItsPace({ values: [a = 0, b = 0, c = Infinity] }: Growth): boolean {
   return b - a >= HEAP_BYTES_MIN && c - b >= 1.4 * (b - a)
@@ -238,8 +238,8 @@ const UNDEPLOYED_DAYS_MAX = 33
  */
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
 /**
- * How often to wait for the longest timer's duration, so that cleanup can run. Idle passivation takes up to five timer
- * periods, and a period may be underestimated by a day.
+ * How many times to wait for the longest timer's duration, so that cleanup can run. Idle passivation takes up to five
+ * such durations, and the duration may be underestimated by a day.
  */
 const TIMER_PERIODS = 6
 /** The smallest daily growth in bytes that counts as a leak. Smaller growth may come from numbers gaining digits. */

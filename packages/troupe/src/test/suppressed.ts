@@ -5,8 +5,8 @@ import { setImmediate } from 'node:timers'
  * Throws a disposal error so that its message stays visible.
  *
  * If the `await using` block also threw, transpiled code wraps both errors in a new error without a message, and then
- * assigns its `suppressed` property. A temporary setter for that property copies both messages into the new error. A
- * native SuppressedError (Node.js 24) calls no setter, so in that case the disposal error is printed.
+ * assigns the new error's `suppressed` property. A temporary setter for that property copies both messages into the new
+ * error. A native SuppressedError (Node.js 24) calls no setter, so in that case the disposal error is printed.
  */
 export function throwDescribed(error: unknown): never {
   function set(this: Error & { error?: unknown }, value: unknown): void {

@@ -24,7 +24,7 @@ export class TestRecord implements TimelineSink {
   readonly timeline: Timeline = new Timeline()
   /** The unexpected errors. The test may remove those that it expects. */
   readonly errors: Error[] = []
-  /** Whether an error was ignored because `#followsFault` returned true. */
+  /** Whether an error was ignored because a current or recent fault explains it. */
   hasExcused = false
   faultRounds = 0
   /** Runs once at the end of the test, while its nodes still run. */
@@ -83,7 +83,7 @@ export class TestRecord implements TimelineSink {
 
   /**
    * Returns whether `error` is a failed request that a current or recent fault explains. An actor that never replies is
-   * still reported, because its requests still fail `RECOVERY_MS` after the fault.
+   * still reported, because requests to it still fail `RECOVERY_MS` after the fault.
    */
   #followsFault(error: Error, beganAt: number): boolean {
     if (!this.#expectsFaultErrors || ![error, error.cause].some(isLostRequest)) return false
@@ -139,7 +139,7 @@ export class TestRecord implements TimelineSink {
         each.message === error.message &&
         this.#reports.get(each)?.startsWith(`actor ${actor}: `) === true
       if (!listsMistakes || this.errors.length >= ERRORS_MAX || this.errors.some(isListed)) return
-      // When an actor's start is retried, do not add its error to `errors` again, even if the test removed it.
+      // When an actor's start is retried, do not add the same error to `errors` again, even if the test removed it.
       const key = [actor, error.message].join('\0')
       if (isRetry === true && this.#seen.has(key)) return
       if (this.#seen.size >= 10 * ERRORS_MAX) this.#seen.clear()

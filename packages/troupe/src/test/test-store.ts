@@ -32,8 +32,8 @@ export class TestStore {
   writes = 0
   failingShare = 0
   /**
-   * If set, this function delays some failing store calls, or the writes that they make. Its promise must settle even
-   * if the calling node crashes.
+   * If set, some failing store calls await this function before they fail or before their write is stored. Its promise
+   * must settle even if the calling node crashes.
    */
   stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined

@@ -77,8 +77,8 @@ export async function virtualBackend(
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
   record?.watch(world.messages, app)
-  // No-op timers keep `fastForward` from skipping past due work. While all nodes are down, the due times wait in
-  // `resting` without timers, so that long outages simulate quickly.
+  // A no-op timer at each due time keeps `fastForward` from skipping past due work. While all nodes are down, overdue
+  // entries are kept in `resting` without timers, so that long outages simulate quickly.
   const resting = new Map<string, number>()
   const hold = (id: string, dueAt: number): void =>
     world.after(dueAt > now() ? dueAt - now() + 1 : POLL_MS, () => {
