@@ -21,7 +21,10 @@ export interface Frame {
   readonly timesOf: string
   readonly hint: string
   readonly links?: readonly string[]
-  /** The most non-empty lines that fit on the screen. To fit, campaigns are omitted first, and then older notices. */
+  /**
+   * The maximum number of non-empty lines on the screen. If the output is longer, campaigns are omitted first, and then
+   * older notices.
+   */
   readonly room?: number
 }
 
@@ -118,7 +121,7 @@ function replicaText(summary: Summary): string {
   return `${replicasText(summary)}   gossip ${bytesText(summary.gossipBytesPerSecond)}/s   ${dropped}`
 }
 
-/** Returns "replicas agree", or else the replication lag. Replicas rarely agree exactly while writes continue. */
+/** Returns "replicas agree", or else the replication lag, since replicas rarely agree exactly while writes continue. */
 function replicasText({ replicasAgree, replicationLagMs }: Summary): string {
   if (replicasAgree) return 'replicas agree'
   return `replicas ${replicationLagMs < 1 ? 'less than 1' : msText(replicationLagMs)} ms behind`

@@ -122,8 +122,8 @@ function ageOf(earlier: Observation | undefined, now: Observation): number {
 }
 
 /**
- * Builds a summary. Rates are measured since `before`, and latencies since `beforeThat`. Without `beforeThat`, all
- * recorded latencies count.
+ * Builds a summary. Rates are measured since the observation `before`, and latencies since the observation
+ * `beforeThat`. Without `beforeThat`, all recorded latencies count.
  */
 function summaryOf(
   now: Observation,
@@ -195,7 +195,9 @@ function nodeSummaryOf(
   }
 }
 
-/** Returns the node's statistics in the observation `then`, or undefined if the node has restarted since. */
+/**
+ * Returns the node's statistics from the earlier observation (`then`), or undefined if the node has restarted since.
+ */
 function sameProcess(
   { name, stats }: ObservedNode,
   then: Observation | undefined,
@@ -210,7 +212,7 @@ function countedBy({ nodes }: Observation): Counted[] {
     .filter((each) => each !== undefined)
 }
 
-/** Returns each campaign's record with the highest revision on any node. */
+/** Summarizes each campaign from its newest record (the highest revision) among all nodes. */
 function campaignsOf({ nodes }: Observation): CampaignSummary[] {
   const newest = new Map<string, NodeStats['campaigns'][number]>()
   for (const campaign of nodes.flatMap(({ stats }) => stats?.campaigns ?? [])) {

@@ -12,9 +12,9 @@ export const SLOT_SIZES = [
 ] as const
 
 /**
- * Splits a recorded site into one site per first path segment (`/blog/…` becomes `blog`), so that there are several
- * entities to distribute over the nodes. Rarely viewed or invalid segments share one site. `places[i]` locates
- * `pages[i]` in the result.
+ * Splits a recorded site into one site per first URL path segment (`/blog/…` becomes `blog`), so that there are several
+ * entities to distribute over the nodes. Pages with a rarely viewed or invalid segment share one site. `places[i]`
+ * locates `pages[i]` in the result.
  */
 export function sitesOf(pages: readonly PageViews[]): {
   readonly sites: readonly SiteData[]

@@ -148,7 +148,7 @@ export function numberReader(
   const readable = (read: typeof withPoint): number =>
     texts.filter((text) => read(text) >= 0).length
   const lead = readable(withPoint) - readable(withComma)
-  // If the column has plain three-digit values such as 950, then 1.050 may mean 1050.
+  // If the column has plain three-digit values such as 950, then the point in 1.050 may be a thousands separator.
   const isGrouped = texts.some((text) => /^\d{3}$/.test(text))
   const unclear = texts.findIndex(
     (text) => (isGrouped || text.includes(',')) && Math.abs(withPoint(text) - withComma(text)) > 0,
