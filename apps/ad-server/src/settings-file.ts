@@ -11,7 +11,7 @@ export interface Settings {
   readonly catalog?: CatalogData | undefined
   /** Rejects if the heap is known to be too small to import `catalog` while `stored` is loaded. */
   readonly checkRoom?: (catalog: CatalogData, stored: CatalogData) => Promise<void>
-  /** Whether the traffic simulator runs this node. If so, `catalog` is never treated as outdated at startup. */
+  /** Whether the traffic simulator runs this node. If so, the startup import never skips `catalog` as outdated. */
   readonly isSimulated?: boolean
   /** The most candidate ads indexed per ad slot. Default: 50. */
   readonly candidatesMax?: number

@@ -28,8 +28,8 @@ export class ServePath {
   readonly #outbid: OutbidCampaigns
   readonly #pacing: Pacing
   /**
-   * Whether each campaign may bid on the current request: `#request` means yes, `-#request` means no, and any other
-   * value means undecided.
+   * Whether each campaign may bid on the current request. The request's number (`#request`) means yes, its negative
+   * means no, and any other value means undecided.
    */
   readonly #gates = new Float64Array(CAMPAIGNS_MAX)
   /** Each candidate's row offset, by its position in `#sampling`. */
@@ -101,7 +101,7 @@ export class ServePath {
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
         // A failed payment triggers a lease request. To limit these requests, later groups of candidates skip campaigns
-        // without leased money, unless every earlier candidate's last lease request was refused.
+        // without leased money. Skipping starts after the first candidate whose last lease request was not refused.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)
@@ -144,7 +144,6 @@ export class ServePath {
   #draw(rows: Float64Array, row: number, bidMicros: number): void {
     const { counts } = this.#parts.memory
     const at = 2 * ((rows[row + Row.creative] as number) & (CREATIVES_MAX - 1))
-    // Prefer the live impression and click counts to those recorded at auction time.
     const isCounted = (counts[at] as number) > 0
     const position = this.#sampling.draw(
       (isCounted ? counts[at] : rows[row + Row.impressions]) as number,

@@ -1,6 +1,6 @@
 export interface BudgetState {
   readonly campaignId: string
-  /** A random id, renewed if the stored state is lost. It prefixes lease ids, so that they never repeat. */
+  /** A random id, renewed if the stored state is lost. It prefixes lease ids to keep them unique. */
   readonly incarnation: string
   /** The day that the spend covers, in days since 1970. */
   readonly day: number
@@ -11,7 +11,10 @@ export interface BudgetState {
   readonly leases: readonly LeaseState[]
   /** Always written empty. Kept because release 0.2.0 reads it. */
   readonly recentIds: readonly string[]
-  /** The last 90 earlier days with spend, oldest first. Absent if release 0.1.0 stored this state. */
+  /**
+   * The spend of up to 90 previous days, oldest first, omitting days without spend. Absent if release 0.1.0 stored this
+   * state.
+   */
   readonly history?: readonly DaySpend[]
 }
 

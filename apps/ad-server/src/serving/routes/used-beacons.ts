@@ -17,8 +17,8 @@ export function usedBeacons(): UsedBeacons {
 
 /**
  * Records a beacon, and returns whether it is new. If two threads get the same beacon at once, one thread detects the
- * repeat, because both atomically swap the beacon's fingerprint into the same array element. About one new beacon in
- * 100 million is mistaken for a repeat.
+ * replay, because both atomically swap the beacon's fingerprint into the same array element. About one new beacon in
+ * 100 million is mistaken for a replay.
  */
 export function isFirstUse(used: Int32Array, requestId: string): boolean {
   const digest = hash('sha256', requestId, 'buffer')

@@ -31,8 +31,8 @@ export class CreativeStats {
   }
 
   /**
-   * Replaces the other nodes' total counts for `minute`. Ignores a minute that is before the window, or more than
-   * `AHEAD_MAX` minutes ahead of `now`.
+   * Replaces the other nodes' total counts for `minute`. Ignores a minute that is before the one-hour window, or more
+   * than `AHEAD_MAX` minutes ahead of `now`.
    */
   replaceOthers(creativeId: string, minute: number, counts: CreativeCounts, now: number): void {
     const window = this.#windowOf(creativeId, minuteOf(now))
@@ -171,7 +171,7 @@ class Window implements CreativeCounts {
 }
 
 const MINUTES = 60
-/** Counts are replicated as sums over this many minutes. Longer periods mean fewer entries on every node. */
+/** Counts are replicated as sums over this many minutes. A longer period means that every node stores fewer sums. */
 const SHARED_MINUTES = 5
 /** How many minutes another node's clock may be ahead. */
 const AHEAD_MAX = 2

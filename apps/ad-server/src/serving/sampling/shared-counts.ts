@@ -2,8 +2,8 @@ import type { CreativeCounts } from '../../shared/serve-view.ts'
 import type { OwnMinute } from './creative-stats.ts'
 
 /**
- * Sums the counts that the maps in `nodes` hold for `minute` under the key `place`. Keys are reused hourly, so entries
- * for another minute are skipped.
+ * Sums one creative's counts for `minute` over the maps in `nodes`. `place` is the map key from `placeOf`. Keys are
+ * reused hourly, so entries for another minute are skipped.
  */
 export function sumAt(
   place: string,

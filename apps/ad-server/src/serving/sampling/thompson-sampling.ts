@@ -103,8 +103,8 @@ export function meanRate(impressions: number, clicks: number, categoryScore: num
 export interface SamplingSettings {
   readonly formula: ScoreFormula
   /**
-   * The most that a creative without impressions has its sampled click rate differ from the category score, excluding
-   * `newcomerBonus`. Default: 0.15.
+   * For a creative without impressions, the largest difference between the sampled click rate and the category score,
+   * before `newcomerBonus` is added. Default: 0.15.
    */
   readonly coldSpread: number
   /** Added to a new creative's click rate, fading to 0 at `newcomerImpressions`. Default: 0. */

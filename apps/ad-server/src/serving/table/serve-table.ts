@@ -33,8 +33,8 @@ export interface TableCampaign {
   readonly hash: number
   readonly data: CampaignData
   /**
-   * The numeric ids of the campaign's creatives. Ids are never reused, so a removed creative's candidate row matches no
-   * other creative.
+   * The numeric ids of the campaign's creatives. Ids are never reused, so a removed creative's candidate row cannot
+   * point to another creative.
    */
   readonly creatives: readonly number[]
 }
@@ -95,7 +95,7 @@ export class ServeTable {
   }
 
   /**
-   * Returns a slot's candidate rows. Rows that the catalog disallows are first marked as expired, which enforces pauses
+   * Returns a slot's candidate rows, after marking as expired any row that the catalog disallows. This enforces pauses
    * and removals even if the ad index lags.
    */
   rowsOf(slot: TableSlot): Float64Array {

@@ -55,14 +55,14 @@ export const Campaign = {
 export const Status = { stopped: 0, exhausted: 1, active: 2 } as const
 
 /**
- * The numbers of campaigns and creatives that fit in shared memory. They exceed the catalog's limits, since a replaced
- * item keeps its index while ad decisions may still use it.
+ * How many campaigns and creatives fit in shared memory. Both capacities exceed the catalog's limits, since a replaced
+ * item keeps its index while ad decisions may still use the item.
  */
 export const CAMPAIGNS_MAX = 8_192
 export const CREATIVES_MAX = 524_288
 /**
- * The lease cells per campaign: two for ordinary leases, one for a reserve lease, and one per kind for a lease being
- * closed.
+ * The lease cells per campaign: three for ordinary leases and two for reserve leases. Each group includes one cell for
+ * a lease that is being closed.
  */
 export const CELLS = 5
 export const FIRST_RESERVE_CELL = 3

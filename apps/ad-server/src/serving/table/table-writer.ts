@@ -62,7 +62,6 @@ export class TableWriter {
     return { update, free: () => frees.forEach((free) => free()) }
   }
 
-  /** Converts a slot's index entries into rows, omitting those that the catalog disallows. */
   candidatesOf(siteId: string, slotId: string, views: readonly ServeView[]): Candidates {
     const allowed = views.filter((view) => this.#catalog.allows(siteId, slotId, view))
     const rows = new Float64Array(allowed.length * Row.fields)
@@ -96,8 +95,8 @@ function keyOf(campaignId: string, creative: CreativeData): string {
 }
 
 /**
- * Assigns numeric ids to items of one kind. A number is never reused, and no two numbers in use are equal modulo the
- * capacity.
+ * Assigns numeric ids to items of one kind. An id is never reused. No two ids in use are equal modulo the capacity, so
+ * the remainder can serve as an array index.
  */
 export class Numbers {
   readonly #capacity: number
@@ -119,7 +118,8 @@ export class Numbers {
   }
 
   /**
-   * Replaces the items, keeping known keys' numbers. Returns a function that frees the capacity held by removed keys.
+   * Replaces the items. An item whose key is already known keeps its numeric id. Returns a function that frees the
+   * capacity held by removed items.
    */
   replace(items: readonly (readonly [key: string, id: string])[]): () => void {
     const absent = this.#byKey

@@ -13,7 +13,9 @@ export type Book = (cell: number, creative: number, site: number, micros: number
 export class AdRing {
   readonly memory: Int32Array
   readonly #capacity: number
-  /** The `STEP` value when the last `drain` began. All decisions finished by then are drained. */
+  /**
+   * The `STEP` value when the last `drain` began. The ads of all decisions that had finished by then have been drained.
+   */
   #bookedStep = 0
   readonly #waiting: { readonly step: number; readonly action: () => void }[] = []
 
@@ -54,7 +56,6 @@ export class AdRing {
     Atomics.add(memory, WRITTEN, 1)
   }
 
-  /** Passes the queued ads to `book` on the main thread, then runs the `afterDecisions` actions that are due. */
   drain(book: Book): void {
     const { memory, step } = this
     const written = Atomics.load(memory, WRITTEN)

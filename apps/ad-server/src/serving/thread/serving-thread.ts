@@ -65,7 +65,7 @@ export class ServingThread {
   #silentSeconds = 0
   /**
    * Whether to start the thread without the modules that Node.js preloads, since a preloaded tracing agent may fail in
-   * a worker. Set after a start fails for a reason other than the serving port.
+   * a worker. Becomes true after a failed start, unless the serving port caused the failure.
    */
   #skipsPreloads = false
 
