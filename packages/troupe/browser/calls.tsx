@@ -30,7 +30,7 @@ export function useCallHistory(cluster: ClusterReport | undefined): readonly Int
     })
     if (before === undefined) return
     const methods = Array.from(counts, ([key, now]) => {
-      // If the node's previous report lacks this message type, its counts were zero then.
+      // A message type missing from the node's previous report had zero counts then.
       const old = before.counts.get(key) ?? (before.uids.has(key.split(' ')[0]) ? NONE : now)
       return {
         type: now.type,

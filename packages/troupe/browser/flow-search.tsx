@@ -11,9 +11,9 @@ export interface FoundFlow {
 }
 
 /**
- * Finds a recent timeline entry that matches `search` and caused replicated writes. Its flow (its causes and effects)
- * must contain an entry for each of `names`. Prefers a flow that has these in order, and that involves no second entity
- * of the same type.
+ * Finds a recent timeline entry that matches `search` and caused replicated writes. The entry's flow (its causes and
+ * effects) must contain an entry for each of `names`. Prefers a flow in which the names appear in order, and which
+ * involves no other entity of the entry's type.
  */
 export function FlowSearch(props: {
   search: string

@@ -109,8 +109,8 @@ function arrowsOf(entries: readonly ShownEntry[]): Arrow[] {
 }
 
 /**
- * Shrinks an oversized diagram by merging similar arrows. With too many columns, also merges each node's entities of
- * one type.
+ * Shrinks an oversized diagram by merging similar arrows. If there are too many columns, entities with the same type
+ * and node also share one column.
  */
 function folded(arrows: readonly Arrow[]): readonly Arrow[] {
   const columns = new Map(

@@ -50,8 +50,8 @@ export function targets(
 }
 
 /**
- * Returns whether `later` supersedes `earlier`. Epochs are compared first, so an older record never undoes a pause or
- * removal.
+ * Returns whether `later` supersedes `earlier`. The `epoch` field is compared first, so an older record never undoes a
+ * pause or removal.
  */
 export function isNewer(later: CampaignRecord, earlier: CampaignRecord | undefined): boolean {
   if (earlier === undefined) return true

@@ -36,8 +36,8 @@ export class SpendJournal {
   }
 
   /**
-   * Returns a lease's journaled spend if it exceeds `knownMicros`. A total without a breakdown into lines counts only
-   * if the lease's node `isLost`.
+   * Returns a lease's journaled spend if it exceeds `knownMicros`. A total without spend lines counts only if the
+   * lease's node is lost (`isLost`).
    */
   spendOf(leaseId: string, knownMicros: number, isLost: boolean = false): Spend | undefined {
     let spend: Spend | undefined
@@ -65,7 +65,7 @@ export class SpendJournal {
 
   /**
    * Replaces this node's journal entries with `spends`. A lease has one holder, so nodes do not overwrite each other's
-   * spend. Leases in `withLines` always include their spend per creative and site.
+   * spend. The leases listed in `withLines` are always written with their spend per creative and site.
    */
   write(
     to: keyof typeof KEYS,
@@ -115,7 +115,8 @@ export class SpendJournal {
     const mark = markOf(this.#members.self)
     if (!this.#data.read(KEYS.memory)?.has(mark))
       void this.#data.update(KEYS.memory, (map) => map.put(mark, 1))
-    // Keep tombstones while a node runs an older release, which would send them back.
+    // Keep tombstones while any node runs an older release, because that node would replicate forgotten tombstones
+    // back.
     if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
     // Dropping tombstones needs a full scan, so do it only in the first seconds of each minute. One scan is not enough,
@@ -124,8 +125,8 @@ export class SpendJournal {
     this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
       void this.#data.update(key, (map) => {
-        // Stop comparing tombstones between nodes a minute before forgetting them, or a slower node would send them
-        // back.
+        // Stop comparing tombstones between nodes a minute before forgetting the tombstones. Otherwise a slower node
+        // would replicate them back.
         map.compareRemovalsSince(minuteAt - MINUTE_MS)
         map.forgetTombstones(minuteAt - 2 * MINUTE_MS)
       })
@@ -145,7 +146,6 @@ export class SpendJournal {
       void this.#data.update(key, (map) => old.forEach((leaseId) => map.remove(leaseId)))
   }
 
-  /** Whether every member has written the marker entry of release 0.7 or later. */
   get areAllMarked(): boolean {
     const map = this.#data.read(KEYS.memory)
     return this.#members.state.members.every(({ node }) => map?.has(markOf(node)))
@@ -153,8 +153,8 @@ export class SpendJournal {
 
   #omitsLines(to: keyof typeof KEYS): boolean {
     const members = this.#members
-    // Release 0.3.0 ignores an in-memory total that lacks spend lines, so omit the lines only once all nodes are
-    // upgraded.
+    // Release 0.3.0 ignores an in-memory total that lacks spend lines, so omit the lines only once all nodes run 0.4 or
+    // later.
     if (to === 'memory') return members.allReadClientSessions
     // Include spend lines after a write fails or stays unconfirmed for several seconds. The lines add load, so brief
     // delays do not count.

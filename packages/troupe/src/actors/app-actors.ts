@@ -18,8 +18,9 @@ import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
 /**
- * The supervision strategy of app actors. `isDefault` makes tests report each failure. It also resets the backoff once
- * the actor handles a message or, from `defaults: '0.10'` on, lets `RestartPace` decide whether to back off.
+ * The supervision strategy of app actors. `isDefault` makes tests report each failure. It also affects the backoff.
+ * From `defaults: '0.10'` on, `RestartPace` decides whether to back off. With older defaults, the backoff resets once
+ * the actor handles a message.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
@@ -96,8 +97,8 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
-    // Only descendants are busy. Extend the top-level actors' deadline, so that a polling child cannot use up their
-    // time.
+    // Only descendants are busy. Extend the top-level actors' deadline, so that time spent waiting for a polling child
+    // does not count against it.
     drainedAt += POLL_MS
     return false
   }
