@@ -17,12 +17,12 @@ export interface ActorOptions {
   readonly mailboxCapacity?: number | undefined
   /**
    * How long a singleton may process its mailbox before moving to another node, in milliseconds. Remaining messages go
-   * to its successor. Default 10 s.
+   * to the new instance. Default 10 s.
    */
   readonly stopTimeoutMs?: number | undefined
   /**
-   * The most messages that each node buffers for a singleton while no instance runs. Default 50,000, or 1,000 after 30
-   * s with neither an instance nor a leaving node.
+   * The most messages that each node buffers for a singleton while no instance runs. Default 50,000. The default drops
+   * to 1,000 after 30 s without an instance, unless a node is leaving.
    */
   readonly bufferSize?: number | undefined
 }
@@ -116,7 +116,7 @@ export function isActorDefinition(value: unknown): value is ActorDefinition<neve
 
 /**
  * Validates an app's `actors`. Names must differ from each other and from `typeNames`, because commands and message
- * filters accept both.
+ * filters accept both actor and entity type names.
  */
 export function checkActors(actors: unknown, typeNames: readonly string[]): void {
   if (!Array.isArray(actors)) throw invalid('actors must be an array: actors: [Mailer, Billing]')

@@ -202,8 +202,8 @@ export function defineApp<
     (Given extends never ? App<E, Deps> : unknown) & {
       readonly [K in Given]?: unknown
     } & ('entities' extends Given ? { readonly entities: E } : unknown) & {
-      // Keep this constraint outside the conditional type above, or TypeScript adds it to `E` when a generic function
-      // calls `defineApp`.
+      // Keep this constraint outside the conditional type above, or TypeScript adds the constraint to `E` when a
+      // generic function calls `defineApp`.
       readonly entities?: ListedEntities
     } & (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
 ): App<'entities' extends Given ? E : Record<never, never>, Deps> {
@@ -269,7 +269,6 @@ export function typeOfEntry(entry: Entities[string]): Entity | EntityType<never>
 
 export interface Listing {
   readonly key: string
-  /** The listed value. An `entity()` type listed with a role is unwrapped to its `Definition`. */
   readonly entry: Entities[string]
   readonly role: string | undefined
 }
@@ -306,8 +305,8 @@ export function rolesOf(app: App): ReadonlyMap<string, readonly string[]> {
 }
 
 /**
- * Returns a node's roles in tests and `troupe dev`: `own` (from its settings) plus `given`. If neither is set, returns
- * all the app's roles, so that the app runs without role configuration.
+ * Returns a node's roles in tests and `troupe dev`. Combines `own`, from the node's settings, with the `given`
+ * argument. If neither is set, returns all the app's roles, so that the app runs without role configuration.
  */
 export function localRoles(
   app: App,

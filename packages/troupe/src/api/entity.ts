@@ -297,9 +297,9 @@ export interface EntityOptions<
   /** How long an async method or reminder may run. Default 30 s. */
   readonly methodTimeout?: Duration
   /**
-   * Applies when a call fails after using `self.call`, and is sent again with the same `idempotencyKey`. With `true`,
-   * it gets the same failure. With `false`, the method runs again, and nested calls that were already applied return
-   * their original results. Default: `false`; leaving it unset may log a warning.
+   * Decides what happens when a call fails after using `self.call`, and is sent again with the same `idempotencyKey`.
+   * With `true`, the second call gets the same failure. With `false`, the method runs again, and nested calls that were
+   * already applied return their original results. Default: `false`; leaving the option unset may log a warning.
    */
   readonly keepsFailures?: boolean
   /**

@@ -32,7 +32,8 @@ export interface QueryTable<State, Caller> {
 /** Options of `watch`. */
 export interface WatchOptions<Caller = User> {
   /**
-   * Ends the iteration without an error. Without `follow`, `stream` throws if the signal times out during an outage.
+   * Aborting ends the iteration without an error. As an exception, `stream` without `follow` throws if the signal times
+   * out during an outage.
    */
   readonly signal?: AbortSignal | undefined
   /** Reads as this user, so the access rules apply. */

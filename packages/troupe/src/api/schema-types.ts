@@ -4,8 +4,10 @@ import type { StandardSchema } from '@troupe/cluster'
 
 /**
  * Constrains the `schemas` option. Skips an entry that is itself a Standard Schema, because TypeScript 5 cannot
- * intersect ArkType's tuple schemas. @typeParam Schemas - The `schemas` option. @typeParam Names - The names of the
- * methods and queries.
+ * intersect ArkType's tuple schemas.
+ *
+ * @typeParam Schemas - The `schemas` option.
+ * @typeParam Names - The names of the methods and queries.
  */
 export type SchemaTable<Schemas, Names extends PropertyKey> = {
   readonly [K in Names]?: Definitely<
@@ -198,8 +200,9 @@ type Extra<Entry, Index> = Index extends unknown
 type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceType(): unknown }
 
 /**
- * The input type of a schema that converts its value, else `never`. Any `ZodType<T>` has `unknown` input, so that input
- * counts only for primitive or `Date` outputs and for `z.preprocess`.
+ * The input type of a schema that converts its value, else `never`. Every `ZodType<T>` has `unknown` input, even
+ * without converting. So `unknown` input implies a conversion only for primitive or `Date` outputs and for
+ * `z.preprocess`.
  */
 type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never
@@ -211,7 +214,6 @@ type Converted<Input, Output, Schema> = [Input] extends [Output]
         : never
     : Input
 
-/** The element type at `Index`, or `unknown` past a tuple's end. */
 type At<List, Index> = List extends readonly unknown[]
   ? Index extends keyof List
     ? List[Index]
