@@ -19,11 +19,11 @@ export class BackfillRun {
     | { readonly type: 'Interrupted' }
     | { readonly type: 'Failed'; readonly error: unknown }
     | undefined
-  /** The visits of the ids that follow `after`, in order. */
+  /** The visits that come after the resume point, in id order. */
   readonly #window: { readonly id: string; isDone: boolean }[] = []
   /**
-   * Reports a timed-out visit as failed. Called once another visit gets a reply, which rules out an outage, or once no
-   * other visit can run.
+   * Reports a timed-out visit as failed. It is called once another visit gets a reply, which rules out an outage. It is
+   * also called once no other visit can run.
    */
   #reportTimeout: (() => void) | undefined
   readonly #steps: BackfillSteps
@@ -33,7 +33,7 @@ export class BackfillRun {
     this.after = after
   }
 
-  /** How many entities may be visited twice if the backfill is resumed from `after`. */
+  /** How many entities may be visited twice if the backfill restarts at the resume point. */
   get repeats(): number {
     return this.#window.length
   }
@@ -113,5 +113,5 @@ const GENERAL_CODES: ReadonlySet<string> = new Set([
   'UNKNOWN_METHOD',
   'UNREACHABLE',
 ])
-/** The maximum number of visits started since the oldest unfinished visit. */
+/** The most visits that may be started beyond the resume point. */
 const WINDOW_MAX = 10_000

@@ -57,7 +57,7 @@ export async function backfill(
       if (interruptedAt === undefined)
         say('Waiting for the open calls; Ctrl-C again stops at once.')
       interruptedAt ??= performance.now()
-      // npm immediately forwards a duplicate signal, so ignore repeats within 500 ms.
+      // npm forwards its own copy of the signal, so ignore a second signal within 500 ms.
       if (performance.now() - interruptedAt < 500) return
       reportStop()
       process.exit()

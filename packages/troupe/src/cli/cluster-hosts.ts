@@ -25,7 +25,7 @@ export function clusterHosts(
     host === '0.0.0.0' ? addresses.filter((each) => !isIPv6(each.address)) : addresses,
   )
   const advertised = advertisedHost ?? own
-  // On a machine without IPv4, an advertised hostname resolves to IPv6.
+  // If this machine has no IPv4 address, assume that an advertised hostname resolves to IPv6.
   const needsIPv6 = isIPv6(advertised) || (isIPv6(own) && !isIPv4(advertised))
   return { host: host ?? (needsIPv6 ? '::' : '0.0.0.0'), advertisedHost: advertised }
 }

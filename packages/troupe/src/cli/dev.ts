@@ -94,7 +94,7 @@ function stopSignal(): AbortSignal {
   const controller = new AbortController()
   const stop = (): void => {
     controller.abort()
-    // npm immediately forwards a duplicate signal, so only a later Ctrl-C forces the exit.
+    // npm forwards its own copy of the signal, so only a later Ctrl-C forces the exit.
     setTimeout(() => process.on('SIGINT', () => process.exit(130)), 500).unref()
   }
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, stop)
@@ -144,7 +144,7 @@ function readable(event: LaunchEvent & { event: 'log' }, isVerbose: boolean): st
 function recordText(record: LogRecord, isVerbose: boolean): string | undefined {
   const { level, msg = '', err, time: _time, system: _system, ...fields } = record
   if (level < 40 && !isVerbose && isFromRuntime(fields)) return undefined
-  // Hide refused links during a partition, because an isolated node redials several times a second.
+  // Hide the "link refused" logs during a partition, because an isolated node redials several times a second.
   if (!isVerbose && msg === 'link refused' && fields['reason'] === 'partition') return undefined
   const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`)
   const stack = err === undefined ? '' : `\n${appStack(err?.stack ?? JSON.stringify(err))}`

@@ -11,7 +11,6 @@ export interface PackageManager {
 /** The package manager settings that Troupe needs in the workspace root. */
 interface Settings {
   readonly file: string
-  /** The text to write before `text` when creating the file. */
   readonly head: string
   readonly text: string
   /** Matches a file that already has the settings. */

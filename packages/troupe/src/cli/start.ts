@@ -164,5 +164,5 @@ async function flushAndExit(runsListeners: boolean): Promise<void> {
   process.exit()
 }
 
-/** The exit deadline. It is below 5 s, after which `terminateOnSignals` would report open handles. */
+/** The exit deadline. It must come before `terminateOnSignals` reports open handles at 5 s. */
 const EXIT_WAIT_MS = 4_500
