@@ -28,8 +28,8 @@ export class Memory {
   readonly bytesMax: number
   evictions = 0
   /**
-   * The bytes by which waiting calls exceed their own memory budget. This amount is subtracted from `bytesMax`, but at
-   * least a quarter remains.
+   * The bytes by which waiting calls exceed their own memory budget. The memory limit is lowered by this amount, but
+   * never below a quarter of `bytesMax`.
    */
   lent = 0
   readonly #lists: Readonly<Record<Kind, RecencyList>> = {

@@ -10,7 +10,10 @@ export type Command =
   | FeedRequest
   | { readonly type: 'Wake'; readonly replyTo: ActorRef<Reply> }
   | { readonly type: 'Inspect'; readonly replyTo: ActorRef<Reply> }
-  /** Asks which of these reminders, sends and tasks can still be retried. Nodes on release 0.2.0 do not reply. */
+  /**
+   * Asks which of these reminders, sends and tasks can still be retried. `work` lists their call ids. Nodes on release
+   * 0.2.0 do not reply.
+   */
   | { readonly type: 'Holds'; readonly work: readonly string[]; readonly replyTo: ActorRef<Reply> }
   /**
    * Asks which calls of the node `caller` are waiting or running, and so need not be resent. `abandoned` lists calls
@@ -87,7 +90,7 @@ export interface Call {
   /** The entities that are waiting for this call, outermost first. */
   readonly chain: readonly string[] | undefined
   readonly replyTo: ActorRef<Reply>
-  /** The client's call id, when `key` is an idempotency key. */
+  /** The key made from the client's call id. Set only when `key` holds an idempotency key. */
   readonly attemptKey?: CallKey | undefined
   /** Set if the app's `setup` caused the call. A node may run such a call before it is ready. */
   readonly isSetup?: boolean | undefined
@@ -126,7 +129,7 @@ export interface CallKey {
   readonly fingerprint?: string | undefined
   /** The entity whose reminder, send or task can retry the call. The receipt stays until that work finishes. */
   readonly holder?: string | undefined
-  /** The call id of the `holder`'s reminder, send or task, if it differs from `id`. */
+  /** The call id of the reminder, send or task that can retry the call, if it differs from `id`. */
   readonly work?: string | undefined
   /** When to ask `holder` whether its work has finished. */
   readonly checkAt?: number | undefined
@@ -178,14 +181,14 @@ export type Outcome = { readonly type: 'Result'; readonly value: string } | Fail
 
 export type Reply =
   /**
-   * A call's outcome. `isVolatile` means that the outcome was not stored, so a concurrent attempt could end
-   * differently.
+   * A call's outcome. `isVolatile` means that the outcome was not stored, so a concurrent attempt of the same call
+   * could have a different outcome.
    */
   | (Outcome & {
       readonly isVolatile?: true
       /**
-       * Set if a nested call left its own entity unchanged, but may have had other effects. It may have changed another
-       * entity, or it read `callId` while running for an end user.
+       * Set if a nested call left its own entity unchanged, but may have had other effects. That is the case if the
+       * call may have changed another entity, or if it read `callId` while running for an end user.
        */
       readonly hasNestedChange?: true
       /** How many sends of the batch were applied. Default: 1 for a result, 0 for a failure. */
@@ -234,7 +237,7 @@ export interface Request {
   readonly user?: { readonly text: string; readonly scope: string } | undefined
   readonly signal?: AbortSignal | undefined
   readonly key?: CallKey | undefined
-  /** The key of a client's call, when `key` holds an idempotency key. */
+  /** The key made from the client's call id. Set only when `key` holds an idempotency key. */
   readonly attemptKey?: CallKey | undefined
   readonly chain?: readonly string[] | undefined
   /** Whether an earlier attempt may have run, such as through another node. */
@@ -280,7 +283,6 @@ export function sizeOf(value: StoredOutcome): number {
   return value.message.length + (value.details?.length ?? 0) + (value.stack?.length ?? 0)
 }
 
-/** Returns a URL-safe 132-bit hash. */
 export function digest(content: string): string {
   return createHash('sha256').update(content).digest('base64url').slice(0, 22)
 }

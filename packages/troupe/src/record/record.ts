@@ -31,8 +31,8 @@ export interface EntityRecord {
   readonly outbox?: readonly StoredSend[] | undefined
   readonly sessions?: readonly StoredSession[] | undefined
   /**
-   * The latest deadline of any dropped `sessions` entry. A retry is refused if its reply is unknown and its deadline is
-   * not later than this.
+   * The latest deadline of any entry that was dropped from `sessions`. A retry with this deadline or an earlier one may
+   * already have run, so it is refused unless its reply is known.
    */
   readonly forgotten?: number | undefined
   /**
@@ -125,7 +125,10 @@ export interface ReminderSummary {
 export interface TaskSummary {
   /** When a run last committed, by task name. */
   readonly committedAt?: Readonly<Record<string, number>> | undefined
-  /** No task run counts as failing after this time. This lets a write set `FAILING_TAG` without reading the runs. */
+  /**
+   * No task run counts as failing after this time. A write can therefore decide whether to set `FAILING_TAG` without
+   * reading the runs.
+   */
   readonly failingUntil?: number | undefined
   /**
    * When this record was last written. A new owner does not update this time until it has rescheduled the task attempts

@@ -1,8 +1,8 @@
 /**
- * A large JSON text split into parts of a few kilobytes, each kept both as text and as parsed values. Pure.
- *
- * Copying values is several times faster than parsing, and comparing is faster than serializing. The values come only
- * from `JSON.parse` and are never exposed, so they cannot differ from the text.
+ * A large JSON text split into parts of a few kilobytes, each kept both as text and as parsed values. Pure. Copying the
+ * parsed values is several times faster than parsing the text, and comparing them with a new state is faster than
+ * serializing that state. The values come only from `JSON.parse` and are never exposed, so they cannot differ from the
+ * text.
  */
 export class SplitJson {
   readonly text: string
@@ -61,7 +61,6 @@ function partCount(parts: readonly Part[]): number {
   return parts.reduce((sum, { inner }) => sum + (inner ? partCount(inner.parts) : 0), parts.length)
 }
 
-/** Sums the lengths of the parts that are slow to copy, because they are unparsed or have many small entries. */
 function costlyLength(parts: readonly Part[], isArray: boolean): number {
   let length = 0
   for (const part of parts) {

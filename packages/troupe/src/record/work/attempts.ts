@@ -47,8 +47,9 @@ export class Attempts {
 
   /**
    * Checks whether to store an attempt before it runs, to detect a crash. A suspect's attempts are always stored. Of
-   * other work, normally only the first overdue attempt is stored. If later work crashes the node, the next owner
-   * either finds the stored attempt and then stores all overdue attempts, or runs the later work first.
+   * other work, normally only the first overdue attempt is stored. Crashes caused by later work are still detected. If
+   * the next owner finds the stored attempt, it stores all overdue attempts. Otherwise, it runs the later work first,
+   * and so stores that attempt.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
     return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))

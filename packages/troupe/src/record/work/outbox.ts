@@ -29,7 +29,8 @@ export interface Batch extends Target {
    */
   readonly isInherited: boolean
   /**
-   * Whether the app's `setup` may be waiting for these or later sends. Can become true while the batch is in flight.
+   * Whether the app's `setup` may be waiting for these sends, or for later sends to the same target. Can become true
+   * while the batch is in flight.
    */
   readonly isSetup: boolean
 }
@@ -209,7 +210,10 @@ export class Outbox {
     return batches
   }
 
-  /** Defers a started batch until `dueAt` without counting a failure, when the node is at its delivery limit. */
+  /**
+   * Defers a started batch until `dueAt` without counting a failure. Used when the node's batches in flight hold too
+   * many bytes.
+   */
   postpone(batch: Batch, dueAt: number): void {
     const queue = this.#queueOf(batch)
     const first = queue.parcels[0] as Parcel

@@ -28,7 +28,6 @@ export class Reminders {
   readonly #layout: Layout
   readonly #entries = new Map<string, Entry>()
   readonly #queues: readonly [Queue, Queue, Queue]
-  /** The number of unread index entries, including stale ones. */
   #unreadCount = 0
   /** The ids of reminders changed in memory, which rows read later must not overwrite. */
   readonly #changed = new Set<string>()
@@ -76,7 +75,7 @@ export class Reminders {
     return Math.min(this.freshAt, this.#queues[RETRIES].dueAt)
   }
 
-  /** A lower bound on the reminders' due times, ignoring retries. */
+  /** No reminder is due before this time, except for retries. */
   get freshAt(): number {
     return Math.min(this.#queues[FIRSTS].dueAt, this.#queues[REPEATS].dueAt)
   }
@@ -111,7 +110,7 @@ export class Reminders {
     return count
   }
 
-  /** Returns the next due reminder, if any. The caller must first load the page that `pageFor(now, 'All')` returns. */
+  /** Returns the next due reminder, if any. First load the page that `pageFor(now, 'All')` returns. */
   next(now: number): Reminder | undefined {
     const dueAt = this.dueAt
     return dueAt > now ? undefined : this.#queues.find((queue) => queue.dueAt === dueAt)?.first
@@ -168,8 +167,8 @@ export class Reminders {
   }
 
   /**
-   * Loads one index page. `values` are the reminder rows that the page's entries point to. Those rows may have been
-   * read at any time since the entity was loaded.
+   * Loads one index page. `values` are the reminder rows that the page's entries point to. The rows may have been read
+   * at any time since the entity was loaded.
    */
   read(page: Page, index: readonly Row[], values: readonly (Uint8Array | undefined)[]): void {
     const queue = this.#queues.find((each) => each.number === page.queue)
@@ -246,11 +245,10 @@ export class Reminders {
   }
 }
 
-/** The row ranges and queue assignment for either reminders or one task's runs. */
 export interface Layout {
   readonly rows: KeyRange
   readonly index: KeyRange
-  /** With more than this many entries, all are stored as rows, if rows are available. */
+  /** If there are more reminders than this, all are stored as rows, provided that the entity may use rows. */
   readonly inlineMax: number
   readonly queueOf: (entry: Reminder) => QueueNumber
 }
