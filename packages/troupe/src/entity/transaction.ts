@@ -46,8 +46,8 @@ export class Transaction implements Self<unknown> {
   readonly #cause: Cause
   readonly #chain: readonly string[] | undefined
   /**
-   * Whether this work may have run before. If so, nested calls are marked as retries, so that the called entities check
-   * for earlier crashes.
+   * Whether this work may have run before. If so, nested calls are marked as retries, so that each called entity checks
+   * whether the call has crashed a node.
    */
   readonly #isRerun: boolean
   readonly #recording: Recording | undefined
@@ -95,12 +95,12 @@ export class Transaction implements Self<unknown> {
     this.#checkOpen()
     if (this.#draft !== UNREAD) return this.#draft
     this.#draft = this.#entity.stateCache.decode(this.#base)
-    // Do not check a task commit's state for late mutations, because the task may keep using objects that the commit
-    // returned.
+    // Do not watch a task commit's state for changes made after the commit, because the task may keep using objects
+    // that the commit returned.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
-    // If the method assigns a field that was filled from defaults, store the migrated state. After a read-only method,
-    // keep the old version stored, so that the previous release can read it.
+    // Store the migrated state if the method assigns a field that was filled from defaults. A read-only method leaves
+    // the unmigrated state in the store, so that the previous release can read it.
     const filled = this.#isDeleted ? undefined : this.#entity.record.unmigrated?.filled
     if (filled) watchAssignments(this.#draft, filled, () => (this.#isAssigned = true))
     return this.#draft
@@ -464,7 +464,7 @@ export class Transaction implements Self<unknown> {
 
   /**
    * Passes the client's remaining time to a nested call, so that an overloaded target can drop the call. Dropping the
-   * call aborts this run, and is allowed only while this run has had no outside effect.
+   * call aborts this run, and is allowed only while this run has had no effect outside its entity.
    */
   #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
     const { arrival } = this.#cause

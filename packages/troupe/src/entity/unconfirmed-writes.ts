@@ -20,7 +20,7 @@ export class UnconfirmedWrites {
     this.#overflowEndsAt = now + OVERFLOW_MS
   }
 
-  /** Stops tracking the entity. Returns whether the caller must fence the entity's earlier write. */
+  /** Returns whether the caller must fence the entity's earlier write. */
   take(id: string, now: number): boolean {
     if (!this.#ids.delete(id)) return now < this.#overflowEndsAt
     this.#characters -= id.length

@@ -9,8 +9,8 @@ import { decodeRecord } from '../record/record.ts'
 import type { Upgraded } from '../record/loaded-record.ts'
 
 /**
- * Returns a function that decodes and migrates `stored`. The returned function throws if the same `migrate` code has
- * blocked or crashed a node for this entity. `upgraderOf` rejects if the store cannot be read.
+ * Returns a function that decodes and migrates `stored`. That function throws if the same `migrate` code has already
+ * blocked or crashed a node while migrating this entity. `upgraderOf` rejects if the store cannot be read.
  */
 export async function upgraderOf(
   guard: CrashGuard,
@@ -36,8 +36,8 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   const before = decode(record.state)
   const { state: decoded, filled, lost } = upgradeState(definition, before, stored.version)
   if (stored.version === definition.version && decoded === before) return { ...record, decoded }
-  // Skip the size limit, because adding defaults may exceed it. The state must still load, so that a method can shrink
-  // it.
+  // Skip the size limit, because the added defaults may push the state over it. The state must still load, so that a
+  // method can shrink it.
   const upgraded = {
     ...record,
     state: encode(decoded, 'state', Infinity),
@@ -57,9 +57,7 @@ export interface UpgradedState {
   readonly lost: readonly string[]
 }
 
-/**
- * Applies `migrate` if `version` is older than the definition's, then fills in defaults. `version` must not be newer.
- */
+/** `version` must not be newer than the definition's. */
 export function upgradeState(
   definition: Definition,
   state: unknown,
@@ -68,7 +66,7 @@ export function upgradeState(
   const { defaults, migrate } = definition
   if (version === definition.version) return { state: defaults.fill(state), filled: [], lost: [] }
   const initial = decode(definition.initialState)
-  // Find the already `undefined` or `NaN` fields first, because `migrate` may mutate `state`.
+  // Find the fields that are already `undefined` or `NaN` before calling `migrate`, which may mutate `state`.
   const cleared = valuelessFields(initial, state)
   const migrated = migrate?.(state, version)
   if (migrated === undefined) throw new Error(`migrate returned nothing for version ${version}`)

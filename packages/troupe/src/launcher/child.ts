@@ -31,9 +31,12 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   delay(ownMs: number, msByPort: ReadonlyMap<number | undefined, number>): void
   suspendDowning(isSuspended: boolean): void
   send(message: ActorMessage): Promise<string>
-  /** Opens the Node.js inspector and returns its port. A node started afterward uses the shared debugging clock. */
+  /**
+   * Opens the Node.js inspector and returns its port. After this call, `start` gives the node the cluster's shared
+   * clock, which stops at breakpoints.
+   */
   openInspector(port: number): number
-  /** Sets how far this node's debugging clock may advance. Returns true if all calls from this node have finished. */
+  /** Sets how far the shared clock may advance on this node. Returns true if all calls from this node have finished. */
   grant(grant: Grant): boolean
   pause(): void
   stop(): void
@@ -168,10 +171,6 @@ function stopped(reason: string): TroupeError {
   return new TroupeError('NODE_STOPPED', `the node process ${reason}`)
 }
 
-/**
- * Returns the Node.js flags that nodes inherit, such as `--import` and `--conditions`, but not `--eval`, `--test` or
- * `--inspect`.
- */
 function inheritedFlags(): string[] {
   const isKept = (flag = ''): boolean =>
     /^(-r$|-C$|--(import|require|conditions|enable-source-maps|max-|cpu-prof))/.test(flag)

@@ -65,7 +65,10 @@ function bytesOf({ sends }: Batch): number {
   return sends.reduce((sum, { args }) => sum + args.length, 2 * sends[0].args.length + BATCH_BYTES)
 }
 
-/** A batch's overhead, including the two entities that it keeps loaded. */
+/**
+ * The memory that a batch needs besides its arguments. It includes the sending and receiving entities, which stay
+ * loaded.
+ */
 const BATCH_BYTES = 12 * 1_024
 const PAUSE_MS_MIN = 1_000
 const PAUSE_MS_MAX = 120_000

@@ -14,8 +14,8 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
       if (history.release(id, entity.now())) entity.record.isUntidy = true
       history.rows.forget(id)
     }
-    // If the entity has state and no receipt rows, let its next write store the change. If the change is lost, a sweep
-    // releases the receipts again.
+    // If the entity has state and no receipt rows, do not write now: its next write stores the release of the receipts.
+    // If that write never happens, a sweep releases them again.
     if (entity.record.isUntidy && (history.hasRows || entity.record.state === undefined))
       entity.changed()
   }
@@ -23,7 +23,8 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
 
 /**
  * Erases a page of expired receipts. If a receipt is kept for another entity's reminder, send or task, asks that entity
- * whether the work has finished, and if so calls `release`. `asking` resolves once those entities have replied.
+ * whether the work has finished, and if so calls `release` with the receipt's id. `asking` resolves once those entities
+ * have replied.
  */
 export async function sweepReceipts(
   entity: StoredEntity,

@@ -11,13 +11,13 @@ import { DUE_TAG } from '../../record/tags.ts'
  * Polls the store's indexes, and wakes entities with due work or expired receipts. Work that is not due costs no
  * memory. An index entry remains until its entity's own write removes it, so a lost or repeated wake is harmless.
  *
- * The cluster's leader polls. Other nodes occasionally look for long overdue entries, because the leader may not reach
- * the store, or may not know a new entity type during a rolling deploy.
+ * The cluster's leader polls. Other nodes occasionally look for long overdue entries, because the leader might be
+ * unable to reach the store, or might not know a new entity type during a rolling deploy.
  *
  * During a long transaction, PostgreSQL keeps dead index entries, and a full scan reads them all. So most scans resume
- * where the previous scan ended. Such scans miss new entries with an earlier due time, but the entity that wrote such
- * an entry is loaded and runs that work itself. That entity's node may crash, so a full scan runs after each membership
- * change and every 30 seconds.
+ * at the due time where the previous scan ended. Such scans miss new entries with an earlier due time, but the entity
+ * that wrote such an entry is loaded and runs that work itself. That entity's node may crash, so a full scan runs after
+ * each membership change and every 30 seconds.
  */
 export class Scheduler {
   readonly #environment: Environment
@@ -57,7 +57,7 @@ export class Scheduler {
       members = cluster.state.members.map(({ node }) => node.uid).join()
       if (members !== before) {
         fullScanAt = 0
-        // Retry wakes at once, because a new member may run a release that can load the entities that failed.
+        // Retry wakes at once, because a new member may run a release that can load the entities that failed to load.
         for (const entry of scan.entries.values()) entry.notBefore = 0
       }
       if (isLeader || (round % 10 === 0 && cluster.selfMember)) {
@@ -134,8 +134,8 @@ export class Scheduler {
     entry.notBefore = now + Math.min(REPEAT_MS * entry.wakes, REPEAT_MS_MAX)
     entry.silentSince = isUnanswered ? (entry.silentSince ?? now) : undefined
     if (reason === undefined) entry.failures = 0
-    // Report unanswered wakes only after `SILENCE_MS`, because wakes wait during a shard handoff, which a slow method
-    // can prolong.
+    // Report unanswered wakes only after `SILENCE_MS`, because a wake gets no reply during a shard handoff, and a slow
+    // method can prolong the handoff.
     if (reason === undefined || now - (entry.silentSince ?? -Infinity) < SILENCE_MS) return
     if (!isUnanswered)
       entry.notBefore = now + backoffMs(++entry.failures, system.platform.random.next())
@@ -148,7 +148,7 @@ export class Scheduler {
 }
 
 interface Scan {
-  /** The index entries whose entities were woken. They may still be in the index. */
+  /** The index entries whose entities this node has woken. The entries may still be in the index. */
   readonly entries: ReadonlyMap<string, Entry>
   /** The due time at which the next scan starts, unless an earlier entry in `entries` needs another wake. */
   readonly resumeAt: number
@@ -161,7 +161,7 @@ function startOf({ entries, resumeAt }: Scan, until: number, now: number): numbe
   return from
 }
 
-/** The reason for a wake. Failed `Expiry` wakes are not reported, because the app never waits for them. */
+/** Failed `Expiry` wakes are not reported, because the app never waits for them. */
 type Purpose = 'Work' | 'Expiry'
 
 type Index = (query: DueQuery) => Promise<readonly Due[]>
@@ -178,7 +178,7 @@ interface Entry {
 export const POLL_MS = 250
 const EXPIRY_POLL_MS = 10_000
 const FULL_SCAN_MS = 30_000
-/** Scans overlap by this much, to catch in-flight writes. */
+/** Consecutive scans overlap by this much, to find entries that were still being written during the earlier scan. */
 const OVERLAP_MS = 2_000
 const REPEAT_MS = 1_000
 const REPEAT_MS_MAX = 4_000

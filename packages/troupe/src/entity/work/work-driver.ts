@@ -55,8 +55,8 @@ export class WorkDriver {
   #releases: string[] = []
   #askingCount = 0
   /**
-   * The store's reason for each reminder write that it refused, by call id. The reminder's next attempt records the
-   * refusal as a failure.
+   * The store's reasons for refusing to write the changes of reminders, by call id. The reminder's next attempt does
+   * not run, but fails with that reason.
    */
   readonly #refused = new Map<string, string>()
   #prefersBatch = false
@@ -73,7 +73,7 @@ export class WorkDriver {
     return !this.#hasTurn && this.#askingCount === 0
   }
 
-  /** Queues a `Work` message for due work, and sets a timer for work due soon. The scheduler handles later work. */
+  /** Sets a timer only for work that is due soon. The scheduler handles later work. */
   plan(entity: StoredEntity | undefined): void {
     const needsPermit = this.#waitsFor === undefined
     if (this.#releases.length > 0 || (this.#parked.length > 0 && needsPermit)) this.#askForTurn()
@@ -93,7 +93,7 @@ export class WorkDriver {
     })
   }
 
-  /** Queues receipts for release. If the queue is full, leaves the receipts to a later sweep. */
+  /** If the queue is full, the receipts are left to a later sweep. */
   release(ids: readonly string[]): void {
     if (this.#releases.length < RELEASES_MAX) this.#releases = this.#releases.concat(ids)
     this.#askForTurn()
@@ -109,7 +109,7 @@ export class WorkDriver {
       if (this.#isLeaving) this.#refuseParked(busy(LEAVING))
       await this.#runNext(entity)
     } catch (error) {
-      // Discard the entity, or the failed turn would repeat at once.
+      // Discard the loaded entity, or its due work would start and fail again at once.
       entity?.discard(storeFailure(error))
       this.#refuseParked(storeFailure(error))
     } finally {
@@ -121,9 +121,9 @@ export class WorkDriver {
 
   /**
    * Before a call, runs the reminders that were due when the call arrived, except reminders that failed before. A
-   * periodic reminder's later occurrences start only within the first `BRIEF_MS`, and only if the call has not already
-   * waited for a reminder. Returns false if the reminders took `BRIEF_MS` or more and the node is leaving. The call
-   * must then move to another node.
+   * periodic reminder that is past its first occurrence starts only within the first `BRIEF_MS` of this method, and
+   * only if the call has not already waited for a reminder. Returns false if the reminders took `BRIEF_MS` or more and
+   * the node is leaving. The call must then move to another node.
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Waiting): Promise<boolean> {
     if (entity.record.freshAt > arrivedAt) return true
@@ -228,8 +228,8 @@ export class WorkDriver {
     if (callId === undefined) return mayRemind ? entity.changed() : undefined
     let permit = this.#acquire(entity, callId)
     if (permit === undefined && this.#isOwed) {
-      // Block the mailbox briefly to get a permit. Otherwise a busy entity's permits would keep expiring while it
-      // handles calls.
+      // Block the mailbox briefly to wait for a permit. Otherwise each permit granted to a busy entity would expire
+      // while the entity handles calls.
       await new Promise<void>((resolve) => {
         this.#onGrant = resolve
         this.#actor.environment.timers.after(BRIEF_MS, resolve, resolve)
@@ -257,7 +257,8 @@ export class WorkDriver {
     this.#actor.keepAlive()
     if (!entity.record.reminders.isDurable(reminder)) await entity.durable()
     const isOverdue = reminder.dueAt < entity.record.loadedAt - OVERDUE_MS
-    // An attempt that may crash the node is stored before it runs, so that the entity's next owner can count the crash.
+    // If the attempt might crash the node, store its start first, so that the next node to load the entity can count
+    // the crash.
     const storesAttempt = entity.record.attempts.mustStore(callId, isOverdue, !this.#hasRunOverdue)
     this.#hasRunOverdue ||= isOverdue
     const run = new MethodRun(
@@ -296,10 +297,7 @@ export class WorkDriver {
     entity.log.warn(fields, 'reminder failed; it will be retried')
   }
 
-  /**
-   * Applies a batch's sends in order, until one fails. Starts no further send after `BRIEF_MS`, so that calls do not
-   * wait long.
-   */
+  /** Stops at the first send that fails. Starts no further send after `BRIEF_MS`, so that calls do not wait long. */
   async #runBatch(entity: StoredEntity, arrival: Arrival): Promise<void> {
     const { inbox, environment } = this.#actor
     const { history, attempts } = entity.record
@@ -363,8 +361,8 @@ export class WorkDriver {
   }
 
   /**
-   * Stores the start of an attempt, unless earlier crashes postpone the attempt. Ignores crashes before the time
-   * `since`, because other work caused them.
+   * Stores the start of an attempt. If earlier crashes postpone the attempt, returns the postponement instead. Ignores
+   * crashes before the time `since`, because other work caused them.
    */
   async #storeAttempt(
     entity: StoredEntity,
@@ -391,10 +389,7 @@ export class WorkDriver {
     return undefined
   }
 
-  /**
-   * Takes a permit and returns the `WorkLimit` that issued it. If no permit is free, joins the queue and returns
-   * undefined.
-   */
+  /** If no permit is free, joins the queue and returns undefined. */
   #acquire({ record }: StoredEntity, callId: string): WorkLimit | undefined {
     const { workLimit, suspectLimit } = this.#actor.environment
     const limit = record.attempts.mustRunAlone(callId) ? suspectLimit : workLimit
@@ -429,10 +424,7 @@ export class WorkDriver {
     granted?.release(this.#typeIn(granted))
   }
 
-  /**
-   * Returns the type under which `limit` counts this entity. For `suspectLimit` the type is always empty, so that all
-   * work suspected of crashing nodes shares one permit.
-   */
+  /** For `suspectLimit` the type is always empty, so that all work suspected of crashing nodes shares one permit. */
   #typeIn(limit: WorkLimit): string {
     return limit === this.#actor.environment.workLimit ? this.#actor.definition.name : ''
   }

@@ -13,7 +13,7 @@ export class WorkLimit {
     this.#limit = limit
   }
 
-  /** Takes a permit if possible. After a true result, call `release`. */
+  /** After a true result, call `release`. */
   tryAcquire(type: string): boolean {
     const share = this.#shareOf(type)
     if (share.waiters.size > 0 || !this.#hasRoom(share)) return false
