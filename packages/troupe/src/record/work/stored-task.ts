@@ -1,4 +1,3 @@
-/** The stored form of a task run, and its transitions. Pure. */
 import type { Blame } from '../../crash-guard/guard.ts'
 import type { Failure } from '../failure.ts'
 import type { Reminder } from '../record.ts'
@@ -94,10 +93,10 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
 
 /**
  * Records that the run's node crashed, without using up an attempt. The node was last alive at `aliveAt`. Repeated
- * crashes postpone the run, but the delay is shorter after a long attempt. Jitter separates runs that crashed together.
- * A long attempt may have slowly exhausted memory, or its node may have failed for another reason. As a compromise, the
- * time between the starts of long attempts grows only quadratically with the number of crashes. A crash counts less if
- * the attempt made commits, because commits usually mean progress.
+ * crashes postpone the run. Jitter separates the retries of runs that crashed together. The delay is shorter after a
+ * long attempt, because the cause is uncertain: the attempt may have slowly exhausted memory, or its node may have
+ * failed for another reason. As a compromise, the time between the starts of long attempts grows only quadratically
+ * with the number of crashes. A crash counts less if the attempt made commits, because commits usually mean progress.
  */
 export function crashed(
   task: StoredTask,
@@ -168,8 +167,8 @@ export function retried(task: StoredTask, now: number): StoredTask {
 }
 
 /**
- * Whether an earlier attempt may have crashed its node. This includes a failed attempt on another node, whose leftover
- * callbacks may have caused a crash.
+ * Whether an earlier attempt may have crashed its node. An attempt that failed on another node also counts, because
+ * callbacks that it left behind may have crashed that node.
  */
 export function isSuspect(task: StoredTask, node: string): boolean {
   return task.crashes !== undefined || (task.failures !== undefined && task.node !== node)

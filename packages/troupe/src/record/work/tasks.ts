@@ -129,14 +129,16 @@ export class Tasks {
 export class Lane {
   readonly name: string
   readonly runs: Reminders
-  /** The attempts running on this node, by `reminderId`. */
   readonly active: Map<string, StoredTask> = new Map()
   /**
    * Whether attempts were stored as running when the entity was loaded. No run starts until `takeInherited` is called.
    */
   isInherited: boolean
   isWaiting = false
-  /** No run starts before this time, because the task slot queue was full. */
+  /**
+   * No run starts before this time, because the queue for task slots was full, or the entity's state exceeded the
+   * slots' remaining memory.
+   */
   deferredUntil = 0
   /** When a run of this task last committed, on any node. */
   committedAt = 0

@@ -19,8 +19,8 @@ export function workIdOf(callId: string): string {
 }
 
 /**
- * Checks whether an item is failing, meaning that attempts have failed. A task stops failing once its current attempt
- * has run for `recoveryMs`.
+ * Checks whether an item is failing, meaning that an attempt to run it has failed. A task stops counting as failing
+ * once its current attempt has run for `recoveryMs`.
  */
 export function isFailing({ attempts, status, dueAt, lastError }: WorkItem, now: number): boolean {
   return attempts > 0 && !(status === 'running' && now - dueAt >= recoveryMs(lastError === CRASHED))
@@ -57,7 +57,7 @@ export class WorkItems {
     if (reminder.everyMs !== undefined) this.repeating.add(workIdOf(callId))
   }
 
-  /** Adds a send. Sends must be added in their outbox order. */
+  /** Sends must be added in their outbox order. */
   addSend(send: Omit<StoredSend, 'args'>): void {
     const { type, id, method, since = this.#sendAt } = send
     const dueAt = this.#turns.get(qualified(type, id)) ?? (send.dueAt || this.#sendAt)

@@ -30,8 +30,8 @@ export class Feed {
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
     // Append layout metadata, such as key order, after the state, where older clients ignore it.
     writer.raw(writer.layout())
-    // A delta without changes is also the last one. It can occur before `value.changes` is reached, because the newest
-    // change index entries may have been pruned.
+    // A delta without changes is also the last one. Such a delta can occur before the cursor reaches `value.changes`,
+    // because the newest entries of the change index may have been pruned.
     const isLast = changes >= value.changes || changes === (since ?? 0)
     this.#cursor = isLast
       ? { epoch, changes: value.changes, digest }

@@ -62,7 +62,8 @@ export function acceptClients(node: RunningNode, server: Server, isLocal: boolea
       sessions.delete(session)
       session.release()
     })
-    // Refuse after the upgrade, because browsers hide a failed upgrade's status.
+    // Refuse clients only after the WebSocket upgrade, because browsers hide a failed upgrade's HTTP status from the
+    // page.
     const { host = '', origin } = request.headers
     if (isLocal && !isLoopbackHost(host))
       session.close(

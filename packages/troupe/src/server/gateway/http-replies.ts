@@ -20,7 +20,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   isReady(): boolean
   isCutOff?(): boolean
   missingRoles?(): readonly string[]
-  /** Explains why the node is not ready, if the cause may be that nodes with another role need a deploy first. */
+  /** Explains why the node is not ready, if it may be waiting for nodes with another role to be deployed. */
   deployProblem?(): string | undefined
   now(): number
   metrics(): Promise<string>
@@ -140,7 +140,7 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   CALL_TIMED_OUT: 504,
   METHOD_TIMED_OUT: 504,
 }
-/** In seconds. */
+/** The `Retry-After` header's value, in seconds. */
 export const RETRY_AFTER = '1'
 export const CHALLENGE: Readonly<Record<string, string>> = { 'www-authenticate': 'Bearer' }
 export const JSON_HEADERS: Readonly<Record<string, string>> = {
