@@ -24,8 +24,8 @@ export interface HttpOptions extends Pick<NodeOptions, 'allocation'> {
   readonly port: number
   readonly access: Access
   /**
-   * How long requests are still served after a shutdown has begun. Not applied if SIGINT or a failure caused the
-   * shutdown. Also limits the wait for running tasks after SIGTERM.
+   * How long requests are still served after a shutdown has begun, unless SIGINT or a failure caused the shutdown.
+   * After SIGTERM, this is also the longest wait for running tasks.
    */
   readonly drainMs: number
   /** How long an idle connection stays open. */

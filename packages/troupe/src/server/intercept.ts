@@ -19,7 +19,7 @@ export function intercept<Args extends unknown[]>(
     (own ?? inheritedEmit(server)).call(server, event, ...args)
 }
 
-/** Returns the prototype's current `emit`, since tracing agents may replace it. */
+/** Looks up the prototype's `emit` on each call, because tracing agents may replace it at any time. */
 export function inheritedEmit(server: Server): Emitter['emit'] {
   return (Object.getPrototypeOf(server) as Emitter).emit
 }

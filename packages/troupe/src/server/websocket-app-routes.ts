@@ -33,7 +33,7 @@ export class AppSockets {
 
   /**
    * Keeps an invalid frame from crashing the node. After such a frame, `ws` closes the connection, and throws if the
-   * socket has no `error` listener. Other exceptions keep their default effect.
+   * socket has no `error` listener. Other uncaught exceptions are not affected.
    */
   readonly #surviveInvalidFrame = (error: unknown, origin: string): void => {
     const { code, message } = Object(error) as NodeJS.ErrnoException

@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream'
 export function watchUpgrade(request: IncomingMessage, socket: Duplex): () => boolean {
   // The request of a test helper, such as Fastify's `injectWS`, has no socket.
   const connection = (request.socket ?? socket) as Socket
-  // Take a baseline, because earlier requests may have used this connection.
+  // Remember the bytes written so far, because earlier requests may have used this connection.
   const { bytesWritten } = connection
   socket.on('error', () => socket.destroy())
   if (!isSubscribed) subscribe('http.server.response.finish', afterReply)

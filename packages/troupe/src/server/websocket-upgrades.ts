@@ -12,7 +12,7 @@ import { closeIfUnanswered } from './websocket-unanswered.ts'
 export interface SocketRoute {
   readonly path: string
   readonly frameBytesMax: number
-  /** Takes over a new socket, and must reply to its pings. */
+  /** Takes over a new socket. The route must reply to pings itself. */
   accept(socket: WebSocket, request: IncomingMessage): void
   /** Closes the route's connections at shutdown. Further upgrades get a 503. */
   close(): void
@@ -50,8 +50,8 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
 }
 
 /**
- * Marks `server` as created by the node. An upgrade outside Troupe's paths goes to `app` if `app.wants` it and it is
- * not `h2c`. Otherwise it is served as a plain request.
+ * Marks `server` as created by the node. An upgrade outside Troupe's paths goes to `app` if `app.wants` returns true
+ * and the requested protocol is not `h2c`. Otherwise the upgrade is served as a plain request.
  */
 export function markOwnServer(server: Server, app: OtherUpgrades): void {
   ownServers.set(server, app)
@@ -65,8 +65,8 @@ export function checkServer(server: Server, name: string): void {
 }
 
 /**
- * Applies the `exclusive` option. Tolerates other properties and non-objects, because existing programs pass
- * `serveGateway`'s options or a `forEach` index.
+ * Applies the `exclusive` option. Ignores other properties and non-objects, because existing programs pass
+ * `serveGateway`'s options, or pass an index by using `serveLive` or `serveEdge` as a `forEach` callback.
  */
 export function applyUpgradeOptions(server: Server, options: UpgradeOptions | undefined): void {
   const exclusive = options?.exclusive ?? false
@@ -150,9 +150,8 @@ function hideHandshake(request: IncomingMessage, socket: Duplex): void {
 }
 
 /**
- * Makes Node.js serve unwanted upgrades as plain requests, if it supports `shouldUpgradeCallback`.
- * `serveWithoutUpgrade` cannot do this on Node.js 26, which has already consumed the request's body. It would wait
- * forever for that body.
+ * Makes Node.js serve unwanted upgrades as plain requests, if it supports `shouldUpgradeCallback`. On Node.js 26,
+ * `serveWithoutUpgrade` would wait forever for the request's body, because Node.js has already consumed it.
  */
 export function declineUpgrades(
   server: Server & { shouldUpgradeCallback?: (request: IncomingMessage) => boolean },

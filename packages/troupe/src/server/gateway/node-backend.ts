@@ -20,7 +20,7 @@ export function servedOf(node: RunningNode): Required<Served> {
   return served
 }
 
-/** Creates a node's gateway backend. `current` returns undefined during startup. */
+/** `current` returns undefined during startup. */
 export function backendOf(
   current: () => Served | undefined,
   starting: () => RunningNode | undefined = () => current()?.node,

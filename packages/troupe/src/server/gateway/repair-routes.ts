@@ -40,7 +40,7 @@ export function addRepairRoutes(
   })
 }
 
-/** Rejects a type name that contains `|`, the store's separator between type and id. */
+/** `|` is the store's separator between type and id. */
 function typeOf(type: string): string {
   if (!type.includes('|')) return type
   throw new TroupeError('UNKNOWN_ENTITY', 'the name of an entity type has no "|"')

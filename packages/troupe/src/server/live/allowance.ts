@@ -2,7 +2,6 @@
 export class Allowance {
   /** Tokens per second. */
   readonly #rate: number
-  /** When the bucket is full again. */
   #fullAt: number
 
   constructor(rate: number, now: number) {

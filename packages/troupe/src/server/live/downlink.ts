@@ -26,7 +26,10 @@ export class Downlink {
   /** Whether the client acknowledges frames and reassembles split ones. Clients up to release 0.3.0 do not. */
   isConfirmed = false
   readonly #outlet: Outlet
-  /** The events that are next to be sent, by subscription ref. They are sent round-robin, one part per turn. */
+  /**
+   * The events that are next to be sent, by subscription ref. They take turns, and each turn sends one small event or
+   * one part of a large event.
+   */
   readonly #ready = new Map<number, Waiting>()
   /**
    * The waiting multipart events, oldest first. Only the oldest is also in `#ready`, so that large events do not slow

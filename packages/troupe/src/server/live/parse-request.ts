@@ -1,4 +1,3 @@
-/** Validates the frames that a node receives from untrusted clients. Pure. */
 import { HEAD_LENGTH_MAX, TIMEOUT_MS_MAX, type ToNode } from '../../client/live-protocol.ts'
 
 export interface Parsed {

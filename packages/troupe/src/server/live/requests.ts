@@ -31,7 +31,7 @@ type Request<T extends ToNode['t']> = ToNode & { readonly t: T }
 
 interface Open {
   readonly subscription: Subscription
-  /** The characters in this subscription's arguments that count toward the user's usage. */
+  /** The length of this subscription's arguments, as counted toward the user's character limit. */
   readonly characters: number
   /** How many more batches of stream entries may be sent before the client requests more. */
   credit: number

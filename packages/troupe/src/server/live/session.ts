@@ -17,7 +17,7 @@ import { type Channel, Requests } from './requests.ts'
 import type { Entrance, Member, Sessions } from './sessions.ts'
 
 export interface SessionSocket {
-  /** Sends a frame, and calls `onSent` once it is written or dropped. */
+  /** Calls `onSent` once the frame is written or dropped. */
   send(frame: string, onSent: () => void): void
   ping(): void
   pause(isPaused: boolean): void
@@ -33,13 +33,13 @@ export class Session implements Channel, Member {
   readonly #entrance: Entrance
   #requests: Requests | undefined
   /**
-   * The encoded user that open subscriptions run as. Undefined for a service. `MIXED` after a new token has changed the
-   * user's data.
+   * The encoded user that open subscriptions run as. Undefined for a service. Becomes `MIXED` when a new token for the
+   * same user carries different user data.
    */
   #user: string | undefined
   /** The `check` frames that wait for `identify`, oldest first. */
   readonly #checks = new Set<{ readonly until: number }>()
-  /** The ref of the latest `check` frame whose token was adopted for later requests, or -1. */
+  /** The ref of the latest `check` frame whose token became the connection's token, or -1. */
   #adoptedRef = -1
   #userId: string | undefined
   #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
@@ -48,7 +48,6 @@ export class Session implements Channel, Member {
   #heardAt: number
   #pingedAt: number
   #wroteAt = 0
-  /** Bytes received since the last complete frame. */
   #partialBytes = 0
   /**
    * The bytes of pings and pongs received between a message's fragments. These bytes are limited, because they stay in
@@ -130,8 +129,9 @@ export class Session implements Channel, Member {
     else if (head.t === 'check') void this.#check(head, this.#requests)
     else {
       this.#requests.receive(head, value)
-      // Under overload, the node refuses only calls from clients that retry. For other requests, it pauses reading from
-      // the socket, because older clients give up on a refused call, and all clients end a refused subscription.
+      // Under overload, the node refuses a request only if it is a call and the client retries refused calls. After
+      // other requests, the node pauses reading from the socket instead, because older clients give up on a refused
+      // call, and all clients end a refused subscription.
       const isCall = head.t === 'call' || head.t === 'page'
       if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
       this.#slowedUntil = this.#now + SLOWED_MS
@@ -352,7 +352,10 @@ const TOKEN_MS = 15_000
 const RENEW_MS = 300_000
 const PING_MS = 20_000
 const SILENCE_MS = 45_000
-/** The longest that one request pauses reading under overload; well below the client's 15 s silence timeout. */
+/**
+ * Under overload, a request pauses reading from its socket for at most this long. This is well below the client's 15 s
+ * silence timeout.
+ */
 const SLOWED_MS = 4_000
 const STALL_MS = 60_000
 /** Subscription events wait while this many bytes are unsent. */

@@ -5,7 +5,6 @@ import { Close } from '../../sockets/platform.ts'
 import { Allowance } from './allowance.ts'
 import type { Audience } from './refusals.ts'
 
-/** How clients of one WebSocket path authenticate. */
 export interface Entrance {
   readonly audience: Audience
   /** Resolves with a user, true for a service, or undefined to refuse the token. */

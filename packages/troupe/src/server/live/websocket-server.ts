@@ -79,7 +79,8 @@ function addRoute(
     frameBytesMax: FRAME_BYTES_MAX,
     accept(socket, request) {
       const session = sessionOn(socket, request, sessions, entrance)
-      // Refuse after the upgrade, because browsers hide a failed upgrade's status.
+      // Refuse clients only after the WebSocket upgrade, because browsers hide a failed upgrade's HTTP status from the
+      // page.
       const refusal = refusalOf(request)
       if (refusal !== undefined) session.close(...refusal)
     },
@@ -138,5 +139,5 @@ function sessionOn(
 }
 
 const SPARE_CHUNKS = 128
-/** The minimum average chunk size: under half a full TCP segment. */
+/** The minimum average size of the chunks in which a frame arrives. It is under half of a full TCP segment. */
 const CHUNK_BYTES_MIN = 256
