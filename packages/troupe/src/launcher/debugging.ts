@@ -35,7 +35,7 @@ export class Debugging {
     return this.#ports[index]
   }
 
-  /** Opens the node's inspector. The node's previous process must have exited, because the port is reused. */
+  /** The node's previous process must have exited, because the inspector port is reused. */
   async openInspector(child: Child, index: number): Promise<void> {
     const port = this.#ports[index] ?? (this.#firstPort && this.#firstPort + index)
     this.#ports[index] = await child.request(10_000, 'openInspector', port)

@@ -6,9 +6,9 @@ import { CONTESTED } from './env-yield.ts'
 
 /**
  * Reads a `.env` file. A file such as `.env.local` may override some variables, but env loaders never replace a
- * variable that is already set. So if the app may load env files itself, the result omits the overridden variables.
- * Otherwise the result keeps the `.env` values. It then adds a `CONTESTED` variable, which lists the overridden
- * variables that are unset in the `given` parameter.
+ * variable that is already set. So if the app might load env files itself, the result omits the overridden variables.
+ * Otherwise the result keeps the `.env` values, and has an extra `CONTESTED` variable. That variable lists the
+ * overridden variables, except those that are set in the `given` environment.
  */
 export function readEnvFile(
   path: string | undefined,
@@ -59,7 +59,7 @@ function layersOf(path: string): string[] {
   return Array.from(endings, (ending) => `${path}.${ending}`)
 }
 
-/** Parses an env file. Treats a missing or unreadable file as empty, because the file may belong to another tool. */
+/** Treats a missing or unreadable file as empty, because the file may belong to another tool. */
 function variablesIn(path: string, warn: (message: string) => void): Record<string, string> {
   try {
     // Skip folders, because `.env` is often a Python virtual environment.

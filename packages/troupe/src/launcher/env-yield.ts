@@ -11,9 +11,10 @@ import { fileURLToPath } from 'node:url'
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
- * Env loaders never replace an existing value. So when this process synchronously reads an env file, this hook unsets
- * that file's variables listed in `CONTESTED`. A microtask then restores each variable that no loader has set.
- * Meanwhile the old value is on the prototype of `process.env`, where ordinary reads see it but loaders do not.
+ * Env loaders never replace a variable that is already set. So when this process synchronously reads an env file, a
+ * hook unsets the variables that `CONTESTED` lists for that file. A microtask then restores each variable that no
+ * loader has set. Until then, the old value is on the prototype of `process.env`, where ordinary reads see it but
+ * loaders do not.
  */
 export function yieldToEnvLoaders(): void {
   const { env } = process

@@ -56,7 +56,7 @@ const FAULT_EVENTS: Readonly<Record<Fault, string>> = {
 export class Fleet {
   readonly slots: Slot[] = []
   readonly timeline: Timeline = new Timeline()
-  /** While true, the proxy holds calls and app requests, so that no shard is allocated before all nodes are up. */
+  /** While true, the proxy makes calls and app requests wait, so that no shard is allocated before all nodes are up. */
   isDeploying = true
   readonly debugging: Debugging | undefined
   readonly #source: string
@@ -90,7 +90,7 @@ export class Fleet {
     })
   }
 
-  /** Reads the clock for timeouts. This clock stops while a node is at a breakpoint. */
+  /** The clock for timeouts, which stops while a node is at a breakpoint. */
   now(): number {
     return this.debugging?.now() ?? performance.now()
   }
@@ -203,8 +203,8 @@ export class Fleet {
   }
 
   /**
-   * Delays the node's links. Unlike other faults, a delay does not end an `isolate --hold` partition, because a slow
-   * node need not be downed.
+   * Unlike other faults, a delay does not end an `isolate --hold` partition, because the cluster can work without
+   * downing a slow node.
    */
   #slow(delayMs: number, slot: Slot): string {
     slot.delayMs = delayMs
@@ -393,7 +393,8 @@ export class Fleet {
     child.onTimeline = ({ event, dropped }): void => {
       this.timeline.add(event)
       this.timeline.dropped += dropped
-      // A timeline report can arrive after its process has exited, so mark unfinished entries as interrupted.
+      // An event can arrive after its process has exited. If so, mark the node's unfinished timeline entries as
+      // interrupted again.
       if (!this.#children.has(child)) this.timeline.interrupt(slot.name)
     }
     void child.exited.then((how) => {

@@ -124,7 +124,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
         ),
         sleep(2_000, undefined, { ref: false }),
       ]),
-    // Log nothing: local clients get full errors, and nodes log their own.
+    // Log nothing, because local clients receive the full error, and each node logs its own errors.
     logError: () => {},
   }
   const ownRoutes = gateway(backend, 'local')
@@ -142,7 +142,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
     // disconnects.
     const picked = response.socket === null ? once(response, 'socket').then(() => pick()) : pick()
     picked
-      // Skip a disconnected client, or the proxy would leak a connection to the node.
+      // Do not forward the request if its client has disconnected, or the proxy would leak a connection to the node.
       .then(({ url }) =>
         request.destroyed ? undefined : proxy.web(request, response, { target: url }),
       )

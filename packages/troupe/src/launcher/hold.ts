@@ -4,8 +4,8 @@ import type { Child } from './child.ts'
 
 /**
  * Suspends or resumes downing and fencing on `nodes`. First waits up to `SETTLE_MS` until the nodes can reach each
- * other. Without that wait, suspending could prolong an earlier fault, and resuming could down a node whose partition
- * has just healed.
+ * other. Without that wait, suspending could delay the recovery from an earlier fault, and resuming could down a node
+ * whose partition has just healed.
  */
 export async function setSuspended(nodes: readonly Child[], isSuspended: boolean): Promise<void> {
   const deadline = performance.now() + SETTLE_MS

@@ -2,7 +2,7 @@
  * Handles Node.js's `--inspect` flags. Users pass these flags to the launcher, but app code runs in the node processes.
  */
 
-/** Checks whether this process has an `--inspect` flag, even if the inspector could not open its port. */
+/** True even if the inspector could not open its port. */
 export function hasInspectFlag(): boolean {
   const flags = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
   return /(^|\s)"?--inspect(-brk|-wait)?([=\s"]|$)/.test(flags)

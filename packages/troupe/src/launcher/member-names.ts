@@ -14,9 +14,7 @@ export class MemberNames {
     return this.#names.get(address) ?? address
   }
 
-  /**
-   * Creates a log event. Member addresses in `line` are not replaced with node names, because programs parse the line.
-   */
+  /** Member addresses in `line` are not replaced with node names, because programs parse the line. */
   logEvent(node: string, line: string): LaunchEvent {
     const event = { event: 'log', node, line } as const
     namesOf.set(event, this)

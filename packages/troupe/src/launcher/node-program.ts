@@ -40,8 +40,8 @@ const api: NodeApi = {
       gossipIntervalMs: 100,
       leaderIntervalMs: 50,
       joinRetryMs: 100,
-      // Wait almost 25 days for the acknowledgment of a death watch message. Otherwise the two sides of a long `isolate
-      // --hold` partition would down each other.
+      // Wait almost 25 days for the acknowledgment of a death watch message. A node downs its peer after this timeout,
+      // which must not happen during a long `isolate --hold` partition.
       watchGiveUpMs: 2 ** 31 - 1,
       ...portableCluster(app.settings),
       roles: localRoles(app, app.settings?.cluster?.roles, roles),
@@ -128,7 +128,7 @@ async function serve({ id, name, args }: ToNode): Promise<void> {
 }
 
 const RESUME_FD = 0
-/** The node tracks message senders across `await` until this long after the last `collect` request. */
+/** After each `collect` request, the node keeps tracking the senders of messages across `await` for this long. */
 const TIMELINE_OPEN_MS = 15_000
 
 process.on('message', (message) => void serve(message as ToNode))

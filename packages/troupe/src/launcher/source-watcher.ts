@@ -10,7 +10,10 @@ export class SourceWatcher {
   readonly #onChange: () => void
   readonly #onPoll: () => void
   #stamps = new Map<string, string>()
-  /** Folder listings, which are watched after a failed reload because a new file may fix the failure. */
+  /**
+   * The file names in each source folder. They are watched after a failed reload, because a new file may fix the
+   * failure.
+   */
   #listings = new Map<string, string>()
   /** The changes seen by the previous poll. They are reported only if the next poll sees identical changes. */
   #pending = ''

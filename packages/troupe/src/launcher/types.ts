@@ -17,8 +17,9 @@ export interface LaunchOptions {
   /** A PostgreSQL URL or a folder, in place of `data`. Only one cluster can use the store at a time. */
   readonly store?: string
   /**
-   * A `.env` file for the nodes. The file need not exist, and the real environment takes precedence. If the app may
-   * load env files itself, the nodes do not get any variable that a file such as `.env.local` overrides. Default: none.
+   * A `.env` file for the nodes. The file need not exist, and the real environment takes precedence. If the app appears
+   * to load env files itself, the nodes do not get any variable that a file such as `.env.local` overrides. Default:
+   * none.
    */
   readonly envFile?: string
   /**

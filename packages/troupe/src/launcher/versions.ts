@@ -12,8 +12,8 @@ export class Versions {
   readonly #watcher: SourceWatcher | undefined
   readonly #folder = mkdtempSync(join(tmpdir(), 'troupe-'))
   /**
-   * The compiled app is written to one of two files, whose contents this map holds. One file keeps the last good
-   * version, and each reload overwrites the other.
+   * The contents of the two files that hold the compiled app, by path. One file keeps the last good version, and each
+   * reload overwrites the other.
    */
   readonly #contents = new Map<string, Buffer>()
   readonly #poller: NodeJS.Timeout | undefined
@@ -67,8 +67,8 @@ export class Versions {
   }
 
   /**
-   * Recompiles periodically until a "Could not resolve" error changes, because the missing module may appear in an
-   * unwatched folder such as node_modules.
+   * After a "Could not resolve" error, recompiles periodically until the result differs, because the missing module may
+   * appear in an unwatched folder such as node_modules.
    */
   #retryUntilChanged(failure: string): void {
     if (this.#onChange === undefined) return

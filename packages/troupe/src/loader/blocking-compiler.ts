@@ -27,8 +27,8 @@ function startThread(): NonNullable<typeof thread> {
   const { port1, port2: port } = new MessageChannel()
   const signal = new Int32Array(new SharedArrayBuffer(4))
   const extension = extname(import.meta.url)
-  // Drop preloaded modules, or a monitoring agent would start again in the thread and fail to open its port. Keep them
-  // when Troupe runs from TypeScript source, which needs a preloaded hook.
+  // Do not preload modules in the thread, or a preloaded monitoring agent would start again and fail to open its port.
+  // The exception is when Troupe runs from TypeScript source, which needs a preloaded hook.
   new Worker(new URL(`compiler-thread${extension}`, import.meta.url), {
     ...(extension !== '.ts' && {
       execArgv: conditions().map((name) => `--conditions=${name}`),
