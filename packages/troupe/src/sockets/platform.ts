@@ -1,4 +1,3 @@
-/** The timers, randomness and network that a WebSocket client uses. */
 export interface SocketPlatform {
   after(delayMs: number, callback: () => void): () => void
   /** Returns a number in [0, 1). */

@@ -54,7 +54,8 @@ function needsWs(isWeak: boolean): boolean {
 function connect(url: string, events: SocketEvents, hint: string, isWeak: boolean): ClientSocket {
   const usesWs = needsWs(isWeak)
   const fail = ({ message }: { readonly message?: string }): void => {
-    // Only `ws` reports the HTTP status of a refused upgrade. Without `ws`, any failure may be a 404.
+    // Only `ws` reports the HTTP status of a refused upgrade. Without `ws`, any connection failure could have been a
+    // 404.
     const mayBeNotFound = !usesWs || message?.endsWith('response: 404') === true
     events.close(
       1006,

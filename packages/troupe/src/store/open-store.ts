@@ -30,7 +30,8 @@ export async function openStore(
     throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
-  // Pass no `headBytes` to a wrapped or custom `peek`, which may be unable to decode a truncated state.
+  // Do not pass `headBytes`, which truncates the state, to a wrapped or custom `peek`. Such a `peek` may try to decode
+  // the state.
   const mayDecode = !!store.peek && store.peek !== Reflect.get(store, 'unwrappedPeek')
   return withMethods(store, {
     ...(mayDecode && { peek: (id) => (store as Required<PersistenceStore>).peek(id) }),

@@ -77,7 +77,7 @@ async function existingRows(rows: RowStore, probeId: string): Promise<RowStore> 
   }
 }
 
-/** Generates `troupe-probe|UUID`, the id format documented for custom stores. */
+/** `troupe-probe|UUID` is the id format documented for custom stores. */
 function newId(random: Random): string {
   const hex = Buffer.from(random.bytes(16)).toString('hex')
   return `${NAME}|${hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-')}`

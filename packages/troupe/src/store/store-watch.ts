@@ -8,19 +8,17 @@ import { type Records, ROSTER, type StoredRecord, TIMELINE } from './coordinatio
 
 interface Options {
   /**
-   * Whether the node's arbiter reads the roster through this `StoreWatch`. If false, the watch polls the `TIMELINE`
-   * record.
+   * Whether the node's arbiter reads the roster through this `StoreWatch`. If so, the roster is the watched record.
+   * Otherwise, the watch polls the `TIMELINE` record.
    */
   readonly isArbiter: boolean
   readonly isFolder: boolean
 }
 
 /**
- * Stops the cluster if its store is restored to an earlier state.
- *
- * It watches one record whose version keeps rising, so a lower version proves a restore. A restore interrupts store
- * calls. So after a failed call, or a second without reading the record, loads and writes wait until the record has
- * been read again.
+ * Stops the cluster if its store is restored to an earlier state. It watches one record whose version keeps rising, so
+ * a lower version proves a restore. A restore interrupts store calls. So if a store call fails, or the record has not
+ * been read for a second, loads and writes wait until the record has been read again.
  */
 export class StoreWatch {
   readonly #records: Records
@@ -54,7 +52,7 @@ export class StoreWatch {
 
   /**
    * Starts watching; call before the node joins. If the store is not the arbiter, a joining node that reports the same
-   * store `identity` must prove that it uses this store.
+   * store `identity` must prove that it uses this store (see `#announce`).
    */
   async start(identity = ''): Promise<void> {
     const { isArbiter, isFolder } = this.#options
@@ -149,8 +147,9 @@ export class StoreWatch {
     if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
     this.#distrust()
     const { id, after, fence } = write
-    // A lower stored revision suggests a restore only if the write has a `fence`. Such a write expects a revision that
-    // the store has already confirmed. Revision 0 may just mean that the entity was removed.
+    // The stored revision is lower than the write expected. This suggests a restore only if the write has a `fence`,
+    // because such a write expects a revision that the store has already confirmed. Revision 0 may just mean that the
+    // entity was removed.
     if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
     const examined = store.peek(id).then(({ revision, generation }) => {
       // A later generation means that the entity was recreated, not restored.
@@ -207,7 +206,7 @@ export class StoreWatch {
     if (record === undefined || !advances) return
     this.#hasWritten = false
     this.#advancedAt = now
-    // Losing the race is harmless, because another node has then raised the version.
+    // If another node swaps first, no retry is needed, because that node has raised the version.
     await this.swap(record.version, record.value).catch(() => (this.#hasWritten = true))
   }
 }

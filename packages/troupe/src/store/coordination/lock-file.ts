@@ -70,6 +70,6 @@ function isHeld(path: string): Promise<boolean> {
     .finally(() => socket.destroy())
 }
 
-/** The prefix of socket names that need no file. */
+/** The prefix that names a local socket without creating a file. Only Linux and Windows have one. */
 const PREFIX =
   process.platform === 'linux' ? '\0' : process.platform === 'win32' ? '\\\\.\\pipe\\' : undefined

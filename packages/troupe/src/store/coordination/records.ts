@@ -7,8 +7,8 @@ export interface Records {
   readonly place: string
   readonly database?: PostgresDatabase
   /**
-   * Checks the store without changing data, and rejects if it is unusable. Resolves with false if `read` works only
-   * after `open`.
+   * Checks the store without changing data, and rejects if it is unusable. Resolves with false if `open` must be called
+   * before `read` can work.
    */
   check(): Promise<boolean>
   /** Creates or migrates the store. On PostgreSQL, grants `role` the privileges that a node needs. */
@@ -63,7 +63,10 @@ function refuseUnfinishedImport({ place }: Records, owner: string | undefined): 
 }
 
 export const APP = 'app'
-/** The placeholder app name during an import. It is worded as advice, because release 0.2.0 prints it verbatim. */
+/**
+ * The placeholder app name during an import. It is worded as advice to the operator, because release 0.2.0 does not
+ * recognize it and prints it verbatim.
+ */
 export const UNFINISHED_IMPORT =
   '(none: an import has not finished; wait for it or run troupe import again, and do not rename the app)'
 

@@ -45,7 +45,6 @@ export class DraftFile {
   }
 }
 
-/** A file that can be read more than once. */
 export interface InputFile {
   readonly size: number
   chunks(): AsyncIterable<Buffer>
