@@ -37,7 +37,7 @@ export interface Backend {
   wait(ms: number, idleMs: number, isDone: () => boolean): Promise<void>
   /** How long `settled` waits for work that makes no progress. */
   readonly stallMsMax: number
-  /** Returns advice for a timeout, if virtual time may have outrun real I/O. */
+  /** Returns advice to add to a timeout error, if virtual time may have run ahead of real I/O. */
   timeoutHint(): string | undefined
   run<T>(promise: Promise<T>): Promise<T>
   partition(groups: readonly (readonly string[])[]): void
@@ -50,8 +50,8 @@ export interface Backend {
 export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
   readonly app: App
   /**
-   * Whether this or an earlier release sets `cluster.roles`. If so, a node that the test's `roles` option omits has
-   * only the roles in `cluster.roles`, and never defaults to all the app's roles.
+   * Whether this or an earlier release sets `cluster.roles`. If so, a node that is not listed in the test's `roles`
+   * option has only the roles in `cluster.roles`. It never defaults to all the app's roles.
    */
   readonly followsRoles?: boolean
 }

@@ -99,7 +99,6 @@ export interface Target {
   readonly place: string
   /** Rejects if the store is in use or not empty, but accepts an unfinished import. Changes nothing. */
   check(): Promise<void>
-  /** Returns why the store cannot hold `item`, or undefined. */
   refusalOf(item: Item): string | undefined
   begin(): Promise<void>
   write(items: readonly Exclude<Item, Slot | Setting>[]): Promise<void>

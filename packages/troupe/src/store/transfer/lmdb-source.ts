@@ -27,8 +27,8 @@ export class FolderSource implements Source {
   }
 
   /**
-   * Emits a consistent snapshot. Durable keys are stored outside the state file. So that the keys match the entities,
-   * their last changes are read under the lock of `openGate`, which blocks entity commits.
+   * Emits a consistent snapshot. Durable keys are stored outside the state file, but must match the entities. So their
+   * last changes are read under the lock of `openGate`, which blocks entity commits.
    */
   async read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void> {
     const path = join(this.place, STATE_FILE)
@@ -50,12 +50,13 @@ export class FolderSource implements Source {
       }
     }
     await emitAll(settings)
-    // Read the durable keys, then the changes made meanwhile, so that little remains to be read under the gate lock.
+    // Read the durable keys, then the changes made during that read, so that little remains to be read under the gate
+    // lock.
     for (let round = 0; round < 2; round++) await emitAll(this.#newKeys())
     if (hasState) {
       const gate = (this.#gate = openGate(this.place))
-      // Opening a reader fails if a node in another container has the same process id. Test for that before taking the
-      // gate lock, because the lock would stall that node's commits.
+      // Opening a reader fails if a node in another container has the same process id as this process. Try it before
+      // taking the gate lock, because the lock would stall that node's commits.
       firstLmdbRead(() => gate.useReadTransaction()).done()
       const last = gate.transactionSync(() => {
         this.#snapshot = this.#pin(path)
@@ -187,7 +188,8 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const indexed = pages.cursor(tables.get('indexed'))
   const rows = tables.get('rows')
   let rowsLeft = rows?.entries ?? 0
-  // Record the first 23 bits of each row key, so that most entities without rows can skip the row lookup.
+  // Record the first 23 bits of each row key as a filter, so that the row lookup can be skipped for most entities that
+  // have no rows.
   const prefixes = new Uint8Array(2 ** 23)
   for (const cursor = pages.cursor(rows); cursor.key; cursor.next())
     prefixes[cursor.key.readUInt32BE() >>> 9] = 1
@@ -234,7 +236,10 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
     )
 }
 
-/** Yields the fully built indexes. Yields none if the last commit did not maintain indexes, as under release 0.2.0. */
+/**
+ * Yields the fully built indexes. Yields none if the last commit did not maintain indexes, for example because release
+ * 0.2.0 made that commit.
+ */
 function* indexesOf({ pages, tables, commit, decode }: Snapshot): Generator<Item> {
   if (decode(pages.cursor(tables.get('index-marks')).take(encodedKey('commit'))) !== commit) return
   for (const cursor = pages.cursor(tables.get('index-rounds')); cursor.key; cursor.next()) {

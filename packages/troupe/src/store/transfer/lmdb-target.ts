@@ -192,7 +192,7 @@ export class FolderTarget implements Target {
     })
   }
 
-  /** Commits `change`, reopening the files each time to free their memory-mapped pages. */
+  /** Reopens the files for each commit, to free their memory-mapped pages. */
   async #commit<T>(change: Change<T>): Promise<T> {
     const opened: RootDatabase[] = []
     try {

@@ -103,7 +103,7 @@ export async function importStore(
   }
 }
 
-/** Throws if `path` is a URL. The error omits the URL, which may hold a password. */
+/** The error omits the URL, which may hold a password. */
 function checkIsPath(path: string, code: 'EXPORT_FAILED' | 'IMPORT_FAILED'): void {
   if (!path.includes('://')) return
   const message = 'the export file must be a local path, not a URL; pass the database in --store'
