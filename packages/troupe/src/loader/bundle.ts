@@ -85,7 +85,7 @@ async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
     return errors.some(({ text }) => text.startsWith('Top-level await'))
   }
   // Only top-level awaits in statically imported modules count. `SKIP_DYNAMIC_IMPORTS` costs a round trip to esbuild
-  // per import, so use that plugin only to confirm a match.
+  // per import, so use that plugin only after a build without it has found a top-level await.
   return paths.length > 0 && (await isFound([])) && isFound([SKIP_DYNAMIC_IMPORTS])
 }
 
@@ -154,11 +154,12 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
   })
 }
 
-/** Adds a load hook so that, in the bundle, `import.meta` and `__dirname` still refer to each original file. */
+/** In the bundle, `import.meta` and `__dirname` must still refer to each original file. */
 function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps): void {
   bundler.onLoad({ filter: /./, namespace: 'file' }, ({ path, with: { type } }) => {
     stamps[path] ??= stampOf(path)
-    // The scan does not follow computed import paths, so choose an unscanned file's loader by extension.
+    // `scan` does not follow computed import paths, so `files` may lack this file. In that case, choose the loader by
+    // extension.
     const loader = files.get(path)?.loader ?? LOADERS[extname(path)]
     if (loader === undefined || type !== undefined) return undefined
     const text = files.get(path)?.contents ?? readFileSync(path, 'utf8')

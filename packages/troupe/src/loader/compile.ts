@@ -192,7 +192,7 @@ async function emit(
   })
 }
 
-/** Reserves the first output line for a prologue, keeping the source map valid. */
+/** Reserves the first output line for the setup code that `finish` inserts, so that the source map stays valid. */
 const PROLOGUE = '//'
 
 const DECLARES_REQUIRE = /\b(const|let|var|function|import)\b[^;=]*\brequire\b|\brequire =/

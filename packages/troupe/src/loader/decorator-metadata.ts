@@ -43,15 +43,15 @@ export async function withDecoratorMetadata(
     process.emitWarning(`emitDecoratorMetadata is ignored in ${path}: ${errors[0].message}`)
     return undefined
   }
-  // Blank all lines but imports, because the lexer cannot read JSX.
+  // Replace every line except the imports with spaces, because the lexer cannot read JSX.
   const importsOf = (js: string): ReturnType<typeof importStatements> =>
     importStatements(js.replace(/^(?!import .* from ").+/gm, (line) => ' '.repeat(line.length)))
   const used = new Set(
     importsOf(transform(false).code).flatMap((each) => [...each.bindings.keys()]),
   )
 
-  // If only decorator metadata uses an import, tolerate a missing value. The import may be a type, or an uninitialized
-  // class in an import cycle.
+  // If only decorator metadata uses an import, tolerate a missing value. The import may be a type, or a class that an
+  // import cycle has not yet initialized.
   const edits: Edit[] = []
   for (const { specifier, bindings, start, end } of importsOf(code)) {
     const kept = [...bindings].filter(([local]) => used.has(local))

@@ -3,7 +3,7 @@ import { initSync, parse } from 'es-module-lexer'
 import type { Edit } from './import-statements.ts'
 import type { Scanned } from './scan.ts'
 
-/** Finds the import cycles (Tarjan's strongly connected components). */
+/** Uses Tarjan's algorithm for strongly connected components. */
 export function cyclesOf(files: ReadonlyMap<string, Scanned>): Set<string>[] {
   const cycles: Set<string>[] = []
   const stack: string[] = []
@@ -25,9 +25,8 @@ export function cyclesOf(files: ReadonlyMap<string, Scanned>): Set<string>[] {
 }
 
 /**
- * Decides whether to convert an import cycle to CommonJS. Node.js needs the conversion if the cycle contains a
- * `require`. A cycle that exports a mutable variable is not converted, because importers would silently miss later
- * assignments.
+ * Node.js needs the conversion to CommonJS if the cycle contains a `require`. A cycle that exports a mutable variable
+ * is not converted, because importers would silently miss later assignments to that variable.
  */
 export function needsCommonJs(cycle: Set<string>, files: ReadonlyMap<string, Scanned>): boolean {
   const members = Array.from(cycle, (path) => files.get(path) as Scanned)
@@ -40,7 +39,10 @@ export function needsCommonJs(cycle: Set<string>, files: ReadonlyMap<string, Sca
 
 const EXPORTS_VARIABLE = /\bexport\s+(?:let|var)\s|^(?:let|var) (\w+)[^]*\bexport\s*\{[^}]*\b\1\b/m
 
-/** Turns top-level declarations into `var`, so that an early read yields undefined instead of throwing. */
+/**
+ * Turns top-level declarations into `var`, so that reading one before its initialization yields undefined instead of
+ * throwing.
+ */
 export function hoistDeclarations(code: string): Edit[] {
   const edits: Edit[] = []
   let isInClass = false

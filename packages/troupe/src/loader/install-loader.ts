@@ -41,8 +41,8 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
     matcher: (path) => (sources.get(path, 'require')?.format ?? 'json') !== 'json',
   })
   // With off-thread module hooks, `require` of an ES module bypasses the hooks for that module's imports. So import
-  // each required module now, to resolve its imports through the hooks. A preceding import throws, so the module does
-  // not run yet.
+  // each required module now, to resolve its imports through the hooks. The generated code first imports a module that
+  // throws, so that the required module does not run yet.
   for (const url of sources.requiredModules) {
     const first = typeof version === 'string' ? writeStandIn(url, dirname(version)) : url
     const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(first)}`

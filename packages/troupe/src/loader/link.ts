@@ -79,8 +79,8 @@ export class Linker {
   }
 
   /**
-   * Checks whether an imported name is a value. A name that the imported module does not export must be a type, because
-   * the compiler rejects missing values.
+   * A name that the imported module does not export must be a type, because the compiler rejects imports of missing
+   * values.
    */
   #isValue(
     source: Source,
@@ -109,8 +109,8 @@ export class Linker {
   }
 
   /**
-   * Picks one `export *` statement whose file defines `name`, because a name exported by two such statements is
-   * ambiguous.
+   * Picks the single `export *` statement that will export `name`, among those whose file defines it. A name that two
+   * such statements export would be ambiguous.
    */
   #providerOf(
     name: string,

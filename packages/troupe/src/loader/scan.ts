@@ -29,7 +29,7 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
 }
 
 /**
- * Treats `statements` as a source file in `folder`, and follows its imports transitively. Reads and checks each file,
+ * Treats `statements` as a source file in `folder`, and follows its imports transitively. Reads and parses each file,
  * except JavaScript in installed packages. The result includes `statements` under the key `ROOT`. Fills `stamps` even
  * if the scan fails.
  */
@@ -144,7 +144,7 @@ function requiresAtTopLevel(code: string, specifier: string): boolean {
 
 /**
  * Matches specifiers that do not start with `.`, `/` or `node:`. The pattern is verbose because esbuild's filters lack
- * lookahead, and each needless match costs a round trip.
+ * lookahead, and a looser pattern would cost needless round trips to esbuild.
  */
 const BARE = /^([^./n]|n([^o]|$)|no([^d]|$)|nod([^e]|$)|node([^:]|$))/
 
@@ -170,7 +170,7 @@ function externalizePackages(bundler: PluginBuild, linked: readonly string[]): v
     if (pluginData === NESTED) return undefined
     if (isBuiltin(path) || /^(data|file):/.test(path)) return { external: true }
     const found = await find(path, kind, resolveDir)
-    // A missing optional package fails only when loaded, as in Node.js.
+    // If `require` or `import()` names a missing package, fail only when that call runs, as Node.js does.
     if (found === '') return kind === 'import-statement' ? undefined : { external: true }
     const isLinked = linked.some(
       (folder) => isInPackage(dirname(found), folder) && !isInPackage(resolveDir, folder),
@@ -184,7 +184,7 @@ function externalizePackages(bundler: PluginBuild, linked: readonly string[]): v
   bundler.onResolve({ filter: /^\.?\.?\/.*\.node$/ }, () => ({ external: true }))
 }
 
-/** Checks whether `folder` belongs to package `root`. Unlike `===`, `relative` ignores case on Windows. */
+/** Unlike `===`, `relative` ignores case on Windows. */
 function isInPackage(folder: string, root: string): boolean {
   return relative(root, packageOf(folder)) === ''
 }
@@ -238,10 +238,7 @@ export const LOADERS: Record<string, Loader> = {
   '.txt': 'text',
 }
 
-/**
- * Adds the config files in `folder` and its ancestors to `stamps`. Includes missing files, because creating one can
- * change the compiled app.
- */
+/** Also stamps missing config files, because creating one can change the compiled app. */
 function stampConfigs(folder: string, stamps: Stamps): void {
   if (join(folder, 'jsconfig.json') in stamps) return
   for (const name of ['jsconfig.json', 'tsconfig.json', 'package.json'])

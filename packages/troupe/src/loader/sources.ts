@@ -80,7 +80,7 @@ export class Sources {
     return (table[specifier] = url)
   }
 
-  /** Returns a file's source, compiling if needed, or undefined if Node.js should load it. */
+  /** Returns undefined if Node.js should load the file. */
   get(path: string, kind: Kind): Source | undefined {
     if (this.#files.has(path)) return this.#files.get(path)
     if (path.startsWith(TROUPE) || isInstalled(path) || !existsSync(path)) return undefined
@@ -95,7 +95,7 @@ export class Sources {
     return this.#files.get(path)
   }
 
-  /** Returns a URL's ES module code, or undefined if Node.js should load it. */
+  /** Returns undefined if Node.js should load the URL. */
   moduleAt(url: string): string | undefined {
     const path = pathOf(url)
     const query = url.split(INTEROP)[1]
@@ -130,10 +130,7 @@ export class Sources {
     return kind === 'import' ? source?.imports : (source?.requires ?? this.#requires.get(path))
   }
 
-  /**
-   * Reads a JSON or text file imported by a computed path. The content is not cached, because the app may write the
-   * file.
-   */
+  /** The content is not cached, because the app may write the file. */
   #readData(path: string): Source {
     if (!this.#dataFiles.has(path)) this.#share({ snapshot: {}, stamps: { [path]: stampOf(path) } })
     this.#dataFiles.add(path)
@@ -186,9 +183,9 @@ export function pathOf(url: string | undefined): string {
 }
 
 /**
- * Compares the compiler's resolution (`found`) with that of other module hooks (`url`). Returns false if `url` is a
- * different file, such as a second copy of Troupe. The other hooks run first, because monitoring agents hook packages
- * by name.
+ * `found` is the compiler's resolution of a specifier, and `url` is the resolution by other module hooks. Returns false
+ * if `url` is a different file, such as a second copy of Troupe. The other hooks run first, because monitoring agents
+ * recognize packages by name.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)

@@ -28,9 +28,9 @@ export function checkDeadline(deadline: number, timeoutMs: number, now: number):
 
 /**
  * Adds the key by which the entity deduplicates attempts. Throws CALL_EXPIRED if the deadline is at least `SKEW_MS` in
- * the past. After the deadline, the key is kept for at least three periods of `SKEW_MS`. The attempt times out within
- * the first period. The entity still accepts the attempt during the second period. The third period allows for clock
- * skew between nodes.
+ * the past. The entity keeps the key for at least three periods of `SKEW_MS` after the deadline. The attempt times out
+ * within the first period. The entity still accepts a late attempt during the second period. The third period allows
+ * for clock skew between nodes.
  */
 export function withAttempt(request: Request, attempt: Attempt, now: number): Request {
   const { callId, isRetry, deadline } = attempt
@@ -41,7 +41,8 @@ export function withAttempt(request: Request, attempt: Attempt, now: number): Re
     if (timeoutMs < 1) throw expired(`was ${now - deadline} ms ago`)
     until = Math.max(until, deadline + 3 * SKEW_MS)
   }
-  // Keep a retry's key longer: an earlier attempt may still be in flight, with a missing or wrong deadline.
+  // Keep a retry's key longer, because an earlier attempt may still be in flight, and its deadline may be missing or
+  // wrong.
   if (isRetry) until = Math.max(until, now + KEY_RETENTION_MS)
   const key = { id: CLIENT_KEY + (request.user?.scope ?? '') + callId, until }
   const lostMs = deadline === undefined ? 0 : Math.max(now + timeoutMs - deadline, 0)
