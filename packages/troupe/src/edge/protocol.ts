@@ -149,7 +149,7 @@ export function replicaIdOf(secret: string): string {
   return `edge-${btoa(String.fromCharCode(...sha256(utf8ToBytes(secret)).subarray(0, 12)))}`
 }
 
-/** Checks whether clients may write the key's type. GCounter and PNCounter keep each replica's writes separate. */
+/** Clients may write only these types, because they keep each replica's writes separate. */
 export function isWritable({ type }: AnyKey): boolean {
   return type.typeName === 'GCounter' || type.typeName === 'PNCounter'
 }
@@ -160,8 +160,8 @@ export function isKey(value: unknown): value is AnyKey {
 }
 
 /**
- * Returns a checksum to detect that a client missed a removal whose tombstone was since pruned. An LWWMap's checksum is
- * its size, because its digest depends on the node's clock.
+ * Returns a checksum of `value`. A mismatch shows that a client missed a removal whose tombstone has since been pruned.
+ * An LWWMap's checksum is its size, because its digest depends on the node's clock.
  */
 export function checkOf(value: Crdt): string {
   return value.compareRemovalsSince && 'size' in value

@@ -1,6 +1,6 @@
 /**
- * Distinguishes an overloaded queue from a burst, or from a long queue that meets its deadlines. Pure. Times are
- * monotonic.
+ * Distinguishes an overloaded queue from a burst, or from a long queue that meets its deadlines. It is pure: callers
+ * pass in monotonic times.
  *
  * The backlog is *standing* when calls have had to wait for the last two seconds, and new calls arrived in that time.
  * Without new calls, dropping late calls would not help.
@@ -9,8 +9,8 @@
  * shedding backlog refuses calls that would wait too long. While shedding, it remains standing even if the queue
  * empties.
  *
- * The backlog is *growing* when arrivals clearly outnumber runs in three periods of at least a second each. A single
- * burst, or a fixed number of callers awaiting replies, does not cause growth.
+ * The backlog is *growing* when clearly more calls arrive than run, in three periods of at least a second each. A
+ * single burst, or a fixed number of callers awaiting replies, does not cause growth.
  */
 export class Backlog {
   /** When calls began having to wait, or Infinity if they currently do not. */
@@ -37,13 +37,12 @@ export class Backlog {
     return this.#growth >= GROWING_PERIODS
   }
 
-  /** Records an arrival. Batches of sends do not count toward growth, because their runs are not counted either. */
+  /** Queue growth compares calls that arrive with calls that run. Batches of sends are excluded from both counts. */
   arrived(now: number, isBatch: boolean = false): void {
     this.#lastArrivalAt = now
     if (!isBatch) this.#periodArrivals++
   }
 
-  /** Records that a call left the queue, to run or be dropped. */
   started(arrivedAt: number, now: number, runs: boolean): void {
     const hasWaited = now - arrivedAt >= WAIT_MS_MIN
     // If this call arrived after the previous call started, the queue was empty in between.
@@ -81,8 +80,8 @@ export class Backlog {
   }
 
   /**
-   * Checks whether to refuse a new call: true if the backlog is shedding and the waiting `calls` would take most of
-   * `leftMs`.
+   * Refuses a new call if the backlog is shedding and running the waiting `calls` would take most of `leftMs`, the new
+   * call's remaining time.
    */
   refuses(calls: number, leftMs: number, now: number): boolean {
     if (calls === 0 || !this.isShedding(now)) return false

@@ -66,8 +66,8 @@ export class Budget {
   }
 
   /**
-   * Decides whether to refuse a request for lack of memory. If `addsToBacklog` is false, the threshold is higher, and
-   * applies only if the heap is running out or the app set `waitingBytesMax`.
+   * Decides whether to refuse a request for lack of memory. A request that does not add to a backlog is refused only at
+   * a higher memory use, and only if the heap is running out or the app set `waitingBytesMax`.
    */
   refuses(addsToBacklog: boolean): boolean {
     if (addsToBacklog) return this.isFull
@@ -79,7 +79,6 @@ export class Budget {
     return waitedMs >= BACKLOG_MS || bytes >= this.waitingBytesMax / 16
   }
 
-  /** Whether the node lacks the memory to keep an entity loaded for subscribers. */
   refusesSubscription(): boolean {
     const { heapBytes, heapUsed } = this.#resources
     if (this.subscribedBytes >= this.memory.bytesMax) return this.#isHeapShort()
@@ -107,8 +106,8 @@ export class Budget {
   }
 
   /**
-   * If too many entities are still passivating, returns a promise that entity loads must await. Loads for queries and
-   * subscriptions bypass mailboxes, and could otherwise fill the heap.
+   * If too many entities are still passivating, returns a promise that entity loads must await. Queries and
+   * subscriptions load entities without waiting in a mailbox, so these loads could otherwise fill the heap.
    */
   roomForLoad(): Promise<void> | undefined {
     if (this.#loadsPause === undefined && this.#isPassivationBehind) {
@@ -159,8 +158,8 @@ export class Budget {
   }
 
   /**
-   * The used fraction of `waitingBytesMax`, or 0 if nothing waits. Entity memory beyond `MEMORY_SLACK * memoryBytesMax`
-   * also counts as used.
+   * The fraction of `waitingBytesMax` that waiting calls and reads use, or 0 if none wait. Entity memory beyond
+   * `MEMORY_SLACK * memoryBytesMax` also counts as used.
    */
   get #use(): number {
     const { waiting, memory } = this

@@ -46,7 +46,7 @@ export class Exchange {
     this.#refusals.clear()
   }
 
-  /** Yields the messages to send. The caller may stop iterating at any point. */
+  /** The caller may stop iterating at any point. */
   *outgoing(mirrors: Iterable<Mirror>, pending: ReadonlyMap<string, Slot>): Generator<ToNode> {
     yield* this.#closings()
     for (const mirror of mirrors) {
@@ -78,7 +78,7 @@ export class Exchange {
       this.close(subject)
       const [access, name] =
         typeof subject === 'string' ? ['write', sent?.name] : ['read', subject.key.name]
-      // Without a write in flight, the key's name is unknown and no error can be built. The next upload will report the
+      // The error needs the key's name, which is known only while a write is in flight. The next upload will report the
       // refusal.
       if (name === undefined) return undefined
       const error = new EdgeError(
@@ -118,7 +118,7 @@ export class Exchange {
     this.#closed.push(channel.id)
   }
 
-  /** Yields the messages that upload a slot. Returns false if all write channels are busy. */
+  /** Returns false if all write channels are busy. */
   *#upload(id: string, slot: Slot): Generator<ToNode, boolean> {
     const { name, typeName, secret, total, confirmed } = slot
     let channel = this.#bySubject.get(id)

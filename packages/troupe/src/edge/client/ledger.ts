@@ -14,7 +14,7 @@ export interface Slot {
 }
 
 export interface LedgerRecord {
-  /** Identifies this storage, to detect that it was cleared and recreated. */
+  /** Identifies this storage. A different id shows that the storage was cleared and recreated. */
   readonly id: string
   readonly revision: number
   readonly secret: string

@@ -106,8 +106,8 @@ export class Mirror {
   }
 
   /**
-   * Starts a subscription. Remembers this client's confirmed slots. If the node's majority read lacks one of these
-   * slots, the cluster has dropped it.
+   * Starts a subscription, and remembers which of this client's slots the cluster has confirmed. The node then reads
+   * the key from a majority. If the result lacks one of these slots, the cluster has dropped that slot.
    */
   open(): void {
     this.#snapshot = undefined
@@ -116,7 +116,7 @@ export class Mirror {
       .map(({ replica }) => replica)
   }
 
-  /** Applies a delta. Returns false if the copy has diverged and needs a snapshot. */
+  /** Returns false if the copy has diverged and needs a snapshot. */
   apply({ isReset, state, end }: Delta): boolean {
     if (isReset) this.#snapshot = this.key.type.create(READER)
     const snapshot = this.#snapshot

@@ -11,7 +11,10 @@ import type { EdgePlatform } from './platform.ts'
 import type { SavedState } from './saved-state.ts'
 import type { Edge, EdgeStatus, EdgeWaitOptions, OpenEdgeOptions } from './types.ts'
 
-/** A throttle timer's key: a fixed name, or a status listener's observer function. */
+/**
+ * The key of a throttle timer. Each status listener has its own timer, keyed by the function that notifies the
+ * listener.
+ */
 type Pause = 'frames' | 'upload' | 'cache' | (() => unknown)
 
 export class EdgeReplica implements Edge {
@@ -396,7 +399,7 @@ export class EdgeReplica implements Edge {
     return this.#saved.saveCache(entries).catch((error: EdgeError) => this.#reportOnce(error))
   }
 
-  /** Waits until `awaited` returns undefined. Until then, `awaited` lists the outstanding subscriptions and writes. */
+  /** Waits until `awaited` returns undefined instead of a list of outstanding subscriptions and writes. */
   async #wait(
     failure: string,
     options: EdgeWaitOptions,
