@@ -37,7 +37,7 @@ export interface StartedType {
   readonly definition: Definition
   readonly shards: Shards<Command>
   readonly mayHost: boolean
-  /** Returns a problem description while no member has the type's role. */
+  /** If no cluster member has the role that this entity type requires, returns a message that explains this. */
   readonly roleProblem: () => string | undefined
 }
 
@@ -49,9 +49,12 @@ interface OpenCall {
   /** The current attempt's message, or undefined between attempts. */
   message: Call | undefined
   resendAt: number
-  /** Whether a probe has asked the entity about this call. Reset by a resend, or when the entity confirms the call. */
+  /**
+   * Whether a probe has asked the entity if it has this call. Reset when the call is resent, or the entity confirms
+   * that it has the call.
+   */
   isProbed: boolean
-  /** Whether the entity replied that it does not have this call. */
+  /** Whether the entity replied to a probe that it does not have this call. */
   isMissing: boolean
   /** The number of consecutive probes without a reply. */
   unanswered: number
@@ -64,7 +67,7 @@ interface OpenCall {
 
 type OpenCalls = OpenCall[] & { bytes: number }
 
-/** The calling side of a node: gives each call an id and retries it until its deadline. */
+/** Gives each of a node's outgoing calls an id, and retries the call until its deadline. */
 export class Caller {
   /** The entity types, by name and by key in the app's `entities`. */
   readonly types: Map<string, StartedType> = new Map()
@@ -165,7 +168,8 @@ export class Caller {
       key,
       user,
       origin,
-      // Declare these fields now, because V8 copies an object faster if the copy adds no properties.
+      // Declare these fields now, because the request is copied later, and V8 copies faster if the copy adds no
+      // properties.
       attemptKey: undefined,
       lostMs: 0,
       isRetry: false,
@@ -267,7 +271,7 @@ export class Caller {
         leftMs = startedAt + timeoutMs - timers.elapsed()
         let pauseMs = Math.min(10 * 2 ** call.attempts, PAUSE_MS_MAX)
         const isShed = reply?.isShed === true
-        // This node's only attempt was shed without running, so do not count that attempt.
+        // If the entity shed this node's only attempt, the method did not run, so do not count that attempt.
         if (isShed && call.attempts === earlierAttempts + 1) {
           call.attempts = earlierAttempts
           const refusal = origin?.isRefusable ? overloaded(reason as string) : request.onShed?.()
@@ -313,9 +317,9 @@ export class Caller {
   /**
    * Resends unanswered calls, because messages can be lost silently.
    *
-   * Normally, a probe first asks the entity whether it has the call. A needless resend keeps the call's queue position,
-   * but forces the entity to store a receipt. During a handoff, the resend could also rerun a method that stored
-   * nothing.
+   * Normally, a probe first asks the entity whether it has the call, because a needless resend forces the entity to
+   * store a receipt (although the call keeps its queue position). During a shard handoff, the resend could also rerun a
+   * method that stored nothing.
    */
   async #resend(): Promise<void> {
     this.#isResending = true
@@ -475,7 +479,7 @@ export class Caller {
 
   /**
    * Lets a target entity expire the receipts of delivered sends. If this message is lost, the target later asks the
-   * sender.
+   * sender whether the sends are finished.
    */
   release({ type, id, keys }: Release): void {
     detached(() => this.ref(type, id).tell({ type: 'Release', keys }))
@@ -497,9 +501,7 @@ export class Caller {
     }
   }
 
-  /**
-   * Builds the message for a batch of sends. Each attempt gets a fresh deadline, so a batch can wait for a slow target.
-   */
+  /** Each attempt to deliver a batch of sends gets a fresh deadline, so that the batch can wait for a slow target. */
   #asBatch(message: Call, { key, trace, more, isSetup }: Request): Call {
     return {
       ...message,
@@ -545,8 +547,7 @@ export class Caller {
 }
 
 /**
- * Converts a failure to an error. Wraps an OVERLOADED error thrown by the method, because clients take that code to
- * mean "not started".
+ * Wraps an OVERLOADED error thrown by the method, because clients take that code to mean that the method never started.
  */
 function thrownBy(failure: Failure): Error {
   const error = toError(failure)
@@ -581,12 +582,9 @@ const BATCH_WAIT_MS = 3_600_000
 const HOLDS_TIMEOUT_MS = 5_000
 const RESEND_MS = 3_000
 const PAUSE_MS_MAX = 500
-/** How long before a resend a probe asks whether the entity already has the call. */
+/** A probe asks the entity whether it has a call this long before the call would be resent. */
 const PROBE_MS = 1_500
-/**
- * A probe's timeout. It exceeds the longest interval between probes, so some probe is always pending while an entity
- * moves.
- */
+/** Longer than the longest interval between probes, so that some probe is always pending while an entity moves. */
 const PROBE_TIMEOUT_MS = 10_000
 const OVERTAKEN_MS = 250
 const PROBED_MAX = 10_000

@@ -47,9 +47,7 @@ import type { Resident } from './budget.ts'
 import { SchemaLanes } from './schema-lanes.ts'
 import { Shedder } from './shedder.ts'
 
-/**
- * Creates the sharded actor type for a definition. `capacity` limits each entity's waiting calls; 0 means unlimited.
- */
+/** `capacity` limits each entity's waiting calls; 0 means unlimited. */
 export function entityType(
   environment: Environment,
   definition: Definition,
@@ -166,8 +164,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged into that call. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // Skip the memory estimate for an enqueued call. The entity cannot be evicted until the call ends, and the estimate
-    // is updated then.
+    // Do not update the entity's memory estimate when a call is enqueued. The entity cannot be evicted until the call
+    // ends, and the estimate is updated then.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
@@ -368,7 +366,10 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (this.#entity?.isInDoubt) this.#leaveUnconfirmed()
   }
 
-  /** Records that a write is unconfirmed, so that the entity's next load on this node fences that write. */
+  /**
+   * Records that a write's outcome is unknown. The entity's next load on this node then prevents that write from being
+   * applied late.
+   */
   #leaveUnconfirmed(): void {
     const { unconfirmedWrites, timers } = this.environment
     unconfirmedWrites.add(qualified(this.definition.name, this.id), timers.elapsed())
@@ -524,8 +525,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
       .finally(() => (this.#repairing = undefined)))
     try {
       const entity = await this.load()
-      // Write the entity to correct its indexes. The write also prevents an unconfirmed repair write from landing
-      // later.
+      // Write the entity to correct its indexes. If the outcome of the repair's write is unknown, this also prevents
+      // that write from being applied later.
       entity.changed()
       await entity.durable()
     } catch (error) {
@@ -728,7 +729,8 @@ const MAILBOX_CHARACTERS = 64 * 1024 * 1024
 /** A waiting query's memory besides its arguments. */
 const QUERY_CHARACTERS = 2_048
 /**
- * How many entities per type may wait for a `WorkLimit` permit. Beyond that, unloaded entities refuse Wake requests.
+ * Once this many entities of one type wait for a `WorkLimit` permit, unloaded entities of that type refuse Wake
+ * requests.
  */
 const WAITING_ENTITIES_MAX = 2_000
 /** An entity woken for background work stays loaded if more work is due within this time. */

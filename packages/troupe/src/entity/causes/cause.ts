@@ -15,7 +15,7 @@ export interface Cause {
   readonly attemptId: string
   /**
    * The reminder, send or task that can retry this run without a time limit. Receipts of nested calls are kept until
-   * that holder finishes.
+   * that reminder, send or task finishes.
    */
   readonly holder: Pick<CallKey, 'holder' | 'work'> | undefined
   /** The latest time at which a retry of this run can repeat its nested calls. A `holder` can repeat them later. */
@@ -35,8 +35,8 @@ export interface Cause {
   /** If this call or an enclosing call has an idempotency key, the hash of that call's method and arguments. */
   readonly fingerprint?: string | undefined
   /**
-   * The expiry time of the failure stored under this call's key, if any. It becomes part of nested call ids, so that
-   * the nested calls run again too.
+   * If an earlier call with this idempotency key stored a failure, the time when that failure expires. This time
+   * becomes part of the nested calls' ids, so that they run again instead of returning their stored replies.
    */
   readonly failureEndedAt?: number | undefined
   /** A call's client deadline, and whether the client has disconnected. */

@@ -18,7 +18,6 @@ export class CommitCause implements Cause {
   readonly holder: Cause['holder']
   readonly retriedUntil: number
   readonly message: Pick<Call, 'type' | 'method' | 'trace'>
-  /** The commit function's result, passed back to the task unencoded. */
   result: unknown
   thrown: { readonly error: unknown } | undefined
   readonly #commit: Commit

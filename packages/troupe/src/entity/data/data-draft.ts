@@ -42,7 +42,6 @@ export interface DraftOwner {
   refuse(error: Error): never
 }
 
-/** One transaction's view of the collections and streams of its entity, and its changes to them. */
 export class DataDraft implements DataChange {
   readonly rows: Map<string, string | undefined> = new Map()
   readonly streams: Map<string, Bounds> = new Map()
@@ -51,7 +50,7 @@ export class DataDraft implements DataChange {
   readonly #owner: DraftOwner
   /** The entity's existing rows. Undefined if there are none, or this transaction deleted the entity. */
   #base: EntityData | undefined
-  /** A ring buffer of the latest reads. To limit concurrency, each new read waits for the previous read in its slot. */
+  /** A ring buffer of the latest reads. To limit concurrency, each new read waits for the read that it replaces. */
   readonly #reads: Promise<unknown>[] = []
   #readCount = 0
 
@@ -175,7 +174,7 @@ export class DataDraft implements DataChange {
     return text === null ? undefined : defaults.fill(decode(text))
   }
 
-  /** Runs a store read with limited concurrency, so that one method cannot fill the node's shared store queue. */
+  /** Limits concurrent reads, so that one method cannot fill the node's shared store queue. */
   #read<T>(read: () => Promise<T>): Promise<T> {
     const start = async (): Promise<T> => {
       await this.#entity.owner.environment.timers.pace()
