@@ -26,9 +26,9 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   readonly timers: Timers
   readonly metrics: AppMetrics
   readonly mismatches: Mismatches
-  /** Records the call timeline. Undefined in production. */
+  /** Undefined in production. */
   readonly recorder: Recorder | undefined
-  /** Traces actor messages. Undefined in production. */
+  /** Undefined in production. */
   readonly tracer: MessageTracer | undefined
   /**
    * Whether this node is running the app's `setup`. During that time, the node's entities accept only calls that
@@ -36,7 +36,7 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
    */
   readonly isInSetup: boolean
   readonly workLimit: WorkLimit
-  /** Lets only one piece of work that is suspected of crashing a node run at a time. */
+  /** Limits work that is suspected of crashing a node: only one such reminder or send runs at a time. */
   readonly suspectLimit: WorkLimit
   readonly eraseLimit: WorkLimit
   readonly hub: { watchOver(publisher: Ticked): void }

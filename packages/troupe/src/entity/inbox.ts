@@ -9,7 +9,6 @@ export interface Arrival {
   /** When the client stops waiting, on the monotonic clock. */
   expiresAt: number
   hasHungUp: boolean
-  /** The result of validating the arguments with an asynchronous schema. */
   checked: (() => readonly unknown[]) | undefined
   /** Whether the call arrived at an empty inbox and has not started, so it waits behind no other call. */
   isFirst: boolean
@@ -22,7 +21,7 @@ export interface Arrival {
   next: Arrival | undefined
 }
 
-/** Tracks an entity's waiting and running calls, and merges their retries. Pure. */
+/** Tracks an entity's waiting and running calls, and merges each retry into its original call. Does no I/O. */
 export class Inbox {
   count = 0
   batches = 0
@@ -134,8 +133,8 @@ export class Inbox {
 
   close(): void {
     for (let each = this.#oldest; each; each = each.next) {
-      // Mark a client's call as interrupted in place, because sharding forwards this same object to the entity's next
-      // owner.
+      // Mark a client's call as interrupted. Mutate the message instead of copying it, because sharding forwards this
+      // same object to the entity's next owner.
       interrupt(each.call)
       this.#total.calls--
       this.#total.bytes -= each.bytes

@@ -56,7 +56,7 @@ function hasChanged({ object, content }: Committed): boolean {
   return now.length !== content.length || now.some((each, i) => !Object.is(each, content[i]))
 }
 
-/** Snapshots of each loaded entity's latest committed states. */
+/** Snapshots of the last few states that each loaded entity committed, to detect later mutations. */
 const watched = new WeakMap<StoredEntity, readonly (readonly Committed[])[]>()
 const STATES_MAX = 3
 const LENGTH_MAX = 16_384

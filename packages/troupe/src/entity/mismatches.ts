@@ -47,7 +47,8 @@ export class Mismatches {
       const ids = await store.ids({ after, limit })
       if (ids.length === 0) return
       const first = ids.find((id) => id.includes('|'))
-      // Ids of persistent behaviors have no `TYPE|` prefix, so they cannot be skipped by type. Read them in pages.
+      // After an id with a `TYPE|` prefix, skip the other ids of that type. Ids of persistent behaviors have no such
+      // prefix, so read them in pages.
       limit = first === undefined ? PAGE : 1
       after = first === undefined ? (ids.at(-1) as string) : unqualified(first).type + AFTER_BAR
       if (first === undefined) continue
@@ -71,7 +72,7 @@ export class Mismatches {
   }
 }
 
-/** The character directly after `|`. */
+/** The character that sorts directly after `|`. */
 const AFTER_BAR = '}'
 const HEAD_BYTES = 16
 const PAGE = 1_000

@@ -1,5 +1,6 @@
 /**
- * Limits clients' concurrent store reads, round-robin by user. Reads without a user count as one user's reads. Pure.
+ * Limits clients' concurrent store reads. Users take turns, and all reads without a user count as one user's reads.
+ * Does no I/O.
  */
 export class ReadQueue {
   waiting = 0

@@ -6,7 +6,7 @@ import { storedName } from '../record/index-entries.ts'
 import { busy, type Command, digest, NOTHING, type Reply } from '../record/protocol.ts'
 import type { StoredEntity } from './stored-entity.ts'
 
-/** Writes the entity's index entries. A `Result` reply confirms that the entity is no longer missing from `index`. */
+/** A `Result` reply confirms that the entity is no longer missing from `index`. */
 export async function writeEntries(
   entity: StoredEntity,
   { index, storesMigration }: Command & { readonly type: 'Index' },
@@ -33,10 +33,7 @@ export function shapeOf({ version, defaults }: Definition): string {
   return digest(JSON.stringify([version, defaults.fields.map(([name]) => name).sort()]))
 }
 
-/**
- * Rewrites the entity. If `index` is given, fails if that index's function fails. Otherwise, fails if any index
- * function fails.
- */
+/** Fails if the function of `index` fails. Without `index`, fails if any index function fails. */
 async function write(
   entity: StoredEntity,
   storesMigration: boolean,

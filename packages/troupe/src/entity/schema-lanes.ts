@@ -2,7 +2,7 @@ import type { Arrival } from './inbox.ts'
 
 /**
  * Holds a user's calls outside the mailbox while an asynchronous schema validates that user's oldest call. The entity
- * serves other callers meanwhile, and the user's calls keep their order. Pure.
+ * serves other callers meanwhile, and the user's calls keep their order. Does no I/O.
  */
 export class SchemaLanes {
   /** Each user's calls, oldest first. The oldest is being validated, or is back in the mailbox. */

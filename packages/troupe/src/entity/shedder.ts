@@ -13,8 +13,9 @@ interface Owner {
 }
 
 /**
- * Decides which of an entity's calls to refuse on arrival or drop before they run. It affects only calls with `leftMs`,
- * and only if overload is sustained or the node's memory budget is exceeded. Times are monotonic.
+ * Decides which of an entity's calls to refuse on arrival or drop before they run. It affects only calls that carry a
+ * client's remaining time (`leftMs`), and only if overload is sustained or the node's memory budget is exceeded. Times
+ * are monotonic.
  */
 export class Shedder {
   readonly #owner: Owner

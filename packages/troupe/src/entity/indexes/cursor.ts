@@ -25,7 +25,7 @@ export class Cursors {
   }
 }
 
-/** Computes an FNV-1a hash. A weak hash suffices, because a forged cursor cannot reach outside its query's range. */
+/** A weak hash (FNV-1a) suffices, because a forged cursor cannot reach outside its query's range. */
 function fnv(text: string, seed: number): number {
   let hash = seed
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)

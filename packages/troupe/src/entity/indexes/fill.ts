@@ -9,8 +9,8 @@ export type FillStep =
   | { readonly type: 'Wait' }
 
 /**
- * Plans one round of adding existing entities to an index. The round succeeds once every missing entity has written its
- * index entries. Scanning pauses while too many entities fail.
+ * Plans one round of adding existing entities to an index. The round succeeds once every entity missing from the index
+ * has written its entries. Scanning pauses while too many entities have failed to write them.
  */
 export class Fill {
   readonly round: string

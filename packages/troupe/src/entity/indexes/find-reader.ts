@@ -42,8 +42,8 @@ export async function readFindPage(
       let size = hit.bytes.length
       let state =
         hit.version === definition.version ? definition.defaults.fill(plainStateOf(hit)) : undefined
-      // A state written by a later release is unreadable here. Its index entry is still valid, because both releases
-      // have the same `indexVersion`.
+      // This node cannot read a state written by a later release. The state's index entry is still valid, because both
+      // releases have the same `indexVersion`.
       const isTooNew = hit.version > definition.version
       if (state === undefined && !isTooNew) {
         const encoded = await currentState(environment, definition, hit)
@@ -59,7 +59,8 @@ export async function readFindPage(
     }
     if (hits !== undefined && stale.length === 0)
       return { found, hasMore: found.length === limit || bytes >= PAGE_BYTES }
-    // The `stale` entities have different index entries after migration, so ask them to store their migrated states.
+    // Migrating a `stale` entity's state changes its index entries, so ask each such entity to store its migrated
+    // state.
     await Promise.all(stale.map((id) => filler.visit(index, id, true)))
     if (attempt < ATTEMPTS_MAX && (hits !== undefined || (await filler.wait(known)))) continue
     let problem = hits

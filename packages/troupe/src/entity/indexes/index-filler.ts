@@ -24,8 +24,8 @@ export interface IndexState {
 }
 
 /**
- * Monitors the app's indexes and, on the cluster's leader, adds missing entities. The store decides when an index is
- * complete, so a second leader or a stale member list only wastes work.
+ * Monitors the app's indexes. On the cluster's leader, it also adds the entities that an index lacks. The store decides
+ * when an index is complete, so a second leader or a stale member list only wastes work.
  */
 export class IndexFiller {
   readonly #environment: Environment
@@ -55,7 +55,6 @@ export class IndexFiller {
     }
   }
 
-  /** Announces this node's indexes to the cluster, and starts polling their status. */
   start(): void {
     if (this.indexes.size === 0) return
     const { system, cluster } = this.#environment
@@ -118,7 +117,8 @@ export class IndexFiller {
     const { timers } = this.#environment
     const { index } = state
     const deadline = timers.elapsed() + WAIT_MS
-    // If one scan page covers all entities and none is missing, mark the index complete without waiting for the leader.
+    // If one scan page covers all entities and the index lacks none of them, mark the index complete without waiting
+    // for the leader.
     const isWhole = async (): Promise<boolean> => {
       const { ids, next } = await this.#store.missing(index, '', PAGE)
       return ids.length === 0 && next === undefined

@@ -1,6 +1,6 @@
 /**
- * Runs an operator's repair on the entity's node. It edits the store directly, so it works even if the state is
- * unreadable or the mailbox is stuck. The actor pauses meanwhile, and then reloads the entity.
+ * Runs an operator's repair on the entity's node. The repair edits the store directly, so it works even if the state is
+ * unreadable or the mailbox is stuck. The entity's actor pauses meanwhile, and then reloads the entity.
  */
 import type { Peeked, Row, Write } from '@troupe/persistence'
 import { toFailure } from '../../record/failure.ts'
