@@ -48,7 +48,6 @@ export interface Listener {
   written(committed: Committed, rows: Changes | undefined): void
 }
 
-/** The method, reminder or task commit that an entity is running. */
 export interface Running {
   readonly name: string
   readonly startedAt: number
@@ -190,8 +189,8 @@ export class StoredEntity {
   }
 
   /**
-   * Handles a wake from the scheduler. Starts due sends and row erasures. If the store wrongly lists the entity as due,
-   * starts a write to correct that.
+   * Handles a wake from the scheduler: starts due sends and row erasures. If the store wrongly lists the entity as
+   * having due work, starts a write to correct that listing.
    */
   woken(): void {
     this.owner.planSends(this)
@@ -349,8 +348,9 @@ export class StoredEntity {
         const write = this.record.nextWrite(this.owner.epoch, this.#fence, this.now())
         this.#isUnanswered = true
         let outcome = await persistence.write(write)
-        // If a conflict has a `generation`, another entity of the shard was removed, which incremented the shard's
-        // generation. This entity has no stored record yet, so retry with the new generation.
+        // A conflict with a `generation` means that another entity of the shard was removed, which incremented the
+        // shard's generation. Such a conflict occurs only while this entity has no stored record, so retry with the new
+        // generation.
         for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
           if (outcome.generation === undefined || this.failure !== undefined) break
           this.#generation = outcome.generation

@@ -4,7 +4,7 @@ import { TroupeError } from '../../errors.ts'
 import { encode } from '../../values.ts'
 import type { User } from '../../api/live-types.ts'
 
-/** Validates and encodes a user. Throws INVALID_VALUE or VALUE_TOO_LARGE. */
+/** Throws INVALID_VALUE or VALUE_TOO_LARGE if the user is invalid. */
 export function encodeUser(user: User): string {
   const id: unknown = user?.id
   if (typeof id === 'string' && id.length >= 1 && id.length <= 256)

@@ -10,7 +10,7 @@ import {
 } from '../../record/feed-protocol.ts'
 import { RecentEntries } from './recent-entries.ts'
 
-/** The entity's side of a feed. A feed carries all of one node's subscriptions to one entity. Pure. */
+/** The entity's side of a feed. A feed carries all of one node's subscriptions to one entity. Does no I/O. */
 export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | 'args'>> {
   readonly id: number
   readonly replyTo: FeedRequest['replyTo']
@@ -129,8 +129,8 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     const queries = new Set<string>()
     let [count, isFull] = [0, false]
     for (const member of this.#stale) {
-      // A full update still takes watchers whose query result is already in the update. This avoids sending that result
-      // twice.
+      // Even when the update is full, add watchers whose query result it already contains. Otherwise, the next update
+      // would send that result again.
       if (isFull && !queries.has(member.name + member.args)) continue
       const outcome = source.evaluate(member)
       if (outcome === undefined) continue
@@ -140,7 +140,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
       if (mark !== this.#results.get(member)) {
         const isShared = results.has(outcome)
         const bytes = 8 + (isShared ? 0 : Buffer.byteLength(value))
-        // Always include the first result, whatever its size.
+        // An update that has no result yet accepts one of any size.
         if (bytes > room.bytes && count > 0 && !(isShared && count < SHARING_MAX)) {
           if (isFull) break
           isFull = true
@@ -181,7 +181,6 @@ function isSame(one: StreamEnd | undefined, other: StreamEnd): boolean {
   return one?.last === other.last && one.trimmed === other.trimmed && one.era === other.era
 }
 
-/** The durable state of the entity. */
 export interface Source<Member> {
   /**
    * Runs a watcher's query. Watchers with equal results may get the same object. On failure, removes the watcher and

@@ -42,7 +42,7 @@ export class Publisher {
   #size = 0
   #subscribedBytes = 0
   /**
-   * The entity's size when it last passed the memory check. It is kept after subscribers disconnect, so that
+   * The entity's size when `#checkMemory` last passed. The value is kept after subscribers disconnect, so that
    * reconnecting does not trigger another check.
    */
   #grantedBytes = 0
@@ -105,8 +105,8 @@ export class Publisher {
   }
 
   /**
-   * Rechecks access after each state change. One write can hold several changes, so checking once per write would miss
-   * a temporary revocation.
+   * Rechecks subscribers' access after each state change. One write can hold several changes, so checking once per
+   * write would miss access that was revoked and then restored.
    */
   changed(entity: StoredEntity): void {
     this.#checked = { state: entity.record.state }
@@ -279,8 +279,8 @@ export class Publisher {
     }
     member.status = 'Validating'
     const blame = member.isRetry ? environment.guard.blame(member) : undefined
-    // While `isRetry` is set, the crash guard tracks async callbacks. Clear the flag, because queries and access rules
-    // are synchronous.
+    // While `isRetry` is set, the crash guard tracks async callbacks. That tracking is unnecessary here, because
+    // queries and access rules are synchronous.
     Object.assign(member, { isRetry: false })
     const pending =
       blame === undefined
@@ -295,8 +295,8 @@ export class Publisher {
   }
 
   /**
-   * Checks access against the in-memory state, which is not yet durable. A denial ends the subscription once that state
-   * is stored.
+   * Checks access against the in-memory state, which is not yet durable. If access is denied, the subscription ends
+   * once that state is stored.
    */
   #checkAhead(entity: StoredEntity, member: Member): void {
     if (member.status !== 'Admitted' || this.#host.reader.allows(member, entity.record.state))
@@ -345,8 +345,8 @@ export class Publisher {
       this.#loadAt =
         timers.elapsed() +
         (failure ? backoffMs(this.#loadFailures, system.platform.random.next()) : 0)
-      // Fail only new subscriptions. Subscriptions resent after a reconnect keep waiting, because a rolling deploy may
-      // have caused the load failure.
+      // If the entity fails to load, fail only new subscriptions. Subscriptions resent after a reconnect keep waiting,
+      // because the cause may be a rolling deploy that will soon finish.
       if (failure?.type === 'Failure')
         for (const member of this.#joining) if (!member.isRetry) this.#remove(member, failure)
       this.flushSoon()

@@ -94,7 +94,8 @@ export class Reader implements Holder {
       return rule !== undefined && this.#run(rule, use, this.#selfOf(use, state)) === true
     } catch (error) {
       const { environment, definition, id } = this.#owner
-      // Throwing is a valid denial, but an asynchronous rule is a mistake that denies everyone.
+      // A rule may throw to deny access. An asynchronous rule, however, is a programming mistake that denies access to
+      // everyone.
       const isMistake = error instanceof TroupeError && error.code === 'INVALID_DEFINITION'
       const subject = `${definition.name}.${use.name}`
       const log = isMistake
@@ -127,7 +128,8 @@ export class Reader implements Holder {
     try {
       result = guard.run(use, () => code(self as never, ...use.values))
     } finally {
-      // Count the older state's encoded text too, because only this cache keeps that text in memory.
+      // In the cache's size, count the older state's encoded text too, because only this cache keeps that text in
+      // memory.
       const [newer, older] = this.#views
       const bytes = (newer?.bytes ?? 0) + (older ? older.bytes + older.text.length : 0)
       memory.use(this.#holding, 'Cache', bytes)

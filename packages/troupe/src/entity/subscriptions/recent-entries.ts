@@ -1,4 +1,4 @@
-/** The newest entries of one stream, without a gap and bounded in size. Pure. */
+/** The newest entries of one stream, without a gap and bounded in size. Does no I/O. */
 export class RecentEntries {
   #entries: string[] = []
   #characters = 0

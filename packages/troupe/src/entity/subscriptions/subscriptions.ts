@@ -60,7 +60,6 @@ export abstract class LocalSubscription implements Subscription, Listener {
     })
   }
 
-  /** Ends the subscription as lost, because this node has stopped. */
   lose(): void {
     this.#endWith(() => ({ type: 'Lost' }))
   }
@@ -135,7 +134,7 @@ export class Follower extends LocalSubscription {
     const { after, last } = this.#options
     const entries = after === undefined || last !== undefined ? [] : recent.since(after)
     if (entries.length > 0) return this.#eventOf(end.era, after as number, entries)
-    // A client that has read entries from the store can be ahead of the entity's last update.
+    // A client that has read entries from the store may already be past the stream end that the entity last reported.
     if ((after ?? 0) > end.last) return this.#catchUp(tail)
     const window = windowOf(end, this.#options, this.#label)
     return window.after + 1 < window.before

@@ -27,7 +27,7 @@ export interface StreamTail {
 
 export type Outgoing = Omit<FeedRequest, 'type' | 'node' | 'replyTo'>
 
-/** The subscribing node's side of a feed. A feed carries all of one node's subscriptions to one entity. Pure. */
+/** The subscribing node's side of a feed. A feed carries all of one node's subscriptions to one entity. Does no I/O. */
 export class Upstream {
   readonly listeners: Map<number, Listener> = new Map()
   readonly tails: Map<string, StreamTail> = new Map()
