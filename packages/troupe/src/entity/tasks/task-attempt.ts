@@ -212,8 +212,8 @@ export class TaskAttempt {
   }
 
   /**
-   * Detects task code that keeps retrying after its attempt ended. If each retry were rejected immediately, the retries
-   * would block the event loop.
+   * Detects task code that keeps retrying a commit or call after its attempt ended. If each retry were rejected
+   * immediately, the retries would block the event loop.
    */
   #isInsisting(): boolean {
     return this.#isClosed && ++this.#refusals > PROMPT_REFUSALS
@@ -228,14 +228,15 @@ export class TaskAttempt {
 
 /** Identifies a task's code to the crash guard. All runs of the task with the same key share this identity. */
 export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
-  // Runs share an id because a callback left by an earlier run may crash the node.
+  // Runs share an id so that the crash guard still blames this task if a callback scheduled by an earlier run crashes
+  // the node.
   const attemptId = `task/${task.key}`
-  // Track a repeatedly crashing task for longer, because it may crash late in an attempt.
+  // If a task has repeatedly crashed a node, the crash guard tracks its callbacks for longer, because the crash may
+  // come late in an attempt.
   const isLong = (task.crashes ?? 0) >= 2
   return { entity: storeId, name: task.name, attemptId, isRetry: false, isLong }
 }
 
-/** Prevents an unhandled rejection if the task does not await `promise`. */
 function handled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise

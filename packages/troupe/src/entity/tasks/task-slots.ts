@@ -4,10 +4,11 @@ import type { CheckedTask } from '../../api/task-definition.ts'
 import type { Moment } from '../../record/work/stored-task.ts'
 
 /**
- * Limits the number of a task's concurrent attempts on one node, and the total size of their entities' states. Pure.
+ * Limits the number of a task's concurrent attempts on one node, and the total size of their entities' states. Does no
+ * I/O.
  *
- * Up to `WAITING_MAX` entities wait in memory for a slot. Further entities get a stored retry time. Retry times are
- * spaced to match the rate at which slots become free.
+ * Up to `WAITING_MAX` entities wait in memory for a slot. Further entities store a time at which to try again. These
+ * times are spaced to match the rate at which slots become free.
  */
 export class TaskSlots {
   readonly #limit: WorkLimit
@@ -38,7 +39,7 @@ export class TaskSlots {
     return this.#limit.waiting
   }
 
-  /** Reserves a slot if one is free. After success, call `take` or `giveBack`. */
+  /** After a successful reservation, call `take` or `giveBack`. */
   tryReserve(): boolean {
     return this.#limit.tryAcquire('')
   }

@@ -1,4 +1,4 @@
-/** Summarizes a transaction's changes in bounded size. Pure. */
+/** Summarizes a transaction's changes, within a size limit. Does no I/O. */
 import type { DataChange } from '../../record/data/entity-data.ts'
 import { isCollectionPath, seqOf } from '../../record/data/layout.ts'
 import type { Reminder, Target } from '../../record/record.ts'

@@ -38,7 +38,8 @@ interface Called {
 }
 
 /**
- * The uncollected records of one flow, oldest first. A flow comprises the causal chains begun by one kind of message.
+ * The records of one flow that `collect` has not yet returned, oldest first. A flow is all the causal chains that begin
+ * with one kind of message.
  */
 interface Waiting {
   readonly records: (Recorded | Called)[]
@@ -104,7 +105,7 @@ export class MessageRecorder implements TraceListener {
   }
 
   called({ cause: run, flow }: Sender, id: string): void {
-    // Skip calls from entity methods and tasks, which record their own calls. These senders have no `flow`.
+    // Skip senders without a `flow`. They are entity methods and tasks, which record their own calls.
     if (run !== undefined && flow !== undefined)
       this.#keep(flow, { event: { run, starts: [id] }, bytes: RECORD_BYTES })
   }
@@ -236,7 +237,7 @@ function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): Timel
   return [begun, { ...progress, status: 'unconfirmed', error }]
 }
 
-/** Shortens a replicator reply for display, by replacing its key object with the key's name. Never throws. */
+/** Shortens a replicator reply for display. Never throws. */
 function withKeyName(message: unknown): unknown {
   try {
     const { key, changed } = message as { key?: Partial<AnyKey>; changed?: Iterable<unknown> }
@@ -258,9 +259,7 @@ function nameOf({ type, message, isReply }: TracedMessage): string {
   return NAMELESS.test(type) ? `(${type})` : type
 }
 
-/**
- * Gets or creates a table entry. Names can derive from data, so all names after the first `NAMES_MAX` share one entry.
- */
+/** Names can come from app data, so limit the table's size: all names after the first `NAMES_MAX` share one entry. */
 function bounded<T>(table: Map<string, T>, name: string, create: () => T): T {
   const key = table.size < NAMES_MAX || table.has(name) ? name : 'other/messages'
   let value = table.get(key)

@@ -1,4 +1,4 @@
-/** Keeps the recent events of all nodes of a local or test cluster, up to a size limit. Pure. */
+/** Keeps the recent events of all nodes of a local or test cluster, up to a size limit. Does no I/O. */
 import { decode } from '../../values.ts'
 import { qualified } from '../../record/record.ts'
 import { STARTS_MAX } from './changes.ts'
@@ -20,7 +20,10 @@ export interface Selection {
   /** Includes the messages of behaviors and the writes of replicated data. */
   readonly withActors?: boolean | undefined
   readonly onlyFailures?: boolean | undefined
-  /** Follows the causes of the entry with this `seq` back to the root, and selects all attempts of that root. */
+  /**
+   * Starts at the entry with this `seq`, follows its causes back to the root cause, and selects all attempts of that
+   * root cause.
+   */
   readonly rootOf?: number | undefined
   /** Adds the entries that the selected entries caused, and the node events since the first selected entry. */
   readonly withEffects?: boolean | undefined
@@ -162,7 +165,8 @@ export class Timeline {
     if (begun.work !== '') history.latest.set(begun.work, run)
     this.#runs.set(begun.run, run)
     const { runs } = history
-    // Evict only an entity's finished entries, so that a running task is not displaced by its own commits.
+    // For an entity, evict only finished entries, so that a running task's entry is not displaced by the entries of its
+    // commits.
     if (runs.size >= ENTITY_RUNS_MAX) {
       const ended = [...runs].filter(({ progress }) => progress.status !== undefined)
       this.#drop(
@@ -246,8 +250,8 @@ function writeCounts(
 }
 
 /**
- * If `runs` includes actor messages, shortens the list to `last` entries. Groups similar entries, and drops the oldest
- * from the largest groups.
+ * If `runs` includes actor messages, shortens the list to `last` entries. It groups similar entries, and drops the
+ * oldest entries of the largest groups first.
  */
 function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
   if (runs.length <= last || runs.every(({ begun }) => begun.flow === undefined)) return runs
