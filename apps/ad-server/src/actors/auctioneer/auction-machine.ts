@@ -26,8 +26,8 @@ export type AuctionStep<Bids> =
  * between.
  *
  * Hourly bid changes can reprice every index entry, and writing all entries at full speed would delay heartbeats and
- * lease requests. So if a page has many price changes, the first pass usually skips those changes. A second pass writes
- * them, and pauses after each such page.
+ * lease requests. So if a page has many price changes, the first pass over the site's pages usually skips those
+ * changes. A second pass writes them, and pauses after each such page.
  */
 export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
@@ -40,8 +40,8 @@ export class AuctionMachine<Bids> {
   #nextPage = 0
   #deferredPages = 0
   /**
-   * The campaigns whose price changes are left for the auction to write. The first price change is written at once and
-   * creates this set; later changes are added to the set.
+   * The campaigns whose price changes wait for the next auction. While this set is undefined, a price change is written
+   * at once and creates the set. Later changes are added to the set.
    */
   #waitingPrices: Set<string> | undefined
 
@@ -50,8 +50,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns whether to postpone a page's price changes to the second pass; `repriced` is their number. Frequent catalog
-   * edits can keep that pass from running, so at most `PAUSE_FACTOR` pages are postponed in a row.
+   * Returns whether to postpone a page's `repriced` price changes to the second pass. Frequent catalog edits can keep
+   * that pass from running, so at most `PAUSE_FACTOR` pages are postponed in a row.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'
@@ -120,8 +120,8 @@ export class AuctionMachine<Bids> {
     this.#state = this.#due || pass ? { type: 'Queued', pass } : { type: 'Idle' }
     if (this.state === 'Queued')
       return [{ type: 'EndTurn' }, { type: 'JoinQueue', isUrgent: this.#due?.isUrgent ?? false }]
-    // Write the waiting price changes now, because the auction skips campaigns that did not reply and slots that got no
-    // bid.
+    // Write `#waitingPrices` now. The auction may have missed some of them, because it skips campaigns that did not
+    // reply and slots that got no bid.
     const campaignIds = [...(this.#waitingPrices ?? [])]
     this.#waitingPrices = undefined
     if (campaignIds.length === 0) return [{ type: 'EndTurn' }]

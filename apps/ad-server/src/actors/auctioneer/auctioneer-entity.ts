@@ -126,8 +126,8 @@ function auctioneer(
   function collectBids(): void {
     if (catalog.data !== undefined) run({ type: 'RemoveDisallowed' })
     const site = catalog.site(entity.id)
-    // The site may be missing only because this node's catalog is stale, so let `RunAuction` callers wait for a later
-    // auction.
+    // The site may be missing only because this node's catalog is stale, so `RunAuction` callers keep waiting for a
+    // later auction.
     if (site === undefined) return drive({ type: 'SiteMissing' })
     const callers = waitingCallers.splice(0)
     const { hasAsked, bids: collected } = offers.collect(site, callers.length > 0)
@@ -215,7 +215,8 @@ function auctioneer(
         return drive(message)
       case 'BidsCollected':
       case 'BidsReused':
-        // Retry with backoff, so that an unresponsive campaign does not keep all sites busy.
+        // If a bid was missing or outdated, repeat the auction. Back off, so that an unresponsive campaign does not
+        // keep all sites busy.
         if (!message.bids.isFinal) reauctionIn(retryMs)
         retryMs = message.bids.isFinal ? RETRY_MS : Math.min(2 * retryMs, RETRY_MAX_MS)
         return drive({ type: 'BidsCollected', bids: message.bids })

@@ -75,7 +75,7 @@ export class CampaignOffers {
       const entry = catalog.campaign(record.campaignId)
       if (record.status !== 'Active' || entry?.campaign.status !== 'Active') continue
       if (!targets(record, site.siteId, categories)) continue
-      // The catalog entry may be newer than `record`, so check its targeting too. A campaign that just stopped
+      // The catalog entry may be newer than `record`, so check the entry's targeting too. A campaign that just stopped
       // targeting this site would reply with no bid, and that reply would be cached for all sites.
       if (!targets(entry.campaign, site.siteId, categories)) continue
       const known = this.#offers.get(record.campaignId)
@@ -107,8 +107,8 @@ export class CampaignOffers {
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    // A campaign bids only on categories that it targets. After a catalog edit, the campaign entity may use the
-    // targeting of `record` or of `campaign`, so request one category from each.
+    // A campaign bids only on categories that it targets. After a catalog edit, it is unknown whether the campaign
+    // entity has the targeting of `record` or of `campaign`, so request one category from each.
     const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {

@@ -108,8 +108,8 @@ export class Budget {
   }
 
   /**
-   * Grants a lease of up to the node's share of the budget, or refuses if it cannot grant `leastMicros`. Retrying a
-   * request returns the same lease, if that is still open.
+   * Grants a lease of up to the node's share of the budget, or refuses if it cannot grant `request.leastMicros`.
+   * Retrying a request returns the same lease, if that lease is still open.
    */
   grantLease(request: LeaseRequest, now: number): BudgetOutcome<LeaseReply> {
     assertAmount(request.leastMicros)
@@ -225,9 +225,9 @@ export class Budget {
   }
 
   /**
-   * Returns the size limit of a node's reserve, a long lease that covers store outages. All reserves total at most
-   * about half the remaining budget. A crashed node's reserve stays locked for minutes, so the limit shrinks as other
-   * nodes' reserves grow. Otherwise repeated crashes could lock the whole budget.
+   * Returns the size limit of a node's reserve, a long lease that keeps the node serving during store outages. All
+   * reserves total at most about half the remaining budget. The limit also shrinks as other nodes' reserves grow: a
+   * crashed node's reserve stays locked for minutes, so repeated crashes could otherwise lock the whole budget.
    */
   #reserveShare(nodeId: string, nodes: number): number {
     const leftMicros = this.#budgetMicros - this.#spentMicros
@@ -333,7 +333,7 @@ export function freshBudget(
 
 /**
  * Returns the index of the `booked` entry with the same creative and site as `line`, or the next free index. The index
- * `guess` is tried first, and is usually right because successive spend reports use the same order.
+ * `guess` is tried first, and is usually right because successive spend reports list their lines in the same order.
  */
 function positionOf({ booked, positions }: Lease, line: Line, guess: number): number {
   const known = booked[guess]

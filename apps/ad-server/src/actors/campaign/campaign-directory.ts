@@ -2,7 +2,7 @@ import { isNewer, type CampaignRecord } from '../../shared/campaign-record.ts'
 
 /** Holds the newest record of each campaign that this node has seen, even if records arrive out of order. */
 export class CampaignDirectory {
-  /** Called for each newer record, before the listeners. */
+  /** Called whenever a newer record arrives, before the `onChange` listeners. */
   onRecord: ((campaignId: string) => void) | undefined
   readonly #entries = new Map<string, CampaignRecord>()
   readonly #listeners = new Set<(change: CampaignChange) => void>()
@@ -28,7 +28,6 @@ export class CampaignDirectory {
       for (const listener of this.#listeners) listener(change)
   }
 
-  /** Drops a campaign's record, without notifying listeners. */
   forget(campaignId: string): void {
     this.#entries.delete(campaignId)
   }

@@ -72,7 +72,10 @@ type Message =
    * failure.
    */
   | { readonly type: 'Reported'; readonly number: number | undefined }
-  /** The spend under one of the campaign's former advertisers. `info` is absent on failure. */
+  /**
+   * The reply from the entity that owned this campaign under a former advertiser. `info` holds that entity's spend, and
+   * is absent if the request failed.
+   */
   | { readonly type: 'FormerReplied'; readonly retired: Retired; readonly info?: SpendInfo }
 
 export interface CampaignEntityParts {
@@ -89,7 +92,7 @@ export interface CampaignEntityParts {
   isMember(nodeId: string): boolean
 }
 
-/** The campaign's persisted state; null until the first write. */
+/** Null until the first write. */
 type Stored = CampaignState | null
 type Next = Effect<Stored, Stored>
 
@@ -256,8 +259,8 @@ class CampaignOwner {
     const day = Math.floor(scenarioNow / DAY_MS)
     const isCharged = budget.chargeLeases((leaseId, known, nodeId, isReported) => {
       const isLost = !this.#parts.isMember(nodeId)
-      // Reading the spend journal is costly, so skip the read if the lease's node is still reporting, unless the day
-      // has ended.
+      // Reading the spend journal is costly, so skip the read if the lease's node is still reporting its spend. Always
+      // read it when the budget day has ended.
       if (isReported && !isLost && day === budget.day) return undefined
       return this.#parts.journal.spendOf(leaseId, known, isLost)
     })
