@@ -22,22 +22,22 @@ export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
 }
 
 /**
- * Returns the hosts that run the app version being deployed. Versions are ordered by their oldest member, so restarting
- * an old node does not make its version the newest. If a node of the newest version is stopping, the deploy may be
- * rolling back. The youngest host's version is then used instead.
+ * Returns the hosts that run the app version being deployed. The newest version is the one whose oldest member joined
+ * last, so restarting an old node does not make its version the newest. If a node of the newest version is stopping,
+ * the deploy may be rolling back. The version of the host that joined last is then used instead.
  */
 export function stayingHosts(
   hosts: readonly ShardHost[],
   members: readonly Member[],
 ): readonly ShardHost[] {
   const isHost = ({ node }: Member): boolean => hosts.some((host) => host.node.uid === node.uid)
-  // A member that lacks a role that all hosts have, such as an API node, hosts no shards. Ignore it.
+  // Ignore members that lack a role that all shard hosts have. Such members, for example API nodes, host no shards.
   const [first = [], ...others] = members.filter(isHost).map(({ roles }) => roles)
   const needed = first.filter((role) => others.every((roles) => roles.includes(role)))
   const oldestFirst = byAge(
     members.filter(({ roles }) => needed.every((role) => roles.includes(role))),
   )
-  // Ignore members younger than the youngest host, which are presumably still starting.
+  // Ignore members that joined after the last host, because they are presumably still starting.
   const started = oldestFirst.slice(0, oldestFirst.findLastIndex(isHost) + 1)
   const latest = [...new Set(started.map(({ appVersion }) => appVersion))].at(-1)
   const isUndone = started.some((member) => member.appVersion === latest && !isHost(member))

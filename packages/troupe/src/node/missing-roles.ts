@@ -26,7 +26,7 @@ export class MissingRoles {
     )
   }
 
-  /** Explains which missing role blocks the entity type or actor `name`. Without `name`, reports any missing role. */
+  /** Without `name`, reports any missing role. */
   problemOf(name?: string): string | undefined {
     const role = this.all.find(
       (each) => name === undefined || this.#needs.get(each)?.includes(name),
@@ -34,7 +34,9 @@ export class MissingRoles {
     return role && `no member has the role ${role}; give it to a node`
   }
 
-  /** Logs a missing role only after two consecutive checks, because a node with that role may still be starting. */
+  /**
+   * Logs a role only if it is missing in two consecutive checks, because a node with that role may still be starting.
+   */
   async #logChanges(timers: Timers): Promise<void> {
     const { log, coordinatedShutdown } = this.#cluster.system
     const reported = new Set<string>()

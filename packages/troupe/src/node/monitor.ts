@@ -164,7 +164,8 @@ function textOf(value: Crdt | undefined): string {
 }
 
 function replicaOf(value: Crdt | undefined): Replica {
-  // Give a missing value the digest of an empty value (zero), because a value that was never updated is not replicated.
+  // Give a missing value the digest of an empty value (zero), so that the two compare equal. A value that was never
+  // updated is not replicated, so other nodes lack it.
   const { high = 0, low = 0 } = value?.digest ?? {}
   return {
     json: value && shownCrdt(value),

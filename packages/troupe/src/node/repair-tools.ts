@@ -130,8 +130,8 @@ export class RepairTools {
   async #edit(entity: Target, action: 'Retry' | 'Drop', workId: string): Promise<Repaired> {
     const first = await this.#firstSend(entity, workId)
     if (action === 'Retry' && first !== undefined) {
-      // If the send has crashed nodes, the target entity may also be postponing the send. Send `Retry` to that entity
-      // too.
+      // If the send has crashed nodes, its target entity may also be postponing it. So give the `Retry` command to that
+      // entity too.
       const slash = first.key.indexOf('/')
       const target = { type: first.key.slice(0, slash), id: first.key.slice(slash + 1) }
       if (await this.#postpones(target, first.workId))
@@ -193,10 +193,7 @@ export class RepairTools {
     return JSON.parse(await this.#repeat({ type, id }, create, startedAt)) as Repaired
   }
 
-  /**
-   * Resends an idempotent repair command until the entity's owner replies or time runs out. Resolves with the encoded
-   * result.
-   */
+  /** The command must be idempotent, because it is resent until the entity's owner replies or time runs out. */
   async #repeat(
     { type, id }: Target,
     create: (replyTo: ActorRef<Reply>) => Command,

@@ -127,7 +127,7 @@ export interface NodeOptions {
   readonly timeline?: TimelineSink | undefined
   /** Records actor messages for the call timeline of `troupe dev`. */
   readonly messages?: MessageRecorder | undefined
-  /** Whether the previous process with this name has certainly exited, as under `troupe dev`. */
+  /** Whether the previous process with this node's name has certainly exited, as under `troupe dev`. */
   readonly isPredecessorGone?: boolean
   /** How long the node waits for running tasks after SIGTERM. Default 5 s. */
   readonly drainMs?: number | undefined
@@ -292,7 +292,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.#call(call, false)
   }
 
-  /** Makes an external client's call. Resolves with the encoded result. */
+  /** Resolves with the encoded result of an external client's call. */
   callEncoded(call: NodeCall): Promise<string> {
     return this.#call(call, true) as Promise<string>
   }
@@ -307,8 +307,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const { share, isBacklog } = caller.loadOf(type, id, now)
     if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
-    // Estimate how many calls are ahead. For a lightly loaded entity, count only calls that arrived at an empty inbox.
-    // Queries bypass the backlog.
+    // Estimate how many calls on this node would run before this one. If the target entity is lightly loaded, count
+    // only the calls that arrived at an empty inbox. The backlog never causes a query to be shed.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (
       caller.types.get(type)?.definition.queries.has(method) ||
@@ -432,7 +432,7 @@ export class RunningNode implements AppNode, Environment, Transport {
           if (dispose === undefined) return
           await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
           // If the app has tasks, `timeoutMs` includes a grace period for aborted tasks. The disposer gets only the
-          // rest.
+          // remaining time.
           const limitMs =
             disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
           await disposeWithin(dispose, limitMs, this.timers)
@@ -513,10 +513,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   }
 }
 
-/**
- * Decides whether entities may store rows, based on the store's startup self-test. If the test was inconclusive, rows
- * are allowed only if the app needs them.
- */
+/** If the store's startup self-test of rows was inconclusive, rows are allowed only if the app needs them. */
 function trustsRows(app: App, { rowProbe }: ProbedStore): boolean {
   if (rowProbe?.type !== 'Inconclusive') return rowProbe?.type !== 'Failed'
   return [...definitionsOf(app).values()].some(({ rowFeatures }) => rowFeatures.length > 0)

@@ -136,9 +136,9 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // An app with `entity()` types needs one shared store. Nodes must prove that they share a store only if they report
-    // the same identity. So all its nodes report a constant, because a data import can change the store's real
-    // identity.
+    // An app with `entity()` types needs one store for all nodes. But a joining node must prove that it uses this store
+    // only if it reports the same store identity. A data import can change the real identity, so the nodes of such an
+    // app all report a constant.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store

@@ -98,8 +98,8 @@ export class StoreCheck {
   }
 
   /**
-   * Checks whether the item belongs to a persistent behavior rather than an `entity()` type. A behavior that stores
-   * only events has no `bytes`.
+   * Checks whether the item belongs to a persistent behavior rather than an `entity()` type. If a behavior stores only
+   * events, its item has no `bytes`.
    */
   #isOfBehavior({ id, bytes }: Entity): boolean {
     if (bytes === undefined || !id.includes('|')) return true

@@ -15,7 +15,7 @@ interface Census {
 /**
  * Gauges for the number and age of the cluster's due or failing reminders, sends and tasks. The store is read only
  * while metrics are scraped, and at most 5% of the time. Only the first few due or failing entities are read. Each
- * unread entity counts as at most one item, so large counts are lower bounds.
+ * remaining entity counts as at most one item, so large counts are lower bounds.
  */
 export class WorkGauges {
   readonly #environment: Environment
@@ -76,8 +76,8 @@ export class WorkGauges {
         if (item.attempts > 0) census.failing++
       }
     }
-    // `FAILING_TAG` may be stale, so count the unread tagged entities only if a sampled entity has a failure. A due
-    // time of 0 means unknown, not overdue.
+    // `FAILING_TAG` may be stale. So count the tagged entities outside the sample as failing only if a sampled entity
+    // has a failure. A due time of 0 means unknown, not overdue.
     const failing = census.failing > 0 ? marked.filter((id) => !sample.has(id)) : []
     const overdue = due.filter(({ id, dueAt }) => dueAt > 0 && !sample.has(id)).map(({ id }) => id)
     census.failing += failing.length

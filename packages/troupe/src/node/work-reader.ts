@@ -56,7 +56,7 @@ export async function listWork(
   return { work, unreadable, next: index[INDEX_PAGE - 1] ?? null }
 }
 
-/** Reads one entity's reminders, sends and tasks. Rejects only if the store fails. */
+/** Rejects only if the store fails. */
 export async function readWork(environment: Environment, due: Due): Promise<EntityWork> {
   const { id } = due
   const { persistence, timers } = environment
