@@ -1,4 +1,3 @@
-/** Converts errors to and from plain data, to send them from an entity to its caller. */
 import { inspect } from 'node:util'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
@@ -21,7 +20,8 @@ export function toFailure(error: unknown): Failure {
   if (error instanceof TroupeError) return { ...failure, kind: 'Troupe', code: error.code }
   if (error instanceof UserError) {
     try {
-      // Encode all fields together, so that an oversized error is rejected rather than truncated.
+      // Encode the code and message together with the details, so that an oversized error is rejected rather than
+      // truncated.
       const { code, message } = error
       const details = encode({ code, message, details: error.details }, 'UserError')
       return { ...failure, kind: 'User', details }

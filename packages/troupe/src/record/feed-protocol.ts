@@ -1,8 +1,8 @@
 /**
  * Messages between an entity and a node whose clients subscribe to it. These clients share one channel, called a feed.
  *
- * Messages in both directions are numbered. After a gap or timeout, the node starts a new feed with all its
- * subscribers. Only one update with content is in flight, so a slow node gets fewer, larger updates.
+ * Messages in both directions are numbered. After a missed message or a timeout, the node starts a new feed with all
+ * its subscribers. At most one update with content is in flight per feed, so a slow node gets fewer, larger updates.
  */
 import type { ActorRef } from '@troupe/actor'
 import type { Failure } from './failure.ts'
@@ -67,7 +67,7 @@ export interface StreamEnd {
 
 export interface Tail extends StreamEnd {
   readonly name: string
-  /** The newest entries, up to `last`. The node reads older ones from the store. */
+  /** The stream's newest entries, up to sequence number `last`. The node reads older entries from the store. */
   readonly entries: readonly string[]
 }
 
@@ -76,7 +76,6 @@ export interface Ticked {
   tick(now: number, isMember: (uid: string) => boolean): boolean
 }
 
-/** Returns the reserved query name that asks an entity for a stream's bounds (`StreamEnd`). */
 export function endQueryOf(stream: string): string {
   return END_QUERY + stream
 }

@@ -12,9 +12,7 @@ export interface Entry extends IndexEntry {
   readonly error?: TroupeError
 }
 
-/**
- * Returns an index's stored name. By default it includes the type's version, because `migrate` may change any entry.
- */
+/** By default, an index's stored name includes the type's version, because `migrate` may change any entry. */
 export function storedName({ name: type, indexVersion }: Definition, name: string): string {
   return `${type}|${name}@${indexVersion}`
 }

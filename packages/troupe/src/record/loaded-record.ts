@@ -26,7 +26,6 @@ export interface Upgraded extends EntityRecord {
   readonly unmigrated?: {
     readonly state: string
     readonly version: number
-    /** The fields that the defaults have added to the result of `migrate`. */
     readonly filled?: readonly string[]
   }
   /** The paths of the fields that `migrate` has made `undefined` or `NaN`. */
@@ -108,7 +107,10 @@ export class LoadedRecord {
    * recreated.
    */
   #scrubAt = 0
-  /** The earliest due or expiry time that the last write stored; 0 if nothing was written since loading. */
+  /**
+   * The earlier of the due time and the expiry time that the last write stored for the entity; 0 if nothing was written
+   * since loading.
+   */
   #listedAt = 0
 
   constructor(
@@ -201,8 +203,8 @@ export class LoadedRecord {
   }
 
   /**
-   * No reminder is due before this time, except for retries of failed reminders. Calls that arrived earlier need not
-   * wait for a reminder.
+   * No reminder is due before this time, except for retries of failed reminders. A call that arrived before this time
+   * need not wait for a reminder.
    */
   get freshAt(): number {
     return this.#reminders?.freshAt ?? Infinity
@@ -225,8 +227,8 @@ export class LoadedRecord {
   }
 
   /**
-   * Whether the store may wrongly list the entity as due, and no pending work will cause a write that corrects the
-   * listing.
+   * Whether the store may wrongly list the entity as due, while the entity has no due work whose write would correct
+   * that.
    */
   hasStaleListing(now: number): boolean {
     const workAt = Math.min(this.remindAt, this.sweepAt, this.#tasks?.dueAt ?? Infinity)
@@ -267,7 +269,7 @@ export class LoadedRecord {
     this.#isUpgraded = false
   }
 
-  /** Builds the write of all pending changes. `fence` is undefined for a store without rows. */
+  /** `fence` is undefined for a store without rows. */
   nextWrite(epoch: number, fence: Write['fence'], now: number): Write {
     const { mayUseRows, hasDueIndex } = this.#environment
     const { storeId: id } = this
@@ -293,8 +295,8 @@ export class LoadedRecord {
     const rows = changes.length > 0 ? changes : undefined
     let dueAt = Math.min(this.wakeAt(now), this.#tasks?.wakeAt(now) ?? Infinity)
     if (state === undefined && dueAt === Infinity) {
-      // A deleted entity keeps its receipts while retries can still arrive. Afterwards it is woken to remove the
-      // receipts.
+      // A deleted entity keeps its receipts while retries can still arrive. Set a due time that wakes the entity
+      // afterward, to remove the receipts.
       const endAt = Math.max(this.history.sessionsEndAt, this.#attempts?.lastExpiry(now) ?? 0)
       if (endAt < now && !record.hasReceipts && !hasRows(record))
         return this.#removal({ id, epoch, after, fence }, rows, now)
@@ -346,10 +348,7 @@ export class LoadedRecord {
     return hasOnlyTypeTag ? this.#tags : tagsOf(this.#definition, decoded())
   }
 
-  /**
-   * Deletes rows, reminders and tasks. Keeps the call history for retries, and the outbox so that pending sends are
-   * still delivered.
-   */
+  /** Keeps the call history for retries, and the outbox so that pending sends are still delivered. */
   #clear(): void {
     this.#planScrub()
     this.#data?.clear()
@@ -387,7 +386,10 @@ function roundUp(time: number, step: number): number {
 }
 
 const ENTRY_BYTES = 400
-/** The expiry of client results is rounded up to this step, so that most writes leave the store's index unchanged. */
+/**
+ * The expiry of results in client sessions is rounded up to a multiple of this, so that most writes leave the store's
+ * expiry index unchanged.
+ */
 const RESULTS_STEP_MS = 300_000
 /**
  * Deleted entities are removed in batches at this interval, because each removal makes new entities in the same shard

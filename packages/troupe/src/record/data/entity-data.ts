@@ -91,7 +91,7 @@ export class EntityData {
     return changes.has(path) ? (changes.get(path) ?? null) : this.cache.get(path)
   }
 
-  /** Caches a row read from the store. Call only if no transaction has committed since the read. */
+  /** Call only if no transaction has committed since the row was read from the store. */
   found(path: string, text: string | null): void {
     this.cache.set(path, text)
   }
@@ -109,14 +109,15 @@ export class EntityData {
     this.#nextBytes += bytes
     for (const [name, { trimmed, last }] of streams) {
       let erased = this.#streams.get(name)?.erased ?? 0
-      // Erase a few trimmed entries now, which saves a size-limited stream a separate write.
+      // If only a few entries were trimmed, erase them in the next write, so that a size-limited stream needs no
+      // separate write.
       if (trimmed - erased <= ERASED_AT_ONCE_MAX)
         while (erased < trimmed) this.#next.set(entryPath(name, ++erased), undefined)
       this.#streams.set(name, { erased, trimmed, last })
     }
   }
 
-  /** Marks all rows as deleted. They are erased from the store later. */
+  /** The rows are erased from the store later. */
   clear(): void {
     if (this.era === undefined) return
     this.era = undefined
@@ -170,9 +171,7 @@ export class EntityData {
     return { era, streams: streams.length > 0 ? streams : undefined, erasing: this.#erasing }
   }
 
-  /**
-   * Marks the pending write as stored. Returns its row changes, which are empty if the entity has since been deleted.
-   */
+  /** Returns the row changes of the finished write, or none if the entity has since been deleted. */
   written(): Changes {
     const rows = this.#writing
     this.#writing = NO_CHANGES

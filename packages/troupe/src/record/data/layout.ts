@@ -92,10 +92,7 @@ export interface Window {
   readonly before: number
 }
 
-/**
- * Returns the range of stream entries that `options` select. Throws if `options.after` is past the stream's end, or if
- * selected entries were trimmed.
- */
+/** Throws if `options.after` is past the stream's end, or if entries that `options` select were trimmed. */
 export function windowOf({ trimmed, last }: Bounds, options: StreamOptions, label: string): Window {
   const { after: asked, last: count = Infinity } = options
   if (asked !== undefined && asked > last) {

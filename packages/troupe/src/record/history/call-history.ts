@@ -45,7 +45,10 @@ export interface Verdict {
   /** The reply, to be sent once the entity's pending changes are stored. */
   readonly reply: Reply
   readonly needsWrite: boolean
-  /** Set if a user's new call reused an idempotency key. Check the user's access before sending the stored reply. */
+  /**
+   * Set if a user's new call reused an idempotency key. The user's access must then be checked before the stored reply
+   * is sent.
+   */
   readonly needsAccess?: true
 }
 
@@ -55,9 +58,9 @@ export type HistoryWrite = Pick<Write, 'events' | 'forgetUpTo'> &
 /**
  * Ensures that a call changes its entity at most once, by keeping receipts (stored outcomes) for retries. Pure.
  *
- * Handle one call at a time: read its receipts unless `knows` returns true, and call `decide`. If that returns no
- * verdict, run the method and call `conclude`. Finally call `forget`. The receipt must be in the same write as the
- * method's change.
+ * Handle one call at a time. Unless `knows` returns true, load the call's receipts from the store. Then call `decide`.
+ * If that returns no verdict, run the method and call `conclude`. Finally call `forget`. The receipt must be in the
+ * same write as the method's change.
  */
 export class CallHistory {
   readonly #entity: string
@@ -198,8 +201,8 @@ export class CallHistory {
 
   /**
    * Returns the expiry time of the failure stored under this call's key, if any. After that time, the method may run
-   * again. The new run includes this time in its nested call ids, because a reminder, send or task can keep the old
-   * run's nested receipts alive.
+   * again. The new run includes this time in the ids of its nested calls, so that they run again too. Otherwise they
+   * could match the old run's receipts, which a reminder, send or task can keep alive.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
     const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
@@ -215,7 +218,8 @@ export class CallHistory {
     if (receipt === undefined) return false
     const { until, fingerprint, value, holder } = receipt
     if (holder === undefined && until !== UNTIL_RELEASED) return false
-    // Keep the receipt briefly for in-flight attempts, or until its idempotency key expires.
+    // Keep the receipt briefly, because attempts may still be in flight. If it has an idempotency key, keep it at least
+    // until that key expires.
     const ownUntil = kindOf({ key: receipt }) === 'Idempotent' ? until : 0
     this.#put({ id, until: Math.max(ownUntil, now + RELEASED_MS), fingerprint, value }, now)
     return true
@@ -260,8 +264,8 @@ export class CallHistory {
   }
 
   /**
-   * Tries to store the receipt in a client session. Only first attempts with ordinary timeouts qualify, because an
-   * entity has few sessions, and a long-lived receipt would keep one occupied.
+   * Only a first attempt with an ordinary timeout may use a client session, because an entity has few sessions, and a
+   * long-lived receipt would keep one occupied.
    */
   #addToClient(call: Call, receipt: Receipt, now: number): boolean {
     if (receipt.until > now + CLIENT_SESSION_MS) return false
@@ -270,10 +274,7 @@ export class CallHistory {
     return (this.#clients ??= new ClientSessions()).add(receipt)
   }
 
-  /**
-   * Moves receipts from client sessions to the log, even if the log is full. Rows cannot be used, because a row lookup
-   * may be in progress.
-   */
+  /** Uses the log even if it is full. The receipts cannot go into rows, because a row lookup may be in progress. */
   #downgrade(now: number): void {
     const log = (this.#log ??= new ReceiptLog([], now))
     for (const receipt of this.#clients?.takeReceipts() ?? [])
@@ -281,9 +282,9 @@ export class CallHistory {
   }
 
   /**
-   * Returns the record's `forgotten` value. Retries with a deadline up to this time are refused. Releases up to 0.3.0
-   * cannot read client sessions, and would run a retried call again. So the value is raised to cover the calls in
-   * client sessions.
+   * Returns the record's `forgotten` time: an entity refuses retries whose deadline is at or before it. Releases up to
+   * 0.3.0 cannot read client sessions, and would run a retried call again. So the time is raised until those releases
+   * refuse the retries of all calls in client sessions.
    */
   #forgottenByReleased(): number | undefined {
     const { forgotten } = this.#sessions
@@ -304,7 +305,7 @@ export class CallHistory {
       const message = `this idempotency key was already used on ${this.#entity} with another method or other arguments; use a new key for a new call`
       return refusal('IDEMPOTENCY_KEY_REUSED', message)
     }
-    // Extend the receipt if this attempt can be retried for longer than the first attempt.
+    // Keep the receipt longer if this attempt can be retried for longer than the first attempt.
     const outlives =
       receipt.holder === undefined &&
       !isKeptFailure(receipt) &&
@@ -388,7 +389,7 @@ function isKeptFailure({ fingerprint, value }: Receipt): boolean {
 function asVolatile(call: Call, reply: Outcome, reach: Reach | undefined): Reply {
   if (call.chain && (reach?.hasNestedChange || (call.isForUser && reach?.hasReadCallId)))
     return { ...reply, isVolatile: true, hasNestedChange: true }
-  // Avoid a spread, which would take an eighth of a read-only call's time.
+  // Avoid object spread, which would take an eighth of a read-only call's time.
   if (reply.type === 'Result') return { type: 'Result', value: reply.value, isVolatile: true }
   return { ...reply, isVolatile: true }
 }

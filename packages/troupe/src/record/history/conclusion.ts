@@ -25,21 +25,25 @@ export interface Reach {
 
 /** What the entity keeps for a retry, in its session for the calling node. */
 export type SessionEntry =
-  /** The session keeps nothing: the call changed nothing and has a large reply, so a retry runs it again. */
+  /**
+   * The session does not keep the reply, because it is large and the call changed nothing. A retry runs the method
+   * again.
+   */
   | 'Forgotten'
   /** The session keeps the reply, in memory only. */
   | 'Volatile'
-  /** The session keeps nothing: a stored receipt outlives every retry. */
+  /**
+   * The session does not keep the reply, because a stored receipt answers retries until the call's deadline has passed.
+   */
   | 'CoveredByReceipt'
   | 'StoredReply'
 
 export interface Conclusion {
   readonly session: SessionEntry
-  /** The key under which the outcome is stored. */
   readonly receipt: CallKey | undefined
   /**
-   * The key of a second receipt, for this call's retries only. A user's new call with the same idempotency key does not
-   * match it.
+   * The key of a second receipt, which only retries of this call match. A user's new call with the same idempotency key
+   * does not match it.
    */
   readonly attemptReceipt: CallKey | undefined
 }
@@ -54,8 +58,8 @@ export function conclusionOf(
   const isApplied = hasChanged || (reach !== undefined && hasLastingEffect(call, reply, reach))
   if (!isApplied) {
     const isSmall = sizeOf(toStored(reply)) <= READ_LENGTH_MIN
-    // Store a retry's outcome, unless it is a large result. Otherwise a delayed attempt could succeed after the caller
-    // has received a failure.
+    // Store a retry's outcome, unless it is a large result. Otherwise an earlier attempt that arrives late could
+    // succeed after the caller has received a failure.
     const isStored = call.isRetry && (reply.type === 'Failure' || isSmall)
     if (!isStored) return isSmall ? VOLATILE : FORGOTTEN
   }
@@ -85,7 +89,8 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
     return call.user !== undefined && (reach.hasNestedChange || reach.hasReadCallId)
   if (call.user !== undefined && isResult && reach.hasReadCallId)
     return kindOf(call) === 'Idempotent'
-  // Nested calls may have changed other entities, and a second run of the method could call different entities.
+  // A second run is unsafe, because the first run's nested calls may have changed other entities, and the second run
+  // could call different ones.
   return (
     reach.hasCalled &&
     (isResult ? kindOf(call) === 'Idempotent' : reach.keepsFailures && isKeyed(call))
@@ -93,9 +98,9 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
 }
 
 /**
- * Returns a receipt's expiry. A receipt for an end user is kept for at least a day, because the user can deliberately
- * resend the call id. The receipt of a user's call or a failed call must also outlive the receipts of its nested calls.
- * Otherwise the method could run again while its nested calls are skipped as duplicates.
+ * A receipt for an end user is kept for at least a day, because the user can deliberately resend the call id. The
+ * receipt of a user's call or a failed call must also outlive the receipts of its nested calls. Otherwise the method
+ * could run again while its nested calls are skipped as duplicates.
  */
 function retainedUntil(call: Call, reply: Outcome, reach: Reach, now: number): number {
   const { until } = call.key as CallKey

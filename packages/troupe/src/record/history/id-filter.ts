@@ -31,7 +31,7 @@ export class IdFilter {
   }
 }
 
-/** Computes two independent hashes. The second is odd, so its multiples reach every bit of a layer. */
+/** The two hashes are independent. The second is odd, so its multiples reach every bit of a layer. */
 function hashesOf(id: string): [start: number, step: number] {
   let [a, b] = [1, 2]
   for (let i = 0; i < id.length; i++) {

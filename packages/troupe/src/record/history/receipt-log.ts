@@ -5,8 +5,9 @@ import { expiryOf, isLive, type Receipt } from './receipt.ts'
 
 /**
  * Receipts stored as events, and all held in memory (format 1). Pure. A write appends new receipts and drops the oldest
- * expired events, so its cost does not usually depend on the log's size. One long-lived receipt would keep its event
- * from being dropped. So whenever the log doubles, writes gradually copy the live receipts to the log's end.
+ * events whose receipts have expired, so its cost does not usually depend on the log's size. One long-lived receipt
+ * would keep its event and all later events from being dropped. So whenever the log doubles in length, writes gradually
+ * copy the live receipts to the log's end.
  */
 export class ReceiptLog {
   bytes = 0
@@ -134,7 +135,10 @@ export function bytesOf({ id, value }: Receipt): number {
 }
 
 const EVENT_RECEIPTS = 32
-/** A sweep rewrites the whole log up to this size. From a larger log, it drops only the oldest expired events. */
+/**
+ * A sweep rewrites the whole log if the log is at most this size. From a larger log, it drops only the oldest expired
+ * events.
+ */
 const REWRITE_BYTES_MAX = 1024 * 1024
-/** Limits the receipts copied per write. The limit lets one write copy a whole log of `REWRITE_BYTES_MAX`. */
+/** Limits the receipts copied per write. It is high enough for one write to copy a whole log of `REWRITE_BYTES_MAX`. */
 const COPIES_MAX = 30_000

@@ -36,8 +36,8 @@ export class ReceiptRows {
   }
 
   /**
-   * Counts a store lookup. While the Bloom filter is incomplete, periodically returns a row range to read and pass to
-   * `scanned`.
+   * Call once per lookup in the store. While the Bloom filter is incomplete, some calls return a row range to read and
+   * pass to `scanned`.
    */
   nextScan(): KeyRange | undefined {
     if (this.#unscanned === undefined || ++this.#lookups % LOOKUPS_PER_SCAN !== 0) return undefined
@@ -55,7 +55,7 @@ export class ReceiptRows {
     return this.earliest === undefined || this.#known.has(row) || this.#isAbsent(row)
   }
 
-  /** Starts a lookup. Returns the row keys to read and pass to `found`. */
+  /** Returns the row keys to read and pass to `found`. */
   lookUp(ids: Iterable<string>): string[] {
     const keys = new Set<string>()
     for (const id of ids) {
@@ -84,7 +84,7 @@ export class ReceiptRows {
     if (this.#known.size > 0) this.#known.delete(rowId(id))
   }
 
-  /** Stores a receipt. If it may already have a row, call `lookUp` first. */
+  /** If the receipt may already have a row, call `lookUp` first. */
   put(receipt: Receipt): void {
     const row = rowId(receipt.id)
     const before = this.#known.get(row)

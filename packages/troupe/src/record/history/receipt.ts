@@ -5,7 +5,7 @@ export interface Receipt extends CallKey {
   readonly value: StoredOutcome
 }
 
-/** Checks that a receipt has not expired. A receipt with a `holder` does not expire until it is released. */
+/** A receipt with a `holder` does not expire until it is released. */
 export function isLive(receipt: Receipt | undefined, now: number): receipt is Receipt {
   return receipt !== undefined && (receipt.until >= now || receipt.holder !== undefined)
 }

@@ -51,7 +51,7 @@ export class Sessions {
     return isExpired ? 'Expired' : undefined
   }
 
-  /** Records a finished call. Without `known`, its reply is kept elsewhere or not at all. */
+  /** If `known` is undefined, the call's reply is kept elsewhere or not at all. */
   add(call: Call, known: Known | undefined, now: number): void {
     let session = this.#sessions.get(call.caller)
     if (session === undefined) {
