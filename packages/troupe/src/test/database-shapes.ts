@@ -46,8 +46,8 @@ export function runsTransaction(path: string, args: readonly unknown[]): boolean
 }
 
 /**
- * Detects helpers like `withTenant(id, (tx) => ...)` by name. Inspecting `tx` instead would require wrapping the
- * callback, which changes the callback's identity.
+ * Detects helpers that pass an object to a callback, like `withTenant(id, (tx) => ...)`, by their name. Inspecting `tx`
+ * instead would require wrapping the callback, which changes the callback's identity.
  */
 export function lendsObject(path: string, args: readonly unknown[]): boolean {
   const isNamed = /\b(with|in|as|run)[A-Z]\w*$/.test(path)

@@ -72,8 +72,8 @@ export class Deploys {
   }
 
   /**
-   * Returns whether some release's initial state lacks `field`. If every release has the field, then stored data
-   * without it may be intentional, as with a union type.
+   * Returns whether some release's initial state lacks `field`. Only then is stored data without the field an error.
+   * Otherwise the omission may be intentional, as with a union type.
    */
   #isNewField({
     entity = '',
@@ -88,7 +88,6 @@ export class Deploys {
     )
   }
 
-  /** Waits until the node is ready and Up, extending the timeout while random faults are active. */
   async #whenReady(machine: Machine): Promise<void> {
     const backend = this.#backend
     const isReady = (): boolean =>

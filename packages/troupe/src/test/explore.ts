@@ -34,8 +34,8 @@ interface Outcome {
   /** Whether the last fault was an `overtake` that timed out before enough messages overtook the held message. */
   readonly isLate: boolean
   /**
-   * The faults that this run could have injected, up to and including its last injection. `later` lists those possible
-   * afterwards. Both are empty unless `#run` was called with `findsFaults`.
+   * The faults that this run could have injected, up to and including the last fault that it did inject. `later` lists
+   * those possible afterwards. Both are empty unless `#run` was called with `findsFaults`.
    */
   readonly earlier: readonly PlannedFault[]
   readonly later: readonly PlannedFault[]
@@ -81,7 +81,7 @@ class Search {
     this.#runsMax = options.runsMax ?? 500
   }
 
-  /** Runs the scenario without a fault. Returns the possible single faults, in the order to try them. */
+  /** Returns the single faults possible in a fault-free run, in the order to try them. */
   async plan(): Promise<readonly PlannedFault[]> {
     const { error, later } = await this.#run([], true)
     if (error !== undefined) throw error
@@ -170,8 +170,8 @@ class Search {
   }
 
   /**
-   * Executes `runs`. Each `overtake` run is repeated with one more overtaking message each time, until the overtake
-   * times out or the count reaches `PASSES_MAX`. Returns how many runs were left out because of `runsMax`.
+   * After an `overtake` run, also tries it with one more overtaking message, until the overtake times out or
+   * `PASSES_MAX` messages overtake. Returns how many runs were left out because of `runsMax`.
    */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()

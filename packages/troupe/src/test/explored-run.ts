@@ -43,8 +43,7 @@ export interface RunPlan {
   readonly onRequest?: ((request: SocketRequest) => number) | undefined
   readonly deepDeps?: boolean
   /**
-   * If true, `clock.advance` skips idle time when advancing by a second or more. Otherwise it does so only above a
-   * minute.
+   * If true, `clock.advance` skips idle time when advancing by a second or more. Otherwise the threshold is one minute.
    */
   readonly skipsIdleTime?: boolean
 }
@@ -102,11 +101,11 @@ export async function runScenario(
       sockets.delay = (request) => (isAppCalling() ? onRequest({ ...request, note }) : 0)
       sockets.blockedMs = BLOCKED_MS
     }
-    // After a failed restart or at the time limit, stop awaiting the scenario, which might catch a thrown error.
+    // Ends the run after a failed restart or at the time limit. Throwing an error into the scenario would not suffice,
+    // because the scenario might catch it.
     let abort!: (error: unknown) => void
     const aborted = new Promise<never>((_, reject) => (abort = reject))
     let restart: Promise<void> | undefined
-    // After an injected crash, resume the scenario only once the crashed node has restarted.
     const afterRestart = async <T>(wait: Promise<T>): Promise<T> => {
       try {
         return await wait
@@ -208,8 +207,8 @@ function spreadTypes(): AllocationStrategy {
 }
 
 /**
- * Crashes and restarts a node, letting its in-flight messages arrive. If `hasReplied` is true, only messages to actor
- * refs arrive; the node's replicated writes and entity calls are lost.
+ * Crashes and restarts a node, letting its in-flight messages arrive. `hasReplied` means that the crash follows an
+ * actor's reply. Then only messages to actor refs arrive; the node's replicated writes and entity calls are lost.
  */
 async function crashAndRestart(
   backend: Backend,

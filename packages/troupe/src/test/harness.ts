@@ -264,8 +264,8 @@ class Router implements Transport {
     const { store, hasArbiter } = this.#backend
     const reach = ({ name, node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
-      // An evicted node still sees all members, so its member count misleads. Rank fenced nodes below healthy ones, and
-      // nodes cut off from the store lower still.
+      // An evicted node still sees all members, so do not rank it by member count. Fenced nodes rank below healthy
+      // ones, and nodes cut off from the store lower still.
       if (store.isCutOff(name)) return 0.25
       if (hasArbiter && node.cluster.isFenced) return 0.5
       const { members, unreachable } = node.cluster.state
@@ -343,7 +343,7 @@ class Router implements Transport {
       const hint = this.#backend.timeoutHint()
       if (hint !== undefined && error instanceof TroupeError && error.code.endsWith('_TIMED_OUT'))
         error.message += `. ${hint}`
-      // Recapture the stack trace, because running the cluster dropped the test's async frames.
+      // Recapture the stack trace, because an error created inside the cluster lacks the test's stack frames.
       if (error instanceof Error && !error.name.startsWith('TestKit'))
         Error.captureStackTrace(error)
       throw error
@@ -413,5 +413,5 @@ function running(machine: Machine): RunningNode {
   if (machine.node === undefined) throw nodeStopped(machine)
   return machine.node
 }
-/** The shortest injected delay that can explain a failed ask. */
+/** The shortest network or store delay that counts as an active fault, and so can explain a failed ask. */
 const SLOW_MS = 100

@@ -34,8 +34,8 @@ export async function heapFigures(): Promise<Figures> {
     return fieldsOf(heap, node, 'property', (each) => `${name}.${each} (${basename(script)})`)
   }
   /**
-   * Adds the bytes reachable from a variable or field to its total. Closure scopes and the fields of the app's class
-   * instances get their own totals, unless they are inside a collection.
+   * Adds the bytes reachable from one variable or field to its figure. Variables in closure scopes and fields of the
+   * app's class instances get their own figures, unless they are inside a collection.
    */
   const charge = ([label, start]: Holder): void => {
     let bytes = 0
@@ -189,7 +189,7 @@ export function isRuntime(script: string = ''): boolean {
   return script.startsWith(PACKAGES.href) || script.startsWith(PACKAGES_PATH)
 }
 
-/** In a checkout, the folder of Troupe's packages. */
+/** The folder of Troupe's packages, when running from Troupe's own repository. */
 const PACKAGES = new URL('../../..', import.meta.url)
 const PACKAGES_PATH = fileURLToPath(PACKAGES)
 const KIT_RECORDS = new Set(['MessageLog', 'TestRecord', 'Timeline', 'Trace', 'WriteLog'])

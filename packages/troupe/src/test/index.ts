@@ -208,8 +208,8 @@ export async function simulateApp<E, Deps, const Strict = never>(
           },
         }),
       )
-      // If an error was ignored because it followed an injected fault, advance time so that retries show whether the
-      // error persists.
+      // If an error was ignored because it followed an injected fault, advance time so that the failed work is retried.
+      // An error that persists is then reported.
       if (record.hasExcused) await backend.skip(RETRIES_MS)
       const replicas = awaitReplicas(backend)
       if (replicas !== undefined) await replicas
@@ -228,7 +228,7 @@ export async function simulateApp<E, Deps, const Strict = never>(
   try {
     await checkSimulation(name, world, run)
   } catch (error) {
-    // The report describes the last run, so add its timeline.
+    // The error describes the last run, so add that run's timeline to it.
     if (last !== undefined) addTimeline(error as Error, last.record.lines(last.origin))
     throw error
   }
@@ -285,8 +285,8 @@ export async function exploreApp<E, Deps, const Strict = never>(
 
 /**
  * Repeats `round` over simulated days, and rejects if the resource use of the nodes or the store keeps growing. Data
- * that a round adds must be removed or expire. `arbiter` defaults to true, unless the app has `defaults` and the
- * cluster settings rule it out. Resolves with one day's measurements, taken after the warm-up.
+ * that a round adds must be removed or expire. `arbiter` defaults to true, unless the app has `defaults` and its
+ * cluster settings allow no arbiter. Resolves with one day's measurements, taken after the warm-up.
  *
  * @example
  * ```ts
