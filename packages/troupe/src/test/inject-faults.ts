@@ -52,9 +52,6 @@ export async function injectFaults(
     await waitFor(backend, () => backend.machines.every(trustsStore), 60_000)
 }
 
-/**
- * Returns whether the node considers its store healthy. Always true if the app's `expectsFaultErrors` setting is off.
- */
 function trustsStore({ node, release }: Machine): boolean {
   const isHealthy = node?.persistence.health.isHealthy !== false
   return isHealthy || !switchesOf(release.app.defaults).expectsFaultErrors
@@ -81,5 +78,5 @@ function drawStoreCuts(simulation: Simulation, plan: FaultPlan, round: number): 
   return cuts
 }
 
-/** The choices for the longest store stall: none, below the 10 s store timeout, and above it. */
+/** The choices for the longest store stall: no stall, one shorter than the 10 s store timeout, and one longer. */
 const STALL_MS_MAX = [0, 1_000, 20_000]

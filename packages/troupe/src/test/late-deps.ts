@@ -39,13 +39,13 @@ export class LateDeps {
   readonly #onMissed: OnMissed
   readonly #isDeep: boolean
   /**
-   * Pairs of dependency names. In each, `driver` is a database client that the factory of `user` got without a proxy,
-   * directly or through another dependency.
+   * Records that the factory of the dependency `user` got the database client `driver` without a proxy, directly or
+   * through another dependency. Calls from `user` to `driver` cannot be delayed.
    */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
   /**
-   * The dependencies whose factory returned a promise. Their users do not inherit their `#drivers` entries, because
-   * such a factory might use a database client just to load initial data.
+   * The dependencies whose factory returned a promise. Such a factory might use a database client just to load initial
+   * data. So `#drivers` does not count using one of these dependencies as using that client.
    */
   readonly #loaded = new Set<string>()
   /** The query builders and clients that are inside a transaction. */
@@ -131,8 +131,8 @@ export class LateDeps {
 
   #call(path: string, method: Callable, self: unknown, args: readonly unknown[]): unknown {
     const run = (): unknown => Reflect.apply(method, self, args)
-    // With `deepDeps`, do not delay calls inside a transaction: statements waiting for its row locks would stop virtual
-    // time.
+    // With `deepDeps`, do not delay calls inside a transaction. Other statements could wait for the transaction's row
+    // locks, and virtual time stops while they wait.
     if (this.#isDeep && (enclosing.getStore()?.isOpen || this.#isTransacting(path, self, args)))
       return run()
     const isOuter = runsTransaction(path, args)
@@ -208,7 +208,6 @@ function isBuiltIn(value: object): boolean {
   )
 }
 
-/** Returns whether `value` is a plain promise, rather than a query builder that extends `Promise`. */
 function isNativePromise(value: unknown): value is Promise<unknown> {
   return (
     types.isPromise(value) &&

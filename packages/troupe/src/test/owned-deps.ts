@@ -65,7 +65,10 @@ export class OwnedDeps {
   }
 }
 
-/** Returns whether `dep` is shared, meaning that its factory returns it again. False if the factory throws or hangs. */
+/**
+ * Calls the factory again. If it returns the same object, `dep` is shared. Returns false if the factory throws or
+ * hangs.
+ */
 async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
   let second: unknown
   const again = async (): Promise<void> => {
@@ -81,8 +84,8 @@ async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
 }
 
 /**
- * Returns whether `work` finishes in time. The timeout is short if `factory` is in `slowFactories`, to keep repeated
- * runs fast.
+ * Returns whether `work` finishes in time. If `factory` is in `slowFactories`, the timeout is short, so that a factory
+ * that hangs does not slow down every run.
  */
 async function finishes(factory: object, work: Promise<unknown>): Promise<boolean> {
   const isDone = await isDoneWithin(work, slowFactories.has(factory) ? BRIEF_WAIT_MS : WAIT_MS)

@@ -52,10 +52,6 @@ export function faultsAt(
     .map((node) => planned(node))
 }
 
-/**
- * Returns a copy of an `overtake` fault in which one more message overtakes. Returns undefined for other faults and at
- * `PASSES_MAX`.
- */
 export function further(planned: PlannedFault): PlannedFault | undefined {
   const { fault, number, passes = 1 } = planned
   if (fault !== 'overtake' || passes === PASSES_MAX) return undefined

@@ -9,7 +9,7 @@ import { type DepCall, HOLD_MS_MAX, type RunPlan, type SocketRequest } from './e
 interface Hold {
   /** Identifies this delay across the reruns that shrink a failure. */
   readonly key: string
-  /** Describes the delay's effect. Call after the run. */
+  /** Describes the delay's effect, which is known only after the run. */
   event(): string
 }
 
@@ -79,8 +79,8 @@ export class RandomHolds {
       (value) => settle(valueText(value, text)).then(() => value),
       (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
     )
-    // Mark `late` as handled, because the dependency itself may handle the rejection of `result`. `exploreApp`'s
-    // non-random runs still report unhandled rejections.
+    // Mark `late` as handled. The dependency itself may handle a rejection of `result`, and `late` would then reject
+    // unhandled. `exploreApp`'s non-random runs still report unhandled rejections.
     late.catch(() => {})
     return late
   }
@@ -95,7 +95,6 @@ export class RandomHolds {
     return holdMs
   }
 
-  /** Returns a random delay in milliseconds for the next occurrence of `name`, or 0 for none. */
   #hold(name: string, event: (ms: number) => string): number {
     const count = (this.#counts.get(name) ?? 0) + 1
     this.#counts.set(name, count)

@@ -36,8 +36,8 @@ export class RealBackend implements Backend {
   readonly roster: MemoryRoster = new MemoryRoster()
   readonly slots: SlotKeys = new SlotKeys()
   /**
-   * Keeps nodes from disposing dependencies that tests share. On real time, each node disposes its unshared
-   * dependencies itself, even after `crash`.
+   * Keeps nodes from disposing dependencies that tests share. On real time, a node disposes its other dependencies
+   * itself, even after `crash`.
    */
   readonly owned: OwnedDeps | undefined
   #delays: ReadonlyMap<string, number> = new Map()
@@ -210,7 +210,7 @@ class RealMachine implements Machine {
     const { app } = release
     const { logger = SILENT, sharding } = backend.options
     const observer = app.settings?.observer ?? {}
-    // Do not start a node twice: one that was downed during a deploy may have restarted itself.
+    // Do not start a running node again. A node that was downed during a deploy may already have restarted itself.
     if (this.node !== undefined && this.node.system.coordinatedShutdown.reason === undefined) return
     await this.ended
     if (backend.isStopped) return

@@ -83,7 +83,7 @@ export class Settler {
 
   /**
    * Returns the outstanding work. A reminder counts only if it is failing or due. A repeating reminder counts as due
-   * only if it was already due at `startedAt`.
+   * only if it was already due when the wait began, at `startedAt`.
    */
   #left(startedAt: number): WorkItem[] {
     const now = this.#backend.now()
