@@ -6,8 +6,8 @@ import type { CampaignRecord } from '../../shared/campaign-record.ts'
 /**
  * Replicates all campaigns' records to every node.
  *
- * When a campaign's entity moves, the new owner writes to a separate map entry. If owners shared one entry, clock skew
- * could let the previous owner's last write override the new owner's pause or removal.
+ * When a campaign's entity moves to another node, the new owner writes to a separate map entry. If owners shared one
+ * entry, clock skew could let the previous owner's last write override a pause or removal that the new owner wrote.
  */
 export class CampaignReplica {
   readonly #data: DistributedData

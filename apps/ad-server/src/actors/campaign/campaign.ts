@@ -78,7 +78,6 @@ export class Campaign {
     return this.former.spentSince(this.budget.day)
   }
 
-  /** Counts a click. Returns false for a duplicate. */
   click(requestId: string, creativeId: string, siteId: string, now: number): boolean {
     if (!this.clicked.add(requestId, now)) return false
     this.ledger.add({

@@ -2,7 +2,8 @@
 export class WriteSchedule {
   readonly #phaseMs: number
   /**
-   * When the next write is due. The first write is due at once, because a write also publishes the campaign's record.
+   * When the next write is due. The first write is due at once, because a write also publishes the campaign's record to
+   * all nodes.
    */
   #dueAt = -Infinity
   #startedAt = 0
@@ -36,8 +37,8 @@ export class WriteSchedule {
   }
 
   /**
-   * Returns whether a new ten-second period has begun since the last write. Charges are usually reported once per
-   * period.
+   * Returns whether a new `REPORT_MS` period has begun since the last write. Charges are usually sent to the report
+   * entity once per period.
    */
   isReportDue(now: number): boolean {
     const periodOf = (at: number): number => Math.floor((at + this.#phaseMs) / REPORT_MS)

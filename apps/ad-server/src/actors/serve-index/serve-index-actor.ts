@@ -19,7 +19,10 @@ import {
 import type { Candidate, ServeView } from '../../shared/serve-view.ts'
 
 export type ServeIndexCommand =
-  /** Replaces a slot's candidates with an auction's result. An empty result changes nothing. Writes locally. */
+  /**
+   * Replaces a slot's candidates with an auction's result. An empty result changes nothing. Does not wait for other
+   * nodes.
+   */
   | {
       readonly type: 'Put'
       readonly site: string
@@ -27,14 +30,14 @@ export type ServeIndexCommand =
       readonly candidates: readonly Candidate[]
       readonly keepCreativeIds?: ReadonlySet<string>
     }
-  /** Adds one candidate to a slot. Writes locally. */
+  /** Adds one candidate to a slot. Does not wait for other nodes. */
   | {
       readonly type: 'Append'
       readonly site: string
       readonly slot: string
       readonly candidate: Candidate
     }
-  /** Sets new prices on the given campaigns' entries. Writes locally. */
+  /** Sets new prices on the given campaigns' entries. Does not wait for other nodes. */
   | {
       readonly type: 'UpdateCpm'
       readonly scope: IndexScope
@@ -46,7 +49,7 @@ export type ServeIndexCommand =
       readonly scope: IndexScope
       readonly replyTo?: ActorRef<RemoveReply>
     }
-  /** Removes expired entries from up to `BATCH_SLOTS` slots, every two minutes. Writes locally. */
+  /** Removes expired entries from up to `BATCH_SLOTS` slots, every two minutes. Does not wait for other nodes. */
   | { readonly type: 'Sweep' }
 
 export interface IndexScope {
@@ -226,5 +229,4 @@ class IndexWriter {
 const SWEEP_MS = 120_000
 /** The number of index entries that triggers a warning about garbage collection pauses. */
 const LARGE_ENTRIES = 300_000
-/** The most slots in one sweep, or in one step of a removal. */
 const BATCH_SLOTS = 200

@@ -7,8 +7,8 @@ import { type Candidate, type ServeView, serveView } from '../../shared/serve-vi
  * A namespace is one slot of one site, split into 32 buckets by a hash of the creative id. Each bucket is a separate
  * replicated map, so changing ten creatives sends at most ten small maps instead of the whole slot.
  *
- * Every operation is a plan: a function from the buckets' contents to their edits. A plan runs inside the replica's
- * update function, because entries may have been rewritten since any earlier read.
+ * Every operation is a plan: a function that takes the buckets' contents and returns the edits to make. A plan runs
+ * inside the replica's update function, because contents that were read earlier may be outdated.
  */
 export const BUCKETS = 32
 
@@ -79,9 +79,9 @@ export function bucketOf(creativeId: string): number {
  * Plans the replacement of a slot's entries with `candidates`. `current` holds all the slot's buckets, or just
  * `options.bucket`.
  *
- * An empty `candidates` list changes nothing. A candidate is skipped if the existing entry has a higher campaign epoch,
- * because the candidate then predates a pause or removal. To reduce replication, an unchanged entry is rewritten only
- * after half its lifetime.
+ * An empty `candidates` list changes nothing. A candidate is skipped if the existing entry has a higher
+ * `campaignEpoch`, because the campaign was then paused or removed after it made that bid. To reduce replication, an
+ * unchanged entry is rewritten only after half its lifetime.
  */
 export function planPut(
   current: Buckets,

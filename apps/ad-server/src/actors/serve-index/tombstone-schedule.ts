@@ -4,8 +4,8 @@ import { fnv1a32 } from '../../fnv-1a.ts'
  * Schedules the pruning of each bucket's tombstones after two to three minutes, instead of the replicator's default of
  * one day.
  *
- * A bucket's pruning cutoff advances once a minute, at a second derived from the bucket's name. This spreads the work,
- * and makes the bucket's digest change on all nodes together.
+ * Each bucket is pruned once a minute, at a second derived from its name. This spreads the work. All nodes also prune
+ * the same tombstones at the same time, so their digests of the bucket still match.
  */
 export class TombstoneSchedule {
   /** The buckets with tombstones, grouped by the second of the minute at which they are pruned. */
@@ -15,8 +15,8 @@ export class TombstoneSchedule {
   #waitUntilMs = 0
 
   /**
-   * Tracks a bucket that received a tombstone. The bucket is due at once, because a slower node may have resent a
-   * tombstone that was already pruned.
+   * Tracks a bucket that received a tombstone. The bucket is due for pruning at once, because a slower node may have
+   * resent a tombstone that this node had already pruned.
    */
   add(name: string): void {
     this.#names[secondOf(name)]?.add(name)
@@ -34,8 +34,8 @@ export class TombstoneSchedule {
   }
 
   /**
-   * Returns the buckets due since the last call, or none while pruning is postponed. Tombstones older than `cutoffMs`
-   * may be pruned.
+   * Returns the buckets that became due for pruning since the last call, or none while pruning is postponed. Tombstones
+   * older than `cutoffMs` may be pruned.
    */
   takeDue(wallMs: number): [name: string, cutoffMs: number][] {
     const now = Math.floor(wallMs / 1_000)
