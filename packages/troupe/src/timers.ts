@@ -81,8 +81,8 @@ export class Timers {
   }
 
   /**
-   * Waits for the caller's turn, so that work without I/O, such as repeated reads of a folder store, cannot starve the
-   * event loop. Callers resume one at a time.
+   * Waits while the time slice is used up, so that work without I/O, such as repeated reads of a folder store, cannot
+   * starve the event loop. Callers resume one at a time.
    */
   pace(): Promise<void> {
     const turn = this.#paced.then(async () => {

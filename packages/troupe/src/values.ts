@@ -55,7 +55,7 @@ export function revived(json: unknown, text: string): unknown {
 /** Decodes a client's arguments. Rejects arguments that nest too deeply, before they can reach another process. */
 export function decodeArguments(text: string): unknown {
   const args = decode(text)
-  // Shorter text cannot nest too deeply, since each level takes two brackets.
+  // Text below this length cannot nest too deeply, since each level takes two brackets.
   if (text.length >= 2 * DEPTH_MAX) checkEncodable(args, 'arguments')
   return args
 }
@@ -213,7 +213,7 @@ const REVIVERS = new Map<unknown, (value: never) => unknown>([
   ['undefined', () => undefined],
   ['number', Number],
   ['bigint', BigInt],
-  // `toISOString` throws if `text` is not a valid date.
+  // `toISOString` is called because it throws for an invalid date.
   ['Date', (text: string | null) => new Date(text === null ? NaN : new Date(text).toISOString())],
   ['Map', (entries: [unknown, unknown][]) => new Map(entries.values())],
   ['Set', (items: unknown[]) => new Set(items.values())],
@@ -227,8 +227,8 @@ const REVIVERS = new Map<unknown, (value: never) => unknown>([
 ])
 
 /**
- * Returns whether a byte array has extra properties. On Node.js, compares it with a plain view to avoid listing every
- * byte.
+ * Returns whether a byte array has extra properties. On Node.js, compares it with a new view of the same bytes, because
+ * listing its properties would list every byte.
  */
 function hasExtraProperties(bytes: Uint8Array): boolean {
   const util = globalThis.process?.getBuiltinModule?.('node:util')

@@ -59,10 +59,6 @@ export class SteadyCheck {
     this.#play = play
   }
 
-  /**
-   * Runs the simulated days, and rejects if resource use keeps growing. Resolves with the last measurements taken
-   * before the heap comparison.
-   */
   async run(
     t: ClusterHarness,
     app: App,
@@ -81,8 +77,8 @@ export class SteadyCheck {
         timerDays = Math.max(timerDays, longestTimerDays(nodes()))
       }
     }
-    // Drops the suspected leaks that a long timer eventually cleans up. For speed, time advances without running
-    // rounds.
+    // Advances time until long timers have fired, and drops the suspected leaks that they clean up. For speed, no
+    // rounds run meanwhile.
     const withoutExpiring = async (suspects: readonly Growth[]): Promise<readonly Growth[]> => {
       for (
         let i = 0;
@@ -113,7 +109,8 @@ export class SteadyCheck {
     await live(this.#warmUpDays, deployed)
     await compare(DAYS_MAX, deployed)
     const figures = readings.at(-1) as Figures
-    // Deploys clear leaked actors and timers, so compare again without deploys, starting from fresh readings.
+    // A deploy clears leaked actors and timers, which hides such leaks. So compare again without deploys, starting from
+    // fresh readings.
     readings = []
     if (this.#deploys) this.#daysNote = ', which had no deploys'
     const [growing, days] = await this.#compareHeap(this.#deploys ? count : live)
@@ -223,7 +220,7 @@ function check(isValid: boolean, name: string, expected: string, got: unknown): 
 
 const DAY_MS = 86_400_000
 /**
- * The minimum and maximum number of daily measurements to compare. After deploys stop, the maximum is based on
+ * The minimum and maximum number of daily measurements to compare. For the maximum after deploys stop, see
  * `UNDEPLOYED_DAYS_MAX`.
  */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
@@ -238,8 +235,8 @@ const UNDEPLOYED_DAYS_MAX = 33
  */
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
 /**
- * How many times to wait for the longest timer's duration, so that cleanup can run. Idle passivation takes up to five
- * such durations, and the duration may be underestimated by a day.
+ * The check waits for the longest timer's duration up to this many times, so that cleanup can run. Idle passivation
+ * takes up to five such durations. The sixth is needed because the duration may be underestimated by a day.
  */
 const TIMER_PERIODS = 6
 /** The smallest daily growth in bytes that counts as a leak. Smaller growth may come from numbers gaining digits. */

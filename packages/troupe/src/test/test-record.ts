@@ -155,7 +155,7 @@ export class TestRecord implements TimelineSink {
 
   /**
    * Prints a warning once. `strict: 'warnings'` also adds it to `errors`, unless it is only advice or a fault may
-   * explain it. Other modes ignore warnings marked `isSuspicion`.
+   * explain it. With any other `strict` value, warnings marked `isSuspicion` are not even printed.
    */
   #warn(
     { fields, phrase, subject, mayFollowFault, isSuspicion, isAdvice }: Mistake,
@@ -193,9 +193,6 @@ export class TestRecord implements TimelineSink {
     if (!this.#isClosed) this.#print(stack, printableLines(`a route failed: ${stack}`))
   }
 
-  /**
-   * Reports that stored data does not match the deployed release. If `isFault` is true, also adds an error to `errors`.
-   */
   mismatch(fields: object, message: string, isFault: boolean): void {
     const report = printable(`${message}: ${JSON.stringify(fields)}`)
     const key = JSON.stringify({ ...fields, id: undefined })

@@ -215,7 +215,7 @@ export class TestStore {
     if (this.#random.below(2) === 0) return await this.#failure(travel)
     const landed = this.#stalling(() => this.#apply(write))
     if (landed === undefined) await this.#apply(write)
-    // Wait for the stalled write only half of the time, so that later writes can overtake it.
+    // Half of the time, fail before the stalled write is stored, so that later writes can overtake it.
     else if (this.#random.below(2) === 0) await landed
     throw injected()
   }

@@ -30,7 +30,8 @@ export async function timerOrigins(
 }
 
 /**
- * Matches the end of a stack trace, starting at the simulator's first frame. That part includes the test's own frames.
+ * Matches a stack trace from the simulator's first frame to the end. That part includes the test's own frames, which
+ * must not count as a timer's origin.
  */
 const FROM_KIT = /testkit[/\\]\w+[/\\]cluster[/\\](world|fast-forward)\..*/s
 const FRAME = /^ +at (?!async )(?:.*? \()?(.+:\d+):\d+\)?$/gm

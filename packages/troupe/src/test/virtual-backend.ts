@@ -63,8 +63,8 @@ export async function virtualBackend(
   const store = new TestStore(opened, random, roster)
   store.after = (ms, happen) => world.after(ms, happen)
   const slots = roster && new SlotKeys()
-  // Node leases do not expire while idle time is skipped. So after a store fault, forbid skipping until the fault has
-  // taken effect.
+  // Node leases do not expire while idle time is skipped. So after a store fault, forbid skipping until leases have had
+  // time to expire.
   if (roster !== undefined)
     store.onFault = () => {
       for (const node of cluster.nodes.filter(({ isStarted }) => isStarted))
@@ -77,8 +77,8 @@ export async function virtualBackend(
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
   record?.watch(world.messages, app)
-  // A no-op timer at each due time keeps `fastForward` from skipping past due work. While all nodes are down, overdue
-  // entries are kept in `resting` without timers, so that long outages simulate quickly.
+  // A no-op timer at each entity's due time keeps `fastForward` from skipping that time. While all nodes are down,
+  // overdue entities are kept in `resting` without timers, so that long outages simulate quickly.
   const resting = new Map<string, number>()
   const hold = (id: string, dueAt: number): void =>
     world.after(dueAt > now() ? dueAt - now() + 1 : POLL_MS, () => {
