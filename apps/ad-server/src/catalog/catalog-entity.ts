@@ -53,9 +53,9 @@ export interface CatalogState {
 }
 
 /**
- * The source of truth for campaigns and sites. A catalog can be too large for one call or transaction, so a node adds
- * the changed parts one by one, and then commits the list of all parts. The node retries if another node has committed
- * first.
+ * The source of truth for campaigns and sites. A catalog can be too large for one call or transaction, so it is split
+ * into parts. A node adds the changed parts one by one, and then commits the list of all parts. The node retries if
+ * another node has committed first.
  */
 export const catalogEntity = entity('catalog', {
   state: { current: { revision: 0, parts: [], takedowns: [] } } as CatalogState,

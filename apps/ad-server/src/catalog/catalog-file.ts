@@ -26,8 +26,8 @@ export async function readCatalog(file: string, current?: CatalogData): Promise<
 }
 
 /**
- * The hash of the last file that the parser worker accepted. Reloading that file needs less heap, because the catalog
- * usually stays unchanged.
+ * The hash of the last file that the parser worker accepted. Less heap is required to reload the same file, because
+ * that usually leaves the catalog unchanged.
  */
 let lastSum: string | undefined
 /** The heap limit as reported by the parser worker; infinite until a worker has run. */

@@ -86,7 +86,7 @@ export class CatalogSync {
     const { name: node, system, takedowns } = this.#node
     await takedowns.readConfirmed()
     await this.#write(timeoutMs, async (from, readImport) => {
-      // Try to skip the file before calling `readImport`, which makes another copy of the catalog.
+      // Check whether the import can be skipped before calling `readImport`, which makes another copy of the catalog.
       const skip = isRestart ? reasonToSkip(from.head, id, node) : undefined
       const edit = skip ?? importEdit(from, await readImport(), { file, node, isRestart })
       if (edit === 'Outdated') system.log.warn({}, OUTDATED)

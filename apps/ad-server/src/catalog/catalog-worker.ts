@@ -1,7 +1,7 @@
 /**
- * The worker that parses a catalog file that is large or may have YAML aliases. Each message holds the catalog or an
- * error text, plus the heap limit. The main thread uses only the last message, so the worker sends an out-of-memory
- * error in advance, in case it crashes.
+ * The worker that parses a catalog file that is large or may have YAML aliases. Each message to the main thread holds
+ * the catalog or an error text, plus the heap limit. Only the last message counts, so the worker sends an out-of-memory
+ * error before parsing, in case parsing crashes it.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { AdServerError } from '../errors.ts'

@@ -6,7 +6,6 @@ import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 import { CST, Lexer } from 'yaml'
 
-/** Estimates from the number of objects whether a JSON text can be parsed in the heap. */
 export function mayFitAsJson(text: string, heapBytes: number = HEAP_BYTES): boolean {
   const object = /\{\s*"/g
   let bytes = CODE_BYTES + text.length

@@ -1,5 +1,4 @@
 export const ID_LENGTH_MAX = 128
-/** The maximum length of a page, asset or landing page URL. */
 export const URL_LENGTH_MAX = 1_024
 
 /**

@@ -29,12 +29,12 @@ export function reasonToSkip(
   id: string,
   node: string,
 ): 'Unchanged' | 'Outdated' | undefined {
-  // Import even the latest file again if this node made a pause or removal by reloading a file, because this node may
-  // undo that change.
+  // An unchanged file is normally skipped. But if this node paused or removed an item by reloading its file, import the
+  // file again, because this node's startup import is allowed to undo that change.
   if (imported?.files.at(-1) === id)
     return fileTakedowns.some(([, origin]) => origin === node) ? undefined : 'Unchanged'
-  // A file that was imported earlier is outdated, unless this node made the latest import. In that case, the user has
-  // reverted an edit.
+  // A file from an earlier import is outdated. The exception is when this node also made the latest import: the user
+  // has then changed this node's file back to the earlier version.
   return imported?.files.includes(id) && imported.node !== node ? 'Outdated' : undefined
 }
 
@@ -107,8 +107,8 @@ function keepingTakedowns(
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
-  // If the file moves a removed slot to another page, `merged` would restore the slot. Delete it from `known`, because
-  // the next loop preserves removals only for items outside `known`.
+  // If the file moves a removed slot to another page, `merged` would restore the slot. To prevent that, delete the slot
+  // from `known`: the next loop keeps an item removed only if it is not in `known`.
   const existing = targetsOf(catalog)
   for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as CatalogData))
     if (kind === 'slot' && !existing.has(name)) known.delete(name)

@@ -38,8 +38,8 @@ export function followOldOwner(system: ActorSystem, copies: NodeCopies, store: S
 }
 
 /**
- * Imports the file now if possible. If the import must wait for the upgrade, retries it in the background, so that this
- * node can start.
+ * Imports the file now if possible. If the import must wait until all nodes are upgraded, it is retried in the
+ * background, so that this node can start.
  */
 export async function importAfterUpgrade(
   system: ActorSystem,

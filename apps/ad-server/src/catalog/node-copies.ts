@@ -44,8 +44,8 @@ export class NodeCopies {
   }
 
   /**
-   * Publishes this node's summary. Once all members have reached catalog `revision`, also deletes the replicated
-   * takedowns (pauses and removals) that this revision includes.
+   * Publishes this node's `NodeCopy`. Once all members have reached catalog `revision`, also deletes the replicated
+   * takedowns (pauses and removals) that are already applied in that revision.
    */
   async announce(revision: number): Promise<void> {
     const { name, cluster, data, flat, takedowns, isReady } = this.#node
