@@ -57,7 +57,7 @@ const campaign = z.strictObject({
   name: z
     .string()
     // Use `refine`, because a `regex` pattern would appear in the OpenAPI document, and non-JavaScript validators lack
-    // these character classes.
+    // these `\p` character classes.
     .refine(
       (text) => /^[^\p{Cc}\p{Cs}\uFFFE\uFFFF]{1,200}$/u.test(text),
       'expected one line of up to 200 characters',

@@ -43,8 +43,8 @@ export class Takedowns {
     const put = async (consistency: typeof writeLocal): Promise<boolean> =>
       (await this.#data.update(KEY, (map) => map.put(id, takedown), { consistency })).type ===
       'UpdateSuccess'
-    // Also write locally, which needs no other node. If both writes fail, the error reports an unavailable store
-    // instead of a missing majority.
+    // Also write locally, which needs no other node, to find out why a majority write fails. If the local write fails
+    // too, the error blames the store instead of a missing majority.
     let isStored = false
     return withMajority(this.#system, async (majority) => {
       if (!isStored) void put(writeLocal).then((isDone) => (isStored ||= isDone))
@@ -59,14 +59,13 @@ export class Takedowns {
     this.#read()
   }
 
-  /** Returns the catalog with the pending takedowns applied, without changing `stored`. */
   appliedTo(stored: CatalogData): CatalogData {
     const catalog = this.pending.size > 0 ? structuredClone(stored) : stored
     for (const takedown of this.pending.values()) applyTakedown(catalog, takedown)
     return catalog
   }
 
-  /** Marks these takedowns as included in this node's stored catalog. */
+  /** Marks these takedowns as included in this node's copy of the stored catalog. */
   stored(ids: readonly string[]): void {
     this.#stored = new Set(ids)
     for (const id of ids) this.pending.delete(id)

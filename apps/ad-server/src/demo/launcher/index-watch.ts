@@ -18,5 +18,5 @@ export class IndexWatch {
 /** How long the index entry count must stay unchanged. It exceeds the polling interval. */
 const STEADY_MS = 700
 
-/** How long an index must stay empty to count as filled, since a catalog may have no ads. */
+/** How long an index must stay empty before the watch stops waiting, since a catalog may have no ads. */
 const EMPTY_MS = 8_000

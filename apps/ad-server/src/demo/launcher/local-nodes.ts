@@ -127,7 +127,8 @@ export class LocalNodes {
       }
       if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
     })
-    // While a node is fenced or has no store, read the status on every poll, since no event reports its recovery.
+    // While a node is fenced or cannot use its store, read the cluster status on every poll, since no event reports the
+    // node's recovery.
     const hasFault = this.observed.some(({ phase }) => phase === 'fenced' || phase === 'no store')
     if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)

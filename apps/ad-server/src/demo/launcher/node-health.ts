@@ -9,7 +9,9 @@ export interface NodeStatus {
   }
 }
 
-/** Returns the fault that keeps a running node from working, or else the state of the node's process. */
+/**
+ * Returns the fault that keeps a running node from working. If there is none, returns the state of the node's process.
+ */
 export function phaseOf(state: string, status: NodeStatus | undefined): string {
   if (status?.isIsolated && state !== 'down') return 'isolated'
   if (state !== 'up') return state

@@ -64,7 +64,7 @@ async function driveOf({
   rate,
   speed,
 }: Config): Promise<Drive> {
-  // With `--rate 0` the user sends the traffic, so size the campaigns' budgets for the default rate.
+  // With `--rate 0` the user sends the traffic at an unknown rate, so size the campaigns' budgets for the default rate.
   const demand = { slotsPerDay: (rate || 100) * 3 * (86_400 / speed) }
   if (replayFolder !== undefined)
     return replayDrive(replayFolder, await readRecordings(replayFolder), demand)
@@ -179,7 +179,7 @@ class Run {
     }
   }
 
-  /** Sends simulated traffic until the run ends. Returns the number of node kills. */
+  /** Sends simulated traffic until the run ends. Returns how many times a node was killed. */
   async #drive(): Promise<number> {
     const { config, drive } = this.#settings
     this.#notice(

@@ -11,7 +11,10 @@ export class DueViews {
   #due = 0
   #skipped = 0
 
-  /** `rate` is the views per second at volume 1. `volumeAt` returns the relative volume at a time. */
+  /**
+   * `volumeAt` returns the relative traffic volume at a given time. `rate` is the page views per second when that
+   * volume is 1.
+   */
   constructor(rate: number, volumeAt: (nowMs: number) => number, nowMs: number) {
     this.#ratePerMs = rate / 1_000
     this.#volumeAt = volumeAt
