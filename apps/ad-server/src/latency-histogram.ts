@@ -38,7 +38,6 @@ export class LatencyHistogram {
     return filled
   }
 
-  /** Returns a histogram of the counts added since the snapshot `earlier`. */
   since(earlier: HistogramSnapshot): LatencyHistogram {
     const later = new LatencyHistogram()
     later.merge(this.snapshot())

@@ -7,7 +7,7 @@ export const MICROS_PER_DOLLAR = 1_000_000
 
 /** The lowest allowed CPM. Below it, an impression's cost rounds to zero. */
 export const CPM_MICROS_MIN = 1_000
-/** The highest allowed CPM, $1,000. Multiplied by a million, it is still a safe integer. */
+/** The highest allowed CPM, $1,000. This value times a million is still a safe integer. */
 export const CPM_MICROS_MAX = 1_000_000_000
 
 /** Returns one impression's cost, rounded down so that it never exceeds the price. */

@@ -26,7 +26,7 @@ export const reportEntity = entity('report', {
       self.state.name = name ?? self.state.name
       const lines = self.collection('lines')
       const add = async (line: ReportLine): Promise<void> => {
-        // Hash the ids, which together can exceed the key length limit.
+        // Hash the advertiser, creative and site ids, because together they can exceed the key length limit.
         const key =
           dayKey(line.day) +
           hash('sha256', `${advertiserId}|${line.creativeId}|${line.siteId}`, 'base64url')

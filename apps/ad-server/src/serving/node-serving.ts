@@ -47,16 +47,16 @@ export class NodeServing {
   readonly table: ServeTable = new ServeTable()
   readonly leases: Leases
   /**
-   * Called synchronously during a catalog load, so that a campaign's pause or removal is sent to the serving thread
-   * before the change is confirmed.
+   * Receives each catalog change. It is called synchronously during the catalog load, so that a campaign's pause or
+   * removal is sent to the serving thread before the change is confirmed.
    */
   onUpdate: ((update: CatalogUpdate) => void) | undefined
   readonly #writer: TableWriter
   readonly #cells: LeaseCells<Block>
   readonly #path: ServePath
   /**
-   * Caches each slot's candidates. The key is the slot's array in `FlatIndex`, which replaces that array on every
-   * change.
+   * Caches each ad slot's candidates. The key is the array that `FlatIndex` returns for the slot. `FlatIndex` replaces
+   * that array on every change, which invalidates the cache entry.
    */
   #candidates = new WeakMap<readonly ServeView[], Candidates>()
   #at: Moment
@@ -98,7 +98,6 @@ export class NodeServing {
     return this.#writer.candidatesOf(siteId, slotId, this.parts.index.read(siteId, slotId))
   }
 
-  /** Charges the serving thread's ads to their leases, and reports failed payments to `leases`. */
   collect(): void {
     this.#at = this.parts.moment()
     this.parts.ring.drain(this.#book)

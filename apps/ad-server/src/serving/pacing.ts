@@ -39,7 +39,7 @@ export class Pacing {
     const hour = Math.floor(24 * dayShare)
     const from = this.#before[hour] ?? 1
     const byTraffic = from + ((this.#before[hour + 1] ?? 1) - from) * (24 * dayShare - hour)
-    // Hold back some budget for the rest of the day, however little traffic is expected.
+    // Hold back some budget for the rest of the day, even if little traffic is expected.
     return Math.min(byTraffic, 1 - this.#settings.lead - (1 - dayShare) / 3)
   }
 

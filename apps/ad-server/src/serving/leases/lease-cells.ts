@@ -15,8 +15,8 @@ export interface CellParts {
 }
 
 /**
- * Puts budget leases into shared memory cells, from which the main and serving threads pay for ads. A payment
- * identifies its lease by the cell, so a withdrawn lease keeps its cell until all its payments are recorded.
+ * Puts budget leases into shared memory cells, from which the main and serving threads pay for ads. A payment names
+ * only the cell that it was paid from, so a withdrawn lease keeps its cell until all its payments are recorded.
  */
 export class LeaseCells<Lease extends OpenLease> {
   readonly #parts: CellParts

@@ -7,12 +7,12 @@ import { OUTAGE_MS, Reserve } from './reserve.ts'
  *
  * Ads are paid from open leases in shared memory, and then recorded here. The next lease is requested when the current
  * one is half spent or about to expire. Unspent money goes back to the campaign on expiry, idleness, `recall` and
- * shutdown. A lease's final report is sent once all its payments are recorded, and is repeated until acknowledged.
+ * shutdown. A lease's final spend report is sent once all its payments are recorded, and is resent until acknowledged.
  *
  * A reserve is an extra lease that lasts for minutes and pays only when no ordinary lease can.
  *
- * Times are monotonic. This node counts a lease's lifetime from when it first requested the lease, so the lease expires
- * here earlier than at the campaign entity.
+ * Times come from the monotonic clock. This node counts a lease's lifetime from when it first requested the lease, so
+ * the lease expires here earlier than at the campaign entity.
  */
 export class Leases {
   readonly #nodeId: string
@@ -36,8 +36,8 @@ export class Leases {
   book(block: Block, amountMicros: number, now: number, creativeId: string, siteId: string): void {
     block.leftMicros -= amountMicros
     addLine(block, creativeId, siteId, amountMicros)
-    // `recall` sets `lastUsedAt` to -Infinity. Keep that value, or an ad recorded late would trigger another lease
-    // request.
+    // `recall` sets `lastUsedAt` to -Infinity to stop lease requests. Keep that value, or an ad that is recorded after
+    // the recall would trigger another request.
     if (block.purse.lastUsedAt > -Infinity) block.purse.lastUsedAt = now
     block.purse.reserve.spent(amountMicros, now)
   }
@@ -146,8 +146,8 @@ export class Leases {
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
     if (request === purse.reserveRequest) {
-      // A reserve that is too short-lived to cover an outage counts as only partly granted. Campaign entities on
-      // release 0.2.0 grant such reserves.
+      // If a reserve expires too soon to cover a store outage, treat it as only partly granted, so that the next
+      // reserve request waits longer. Campaign entities on release 0.2.0 grant such reserves.
       const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
       replaceReserve(purse, block, isWhole, now)
     } else {
@@ -162,7 +162,7 @@ export class Leases {
 
   refused(campaignId: string, requestId: string, now: number): void {
     const purse = this.#purses.get(campaignId)
-    // If a new reserve lease is refused, give back the current reserve, because the campaign needs that money for
+    // If the campaign refuses a new reserve, give back the current reserve, because the campaign needs that money for
     // ordinary leases.
     if (purse?.reserveRequest?.requestId === requestId) replaceReserve(purse, undefined, false, now)
     if (purse?.request?.requestId !== requestId) return
@@ -302,7 +302,7 @@ export class Leases {
    * Sizes the next lease to outlast a campaign entity's failover (about five seconds), without tying up money for long.
    */
   #adapt(purse: Purse, now: number): void {
-    // The first grant keeps the lease size, because there is no earlier grant to measure the interval from.
+    // The lease size adapts to the time since the previous grant, so the first grant leaves the size unchanged.
     const sinceMs = purse.grantedAt === -Infinity ? LASTS_LEAST_MS : now - purse.grantedAt
     purse.grantedAt = now
     if (sinceMs < LASTS_LEAST_MS) {
@@ -343,7 +343,10 @@ export interface Grant {
 export interface LeaseSettings {
   /** The minimum size of the first lease request, in impressions. */
   readonly impressionsFirst: number
-  /** Lease requests stop doubling at this size. The size is limited because a node crash locks the leased money. */
+  /**
+   * The requested lease size doubles when leases run out quickly, up to this limit. It is limited because leased money
+   * stays locked if the node crashes.
+   */
   readonly wantMicrosMax: number
   /** An ordinary lease's replacement is requested this long before the lease expires. */
   readonly renewMs: number
@@ -351,7 +354,9 @@ export interface LeaseSettings {
   readonly marginMs: number
   /** The minimum interval between an open lease's spend reports. */
   readonly reportIntervalMs: number
-  /** How long to wait for a reply before resending. For final reports, the wait grows. */
+  /**
+   * How long to wait for a reply before resending a lease request or a final report. For final reports, the wait grows.
+   */
   readonly repeatAfterMs: number
   /** The delay before retrying a refused request for an ordinary lease. */
   readonly retryAfterMs: number

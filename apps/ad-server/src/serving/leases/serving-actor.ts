@@ -20,8 +20,8 @@ export interface ServingParts {
   /** Records the serving thread's ads, and any failed payments, in `leases`. */
   collect(): void
   /**
-   * Returns true if ads were requested since the last call, or if there is a serving thread. After a false result, the
-   * next ad request sends `Spent` to wake the actor.
+   * Returns true if ads were requested since the last call, or if there is a serving thread. After it returns false,
+   * the next ad request wakes the serving actor with a `Spent` message.
    */
   takeActivity(): boolean
   /** Runs the node's once-a-second tasks, such as sharing click statistics. */
@@ -41,7 +41,6 @@ type Message =
   | { readonly type: 'Refresh' }
   | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
 
-/** Creates the actor that relays lease messages between this node's `Leases` and the campaigns. */
 export function servingActor(parts: ServingParts): Behavior<ServingCommand> {
   return Behaviors.setup<Message>((context) => {
     const release = parts.directory.onChange((change) =>
@@ -80,7 +79,8 @@ class ServingDriver {
     switch (message.type) {
       case 'Spent':
       case 'Tick': {
-        // Keep ticking while ads are requested. Otherwise each ad would wake the actor and cause a journal write.
+        // While ad requests keep arriving, handle them together on a timer. Otherwise each ad would wake the actor and
+        // cause a journal write.
         const isBusy = this.#parts.takeActivity()
         if (isBusy) this.#context.timers.startSingleTimer('tick', { type: 'Tick' }, TICK_MS)
         journal.write('memory', leases.spentByLease())
@@ -148,7 +148,7 @@ class ServingDriver {
   #prepare(campaignId: string): void {
     const record = this.#parts.directory.recordOf(campaignId)
     if (record?.status !== 'Active' || record.isExhausted) return
-    // Request at least 0.1% of the budget, to absorb a sudden rise in traffic.
+    // Request leases of at least 0.1% of the campaign's budget, to absorb a sudden rise in traffic.
     this.#parts.leases.prepare(
       campaignId,
       impressionMicros(record.maxCpmMicros),

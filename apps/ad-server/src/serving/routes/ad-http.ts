@@ -68,7 +68,8 @@ export class AdHttp {
     const fault =
       parameterFault('site', sites, 1) ?? parameterFault('slot', request.slots, SLOTS_MAX)
     if (fault !== undefined) return this.#refuse(400, fault)
-    // Once the cache is full, clear it only rarely. Evicting on each miss would fill V8's old generation with garbage.
+    // Once the cache is full, add no entries, and clear it only after many misses. Evicting on each miss would fill
+    // V8's old generation with garbage.
     if (this.#parsed.size < PARSED_MAX) this.#parsed.set(target, request)
     else if (++this.#misses % (100 * PARSED_MAX) === 0) this.#parsed.clear()
     return this.#serve(request)
@@ -123,7 +124,7 @@ export class AdHttp {
     else this.counters.add(isExpired ? 'expired' : 'replayed')
     if (target !== undefined) {
       if (isNew) this.#node.click({ ...target, requestId })
-      // Redirect even if the click does not count. Escape the URL, since headers must be ASCII.
+      // Redirect even if the click is expired or a duplicate. Escape the URL, since headers must be ASCII.
       const location = target.landingUrl.replaceAll(/[^!-~]+/gu, encodeURIComponent)
       return { status: 302, headers: { ...OPEN, location }, body: '' }
     }

@@ -10,7 +10,6 @@ export function tagRoute(): Hono {
   return fileRoutes({ '/v1/ad.js': pageFile('ad.js') })
 }
 
-/** Creates the routes that both the main port and the serving thread's port offer, other than ads and beacons. */
 export function publicRoutes(node: AdHost): Hono {
   return tagRoute()
     .on('GET', ['/v1/creatives/:file', '/creatives/:file'], (c) => {
