@@ -1,8 +1,8 @@
 import type { Summary } from '../report/summary.ts'
 
 /**
- * A run's phase. During `ending`, the run waits for the last charges and for replication. `over` marks the last event,
- * whose summary covers the whole run.
+ * A run's phase. During `ending`, the run waits for the last ads to be charged and for replication to finish. `over`
+ * marks the last event, whose summary covers the whole run.
  */
 export type RunPhase = 'starting' | 'running' | 'ending' | 'over'
 

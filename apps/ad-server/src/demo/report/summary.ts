@@ -112,7 +112,7 @@ export class Summaries {
     const forRates = this.#isOfWholeRun
       ? oldest
       : (recent.findLast((each) => ageOf(each, observation) >= RATES_MS) ?? oldest)
-    // The first observation has no baseline, so use all of its latencies.
+    // The first observation has no earlier one to compare with, so use all of its latencies.
     return summaryOf(observation, forRates, oldest === observation ? undefined : oldest)
   }
 }
@@ -269,8 +269,8 @@ function sumOf<T>(items: readonly T[], figure: (item: T) => number): number {
 }
 
 /**
- * How long a node shows as failing after its latest error. It is long because a failing actor logs only each time it
- * restarts.
+ * How long a node shows as failing after its latest error. It is long because a failing actor logs only one error per
+ * restart.
  */
 const FAILING_MS = 30_000
 const RATES_MS = 2_000

@@ -21,8 +21,8 @@ export interface Demand {
 /**
  * Creates two campaigns per advertiser: one targets certain categories, and the other targets any page.
  *
- * At the mean bids, all budgets together buy at most the fraction `FILL` of the day's ad slots, so that pacing has an
- * effect and budgets can run out. An advertiser's share of these slots is proportional to its mean bid.
+ * The budgets are small enough to run out, so that pacing has an effect: at the mean bids, they together buy at most
+ * the fraction `FILL` of the day's ad slots. An advertiser's share of these slots is proportional to its mean bid.
  */
 export function campaignsOf(
   advertisers: readonly AdvertiserFigures[],
@@ -73,7 +73,7 @@ function campaignOf(
   }
 }
 
-/** Points the made-up campaigns at the landing pages that the simulator serves under `pageUrl`. */
+/** Replaces the campaigns' placeholder landing URLs with pages that the simulator serves under `pageUrl`. */
 export function withLandingPages(scenario: CatalogData, pageUrl: string): CatalogData {
   const campaigns = scenario.campaigns.map(({ creatives, ...campaign }) => ({
     ...campaign,

@@ -13,8 +13,8 @@ export const SLOT_SIZES = [
 
 /**
  * Splits a recorded site into one site per first URL path segment (`/blog/…` becomes `blog`), so that there are several
- * entities to distribute over the nodes. Pages with a rarely viewed or invalid segment share one site. `places[i]`
- * locates `pages[i]` in the result.
+ * entities to distribute over the nodes. Pages whose segment is rarely viewed or is not a valid id share one site.
+ * `places[i]` gives the position of `pages[i]` in `sites`.
  */
 export function sitesOf(pages: readonly PageViews[]): {
   readonly sites: readonly SiteData[]
