@@ -21,7 +21,7 @@ export interface ClientOptions {
    * error.
    */
   readonly signal?: AbortSignal | undefined
-  /** Called when the WebSocket's status changes. HTTP calls and idle clients report no status. */
+  /** Called when the main WebSocket's status changes. HTTP calls and idle clients report no status. */
   readonly onStatus?: ((status: ConnectionStatus) => void) | undefined
 }
 

@@ -103,7 +103,6 @@ export function findPath(request: FindRequest): string {
   return `find/${encodeURIComponent(type)}?${query.toString()}`
 }
 
-/** Copies the prefix, which the caller might change between pages. */
 function copy(prefix: readonly unknown[]): readonly unknown[] {
   return Array.isArray(prefix) ? [...(prefix as unknown[])] : prefix
 }

@@ -98,7 +98,8 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
       throw new TroupeError('INVALID_SETTING', 'follow has no timeout; end it with signal')
     if (follow) return yield* followedEntries(subscribe, { type, id, name }, options)
     const { signal, as, ...window } = options
-    // If a polyfilled signal lacks `throwIfAborted`, notice an abort only between entries.
+    // If a polyfilled signal lacks `throwIfAborted`, do not pass it to the reads. An abort is then noticed only between
+    // entries.
     const limits = limitsOf({ timeout, signal: signal?.throwIfAborted && signal })
     const readPage = (request: PageRequest): Promise<unknown> => {
       let outage: Error | undefined

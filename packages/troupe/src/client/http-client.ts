@@ -70,7 +70,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // A call id with hyphens tells the gateway that this client retries after OVERLOADED. Clients up to release 0.3.0
+      // Hyphens in the call id tell the gateway that this client retries after OVERLOADED. Clients up to release 0.3.0
       // do not retry.
       'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
@@ -141,7 +141,6 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return this.repeat(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`, {}, limits)
   }
 
-  /** Sends an idempotent request, retrying while a previously reached gateway is unavailable. */
   async repeat<T>(
     path: string,
     init: { method?: string } = {},
@@ -198,7 +197,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       signal?.throwIfAborted()
       this.#closed?.throwIfAborted()
       const cause = ((error as Error).cause ?? error) as Error & { code?: string }
-      // These errors suggest a wrong URL. After any other error, assume that the gateway exists, which enables retries.
+      // The errors matched here suggest a wrong URL. After any other error, assume that the gateway exists, which
+      // enables retries.
       if (!/^(ECONNREFUSED|ENOTFOUND|bad port)$|CERT|SSL/.test(cause.code ?? cause.message))
         this.#wasReached = true
       throw new TroupeError(
@@ -235,7 +235,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     })
   }
 
-  /** Backs off after OVERLOADED. Returns false immediately if no further attempt fits before `deadline`. */
+  /** Backs off after OVERLOADED. Returns false immediately if too little time remains for another attempt. */
   async #pauseAfterRefusal(deadline: number, signal?: AbortSignal): Promise<boolean> {
     const ms = refusalPauseMs(deadline - performance.now(), Math.random())
     if (ms === undefined) return false

@@ -4,7 +4,7 @@
  */
 export interface Identity {
   readonly order: number
-  /** The token, or empty after a sign-out. Only a synchronous token function sets it; otherwise it stays undefined. */
+  /** The token, or empty after a sign-out. Undefined unless the token comes from a synchronous function. */
   token: string | undefined
   /** The user's id, once a node has confirmed it. Empty for a service. */
   user: string | undefined
@@ -20,7 +20,7 @@ export class Identities {
   readonly #source: TokenSource
   /** A token fetch already in progress, whose result the next hello frame uses. */
   #started: Promise<unknown> | undefined
-  /** The first identity that a node accepted. Null after a sign-out or user change. */
+  /** The first identity that a node accepted. Undefined until then, and null after a sign-out or user change. */
   #first: Identity | null | undefined
 
   constructor(source: TokenSource) {
@@ -42,7 +42,7 @@ export class Identities {
 
   /**
    * Checks only for a sign-out. Ignores new tokens, because a token function may return a new one each time, and the
-   * node would have to check each.
+   * node would have to check each one.
    */
   noticeSignOut(): void {
     if (!this.isWatched) return

@@ -11,7 +11,7 @@ interface Target {
   readonly id: string
   readonly name: string
   readonly as?: User | undefined
-  /** Whether this resumes a lost subscription, and so waits indefinitely for the entity. */
+  /** Whether this request resumes a lost subscription. If so, it waits for the entity without a timeout. */
   readonly isRetry?: boolean | undefined
   /** When resuming: the token identity under which the lost subscription began. */
   readonly identity?: Identity | undefined

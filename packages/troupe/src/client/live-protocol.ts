@@ -50,7 +50,7 @@ export type ToNode =
   | { readonly t: 'got'; readonly length: number }
   /**
    * Asks the node which user a token belongs to. If it belongs to the connection's user and `isNewer` is set, the node
-   * adopts the token for `self.caller` of later requests. It never replaces a token adopted from a check with a higher
+   * uses this token for `self.caller` in later requests, unless it already uses a token from a check with a higher
    * `ref`.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }

@@ -33,7 +33,8 @@ export class NodeClock {
   }
 
   /**
-   * Updates the estimate from a node's timestamp. Backward steps are limited, because delayed frames carry stale times.
+   * Updates the estimate from a node's timestamp. Each update moves the estimate back by at most `STEP_BACK_MS`,
+   * because delayed frames carry stale times.
    */
   heard(time: number): void {
     this.#offsetMs = Math.max(time - this.#device.elapsed(), this.#offsetMs - STEP_BACK_MS)

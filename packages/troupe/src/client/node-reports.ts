@@ -30,7 +30,7 @@ export const KEYS_MAX = 200
 export interface NodeAnswer<T = unknown> {
   readonly name: string
   readonly state: NodeState
-  /** Whether the node is partitioned. Set only under `troupe dev`, like the next three fields. */
+  /** Whether the node is partitioned. This field and the next three are set only under `troupe dev`. */
   readonly isIsolated?: boolean
   readonly isHeld?: boolean
   readonly delayMs?: number | undefined

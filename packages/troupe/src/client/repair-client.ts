@@ -81,7 +81,10 @@ export class RepairClient {
   }
 }
 
-/** Turns a missing-route error into REPAIR_REFUSED. `release` describes the outdated release in the message. */
+/**
+ * Turns a missing-route error into REPAIR_REFUSED. `release` is the error message's description of the node's outdated
+ * release.
+ */
 async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
   try {
     return await request

@@ -45,8 +45,8 @@ export interface WorkItem {
   /** When the next attempt is due, or when the running attempt started, in epoch milliseconds. */
   readonly dueAt: number
   /**
-   * For a reminder, when it first fell due. For a send, when it first failed; before any failure, its entity's due
-   * time, capped at now. For a task, when it began waiting or failing.
+   * For a reminder, when it first fell due. For a send, when it first failed. For a send that has not failed, its
+   * entity's due time, or the current time if that is earlier. For a task, when it began waiting or failing.
    */
   readonly since: number
   readonly lastError: string | null
