@@ -88,7 +88,6 @@ export class SocketClient {
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
-  /** Only one poll in every `#pollStride` looks for a new token. The other polls detect only sign-outs. */
   #pollStride = 1
   #pollsLeft = 1
   #cancelPoll: (() => void) | undefined
@@ -165,8 +164,8 @@ export class SocketClient {
       timeoutMs,
       signal,
       (call, ref, leftMs, nodeNow) => {
-        // Cap each retry's deadline near the first attempt's. Otherwise a device's sleep, which may stop the monotonic
-        // clock, could delay a retry until the result stored for deduplication has expired.
+        // Keep each retry's deadline close to the first attempt's deadline. The monotonic clock may stop while a device
+        // sleeps, so a retry could otherwise arrive after the result stored for deduplication has expired.
         latestDeadline ??= nodeNow + leftMs + SKEW_MS_MAX
         const deadline = Math.floor(Math.min(nodeNow + leftMs, latestDeadline))
         if (deadline - nodeNow < 1) return undefined
@@ -323,7 +322,8 @@ export class SocketClient {
   }
 
   /**
-   * Polls for token changes while subscriptions are open. Looks for a new token less often if it finds one every time.
+   * Polls for token changes while subscriptions are open. If the token keeps changing, fewer polls look for a new
+   * token. The other polls detect only sign-outs.
    */
   #poll(): void {
     this.#cancelPoll = this.#platform.after(POLL_MS, () => {
@@ -346,8 +346,8 @@ export class SocketClient {
     if (welcome === undefined) return
     this.#sendCalls(welcome)
     if (this.#checks.size === 0) return
-    // Reconnect instead of sending a check if the node cannot check tokens (release 0.3.0), or if the asynchronous
-    // token function's result is still needed.
+    // Reconnect instead of sending a check if the node cannot check tokens (release 0.3.0), or if the latest token
+    // comes from an asynchronous function and so is not known here.
     if (!welcome.checksTokens || this.#identities.latest.token === undefined)
       return this.#sent.size === 0 ? this.#reconnect() : undefined
     let open = 0
@@ -484,8 +484,8 @@ export class SocketClient {
     this.#clock.heard(welcome.time)
     this.#report('online')
     if (this.#identities.isWatched) this.#poll()
-    // A node on release 0.3.0 cannot check tokens. So trust pending requests made with earlier tokens only if the
-    // connection's user is unchanged.
+    // A node on release 0.3.0 cannot check tokens. So trust pending requests made with earlier tokens only if this
+    // connection has the same user as the previous one.
     if (!welcome.checksTokens)
       for (const { identity } of [...this.#calls, ...this.#subscriptions.values()])
         if (identity.order < greeted.order) identity.user ??= isSameUser ? user : ''
@@ -497,7 +497,7 @@ export class SocketClient {
     this.#flush()
   }
 
-  /** Handles the reply to a token check. `named` is the token's user, or undefined if rejected. */
+  /** Handles the reply to a token check. `named` is the token's user, or undefined if the token was rejected. */
   #checked(order: number, named: string | undefined): void {
     let identity: Identity | undefined
     for (identity of this.#checks.keys()) if (identity.order === order) break
@@ -594,8 +594,8 @@ export class SocketClient {
     this.#subscriptions.delete(ref)
     this.#parts.delete(ref)
     subscription.push(ending)
-    // Do not go idle after a `Lost` event: the reader resubscribes immediately, and the reconnect backoff must
-    // continue.
+    // Do not go idle after a `Lost` event. The reader resubscribes immediately, and going idle would reset the
+    // reconnect backoff.
     if (ending instanceof Error) this.#adjust()
   }
 

@@ -49,7 +49,7 @@ export function serviceTransport(
     })
   const socket = create(lifetime)
   const { signal } = lifetime
-  // Derive a signal per extra socket, because Node.js warns beyond ten listeners per signal.
+  // Give each extra socket its own derived signal, because Node.js warns if a signal has more than ten listeners.
   const extra = (): SocketClient =>
     create({
       signal: signal instanceof AbortSignal ? (AbortSignal.any?.([signal]) ?? signal) : signal,

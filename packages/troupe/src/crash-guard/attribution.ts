@@ -8,7 +8,10 @@ export interface Owner {
   /** The node's number in this process. */
   readonly node: number
   readonly label: string
-  /** The monotonic time until which async callbacks are attributed to this execution. 0 except for tracked retries. */
+  /**
+   * The monotonic time until which async callbacks are attributed to this execution. It is 0 unless the execution is a
+   * retry whose callbacks are still tracked.
+   */
   followedUntil: number
 }
 
@@ -147,7 +150,7 @@ export class Attribution {
   }
 }
 
-/** Builds an execution's label, which is stable across attempts and fits the shared memory. */
+/** Builds a label that is stable across attempts and fits the shared memory. */
 export function labelOf({ entity, name, attemptId }: Execution): string {
   const label = `${name}\0${entity}\0${attemptId}`
   if (label.length <= LABEL_LENGTH_MAX) return label

@@ -20,9 +20,10 @@ export type Verdict = 'Slow' | 'Blocked' | 'Stuck'
 /**
  * Creates a detector that decides, from a sample every `intervalMs`, whether one execution blocks the event loop. Pure.
  *
- * Each verdict requires a minimum blocked time, to which a process pause adds at most two intervals. It also requires a
- * minimum of the execution's own time, spent computing or in a blocking call, not waiting for a CPU. This second
- * minimum is low enough to detect an endless loop before the node is evicted, even with an eighth of a CPU.
+ * Each verdict requires two minimum times. The first is how long the event loop has been blocked; a process pause
+ * counts as at most two intervals. The second is the execution's own time: time spent computing or in a blocking call,
+ * but not waiting for a CPU. The second minimum is low enough to detect an endless loop before the node is evicted,
+ * even if the process gets only an eighth of a CPU.
  *
  * The watchdog evaluates this function's source text, so the function must not reference this module.
  */
@@ -49,8 +50,8 @@ export function blockDetector(intervalMs: number): (sample: Sample) => Verdict |
     const elapsedMs = sample.now - before.now
     const stepMs = Math.min(elapsedMs, 2 * intervalMs)
     suspect.blockedMs += stepMs
-    // If the thread's state is unknown, do not count a late sample as the execution's own time, because the process
-    // probably lacked a CPU.
+    // If the thread's state is unknown and the sample is late, the process probably waited for a CPU. Do not count that
+    // time as the execution's own.
     if (thread === undefined) suspect.ownMs += elapsedMs === stepMs ? stepMs : 0
     else if (thread.state === 'Waiting') suspect.ownMs += stepMs
     else suspect.ownMs += Math.min(stepMs, thread.cpuMs - (before.thread ?? thread).cpuMs)

@@ -40,8 +40,8 @@ export function startGuard(
 }
 
 /**
- * Logs one node's blocked-loop and crash incidents, withdraws the incidents that the node survives, and looks up other
- * nodes' incidents.
+ * Logs the incidents in which code blocked or crashed this node, and removes them from the stored list if the node
+ * survives. Also looks up other nodes' incidents.
  */
 class NodeGuard implements CrashGuard, Watched {
   readonly settings: GuardedNode

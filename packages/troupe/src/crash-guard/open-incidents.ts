@@ -4,13 +4,11 @@ export interface Written {
   readonly label: string
   readonly cause: Cause
   readonly at: number
-  /** When the node learned of the write, in monotonic time. */
+  /** The monotonic time when the node learned that the incident's store write had finished. */
   readonly since: number
 }
 
-/**
- * Tracks a node's recorded incidents, and decides when an incident can be withdrawn because the node survived it. Pure.
- */
+/** Tracks a node's recorded incidents, and decides when the node has survived one. Pure. */
 export class OpenIncidents {
   /** The incidents by id. The value is undefined until the store write finishes. */
   readonly #open = new Map<string, Written | undefined>()

@@ -73,7 +73,7 @@ export function watch(
   async function loadRecorder(): Promise<typeof Recorder> {
     if (!base.endsWith('.ts'))
       return (await importModule(new URL('culprit-recorder.js', base).href)) as typeof Recorder
-    // Bundle the TypeScript source here, because a test runner compiles only for its own thread.
+    // Bundle the TypeScript source here, because a test runner does not compile TypeScript for the watchdog thread.
     const { outputFiles } = await (require('esbuild') as typeof Esbuild).build({
       entryPoints: [
         (require('node:url') as typeof Url).fileURLToPath(new URL('culprit-recorder.ts', base)),

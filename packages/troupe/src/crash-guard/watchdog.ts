@@ -18,7 +18,6 @@ export interface Watched {
   /** Reports an incident. Returns whether to record it; a blocked event loop is always recorded. */
   noticed(incident: Incident): boolean
   written(incident: Incident, at: number, failure: string | undefined): void
-  /** Called periodically while the event loop runs. */
   heartbeat(): void
   /** Called on each heartbeat while an open inspector disables block detection, unless `expectDebugger` was called. */
   inspected(): void
