@@ -9,7 +9,10 @@ export interface Settings {
   /** The admin API's bearer token. By default, the cluster generates, stores and logs one. */
   readonly adminToken?: string | undefined
   readonly catalog?: CatalogData | undefined
-  /** Rejects if the heap is known to be too small to import `catalog` while `stored` is loaded. */
+  /**
+   * Rejects if the heap is known to be too small to import `catalog` while the previously stored catalog, `stored`, is
+   * in memory.
+   */
   readonly checkRoom?: (catalog: CatalogData, stored: CatalogData) => Promise<void>
   /** Whether the traffic simulator runs this node. If so, the startup import never skips `catalog` as outdated. */
   readonly isSimulated?: boolean

@@ -28,8 +28,8 @@ export class ServePath {
   readonly #outbid: OutbidCampaigns
   readonly #pacing: Pacing
   /**
-   * Whether each campaign may bid on the current request. The request's number (`#request`) means yes, its negative
-   * means no, and any other value means undecided.
+   * Records, per campaign, whether it may bid on the current request. An element equal to the request's number
+   * (`#request`) means yes, `-#request` means no, and any other value means undecided.
    */
   readonly #gates = new Float64Array(CAMPAIGNS_MAX)
   /** Each candidate's row offset, by its position in `#sampling`. */
@@ -58,7 +58,7 @@ export class ServePath {
     this.#plannedShare = this.#pacing.plannedShare(at.clockMs)
     const known = table.slotsOf(site)
     const ads = slots.map((): ServedAd | undefined => undefined)
-    // Start at a random slot, because the first one filled has the widest choice.
+    // Start at a random slot, because the slot that is filled first can choose from the most campaigns.
     const first = Math.floor(random.next() * slots.length)
     for (let i = 0; i < slots.length; i++) {
       const position = (first + i) % slots.length
@@ -100,8 +100,9 @@ export class ServePath {
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
-        // A failed payment triggers a lease request. To limit these requests, later groups of candidates skip campaigns
-        // without leased money. Skipping starts after the first candidate whose last lease request was not refused.
+        // Candidates are tried in groups, and each failed payment triggers a lease request. To limit these requests,
+        // once a group contains a campaign whose last lease request was not refused, later groups skip campaigns for
+        // which this node has no leased money.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)
@@ -136,7 +137,10 @@ export class ServePath {
     return probability >= 1 || this.#parts.random.next() < probability || this.#note('paced')
   }
 
-  /** Returns the lower of the auctioned bid and the campaign's current bid, since the auction may be outdated. */
+  /**
+   * Returns the lower of the campaign's bid at the last auction and its current bid, because the auction may be
+   * outdated.
+   */
   #bidOf(rows: Float64Array, row: number, campaign: number): number {
     return Math.min(rows[row + Row.cpmMicros] as number, this.#field(campaign, Campaign.cpmMicros))
   }
@@ -233,7 +237,10 @@ export interface ServedAd {
   readonly site: number
   /** The version of the ad's index entry; 0 for a fallback ad from outside the index. */
   readonly version: number
-  /** The node's id plus a 32-bit counter, which wraps. The first ad's id identifies the response in beacon tokens. */
+  /**
+   * The ad's id: the node's id plus a 32-bit counter, which wraps. Beacon tokens identify a response by the id of its
+   * first ad.
+   */
   readonly requestId: string
   readonly clearingCpmMicros: number
   readonly amountMicros: number

@@ -1,6 +1,6 @@
 export interface BudgetState {
   readonly campaignId: string
-  /** A random id, renewed if the stored state is lost. It prefixes lease ids to keep them unique. */
+  /** A random id that prefixes lease ids. A new one is chosen if the stored state is lost, so lease ids stay unique. */
   readonly incarnation: string
   /** The day that the spend covers, in days since 1970. */
   readonly day: number
@@ -49,8 +49,8 @@ export interface LeaseRequest {
   /** The number of serving nodes, including the requester. */
   readonly servingNodes: number
   /**
-   * Requests a reserve lease, which lasts longer to cover store outages. Reserves get at most about half the remaining
-   * budget.
+   * Requests a reserve lease, which lasts longer to cover store outages. All reserves together get at most about half
+   * the remaining budget.
    */
   readonly isReserve?: boolean
 }

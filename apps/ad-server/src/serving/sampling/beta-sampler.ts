@@ -5,8 +5,8 @@ import type { Random } from './random.ts'
  *
  * A Beta sample is X / (X + Y) for two Gamma samples X and Y. Gamma samples come from normal samples by rejection
  * (Marsaglia and Tsang 2000, "A simple method for generating gamma variables"). Normal samples use a ziggurat of 128
- * equal-area layers (Marsaglia and Tsang 2000), which rarely needs to evaluate the density. Layer, sign and position
- * use different bits of one random number.
+ * equal-area layers (Marsaglia and Tsang 2000), which rarely needs to evaluate the density. A normal sample's layer,
+ * sign and position within the layer come from different bits of one random number.
  */
 export class BetaSampler {
   readonly #random: Random

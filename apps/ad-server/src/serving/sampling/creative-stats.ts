@@ -51,7 +51,10 @@ export class CreativeStats {
     return window
   }
 
-  /** Returns this node's five-minute sums that changed since the last call, for replication. */
+  /**
+   * Returns this node's impression and click totals for each creative and five-minute period that changed since the
+   * last call, so that they can be replicated.
+   */
   takeChanges(): OwnMinute[] {
     const changes: OwnMinute[] = []
     for (const window of this.#changed) window.takeChanges(changes)
@@ -59,7 +62,6 @@ export class CreativeStats {
     return changes
   }
 
-  /** Drops creatives without counts in the last hour, and returns their ids. */
   purge(now: number): string[] {
     const dropped: string[] = []
     for (const [creativeId, window] of this.#windows) {
@@ -113,7 +115,10 @@ class Window implements CreativeCounts {
     this.#newest = minute
   }
 
-  /** Moves the window forward to `minute`. A jump beyond the window, in either direction, clears it. */
+  /**
+   * Moves the 60-minute window forward so that it ends at `minute`. If `minute` is more than an hour ahead, or at least
+   * an hour behind, the window is cleared and restarts there.
+   */
   advance(minute: number): void {
     if (minute === this.#newest) return
     if (minute > this.#newest + MINUTES || minute <= this.#newest - MINUTES) {

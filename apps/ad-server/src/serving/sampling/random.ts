@@ -1,6 +1,5 @@
 export interface Random {
   next(): number
-  /** Returns an integer in [0, bound). */
   below(bound: number): number
 }
 

@@ -35,7 +35,6 @@ export interface ClearingInput {
   readonly formula: ScoreFormula
   /** The runner-up's score at its expected click rate; 0 if there is no runner-up. */
   readonly runnerUpMeanScore: number
-  /** The winner's expected click rate. */
   readonly winnerMeanEngagement: number
   readonly floorMicros: number
   /** The winner's bid, which is at least the floor. */

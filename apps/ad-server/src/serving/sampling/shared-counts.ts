@@ -2,8 +2,8 @@ import type { CreativeCounts } from '../../shared/serve-view.ts'
 import type { OwnMinute } from './creative-stats.ts'
 
 /**
- * Sums one creative's counts for `minute` over the maps in `nodes`. `place` is the map key from `placeOf`. Keys are
- * reused hourly, so entries for another minute are skipped.
+ * Sums one creative's counts for the period that starts at `minute`. `nodes` holds one map per node, and `place` is the
+ * map key from `placeOf`. Keys are reused hourly, so entries from another hour are skipped.
  */
 export function sumAt(
   place: string,

@@ -12,7 +12,10 @@ export class StatsReplica {
   readonly #stats: CreativeStats
   readonly #self: string
   readonly #key: Key<LWWMap<string, MinuteCounts>, ReadonlyLWWMap<string, MinuteCounts>>
-  /** The other nodes' maps by key, cached because searching all replicated keys would delay requests. */
+  /**
+   * The other nodes' maps, by their replicated key's name. They are cached because searching all replicated keys would
+   * delay ad requests.
+   */
   readonly #others = new Map<string, ReadonlyLWWMap<string, MinuteCounts>>()
   #purgedAt = -1
 
@@ -24,7 +27,6 @@ export class StatsReplica {
     this.#key = LWWMapKey.create<string, MinuteCounts>(this.#self)
   }
 
-  /** Replicates this node's new counts. Once a minute, also removes unused creatives. */
   share(wallMs: number): void {
     const changes = this.#stats.takeChanges()
     const unshown = minuteOf(wallMs) === this.#purgedAt ? [] : this.#stats.purge(wallMs)

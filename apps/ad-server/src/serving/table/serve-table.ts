@@ -3,7 +3,6 @@ import { admits, type Place, placesOf } from '../../catalog/place.ts'
 
 /** The field offsets within a candidate's row. A slot's rows form one flat array. */
 export const Row = {
-  /** The campaign's index in shared memory. */
   campaign: 0,
   creative: 1,
   /** An index into the slot's `categories`. */

@@ -10,8 +10,8 @@ export interface SharedMemory {
   /** Each campaign's fields, at the offsets in `Campaign`. Both threads write `unpublishedMicros`. */
   readonly campaigns: Float64Array
   /**
-   * By campaign: the highest price that its ordinary leases could not pay since the main thread last reset the value.
-   * Both threads raise it.
+   * For each campaign, the highest impression cost that its ordinary leases could not pay since the main thread last
+   * reset the value. Both threads raise it.
    */
   readonly missedMicros: Int32Array
   /** The money left in each lease cell. A campaign has `CELLS` cells. Both threads subtract. */
@@ -43,8 +43,8 @@ export const Campaign = {
   budgetMicros: 4,
   spentMicros: 5,
   /**
-   * This node's spend since the campaign's last replicated record. Both threads add to it without a lock, because
-   * pacing tolerates a lost update.
+   * What this node has spent since it last received the campaign's replicated record. Both threads add to it without a
+   * lock, because pacing tolerates a lost update.
    */
   unpublishedMicros: 6,
   /** 1 if the campaign has refused the last request for an ordinary lease. */

@@ -4,7 +4,6 @@ import type { ServeView } from '../../shared/serve-view.ts'
 import { type Candidates, type CatalogUpdate, Row, type ServeTable } from './serve-table.ts'
 import { CAMPAIGNS_MAX, CREATIVES_MAX } from './shared-memory.ts'
 
-/** Converts the catalog and the ad index into a `ServeTable`'s numeric ids and candidate rows, on the main thread. */
 export class TableWriter {
   readonly campaigns: Numbers = new Numbers(CAMPAIGNS_MAX)
   readonly creatives: Numbers = new Numbers(CREATIVES_MAX)

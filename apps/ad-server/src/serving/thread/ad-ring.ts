@@ -1,6 +1,5 @@
 import { shared } from '../table/shared-memory.ts'
 
-/** Records one served ad: its lease cell, creative and site numbers, and price. */
 export type Book = (cell: number, creative: number, site: number, micros: number) => void
 
 /**
@@ -77,7 +76,10 @@ export class AdRing {
     else this.#waiting.push({ step, action })
   }
 
-  /** Compares by difference, since the `STEP` counter wraps. */
+  /**
+   * Returns whether the ads of all decisions up to `step` have been drained. It subtracts the steps to compare them,
+   * since the `STEP` counter wraps.
+   */
   #isBooked(step: number): boolean {
     return ((this.#bookedStep - step) | 0) >= 0
   }

@@ -52,7 +52,6 @@ interface ThreadNode extends Pick<AdHost, 'usedBeacons' | 'click'> {
 export class ServingThread {
   readonly counters: ServeCounters = new ServeCounters()
   restarts = 0
-  /** The serving port, which a restarted thread reuses. */
   port: number
   readonly #node: ThreadNode
   readonly #options: ThreadOptions
@@ -78,7 +77,6 @@ export class ServingThread {
   /** Starts the thread, and resolves when it listens. Rejects with PORT_UNUSABLE if the address is unusable. */
   async start(): Promise<void> {
     const shutdown = this.#node.system.coordinatedShutdown
-    // Drain the thread's port during the phase in which the main port drains.
     shutdown.addTask('service-unbind', 'drain the serving thread', () => {
       this.#node.serving.memory.control[Control.isReady] = 0
       this.#tell('Drain')
@@ -105,8 +103,8 @@ export class ServingThread {
   }
 
   /**
-   * Terminates the thread if it hangs. Call this once a second. The method counts calls instead of elapsed time, so a
-   * process pause is not mistaken for a hang.
+   * Terminates the thread if it hangs. Call this once a second. The method counts its own calls instead of measuring
+   * elapsed time, so a pause of the whole process is not mistaken for a hang.
    */
   checkAlive(): void {
     const { step } = this.#node.serving.parts.ring

@@ -34,7 +34,6 @@ export class ThreadFeed {
     if (this.#changed.size > 0 && !isBehind) this.#sendSlots()
   }
 
-  /** Detaches from an exited thread, and records the last ads that it served. */
   end(): void {
     const serving = this.#serving
     serving.onUpdate = serving.parts.index.onChange = undefined

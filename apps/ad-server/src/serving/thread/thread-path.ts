@@ -45,8 +45,8 @@ export class ThreadPath {
   decide(request: AdRequest, at: Moment): Decision {
     const { ring } = this.#parts
     if (this.isStalled(at.monotonicMs) || !ring.hasRoom(request.slots.length)) return STALLED
-    // Begin the decision before reading updates. Then either the decision sees a concurrent update, or the main thread
-    // waits for the decision.
+    // Mark the decision as begun before reading table updates. If the main thread sends an update concurrently, then
+    // either this decision sees the update, or the main thread waits for the decision to end.
     ring.beginDecision()
     try {
       this.currentTable()

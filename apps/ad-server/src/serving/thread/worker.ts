@@ -21,8 +21,8 @@ const main = parentPort as MessagePort
 const send = (message: FromThread): void => main.postMessage(message)
 const ring = new AdRing(data.ring)
 const clock = new ScenarioClock(data.origin)
-// Convert to the main thread's monotonic clock, which leases use. `hrtime` is the reference, since its origin is the
-// same on all threads.
+// This offset converts `performance.now()` to the main thread's monotonic clock, which leases use. It is computed
+// through `hrtime`, whose origin is the same on all threads.
 const offsetMs = data.clockOffsetMs + Number(process.hrtime.bigint()) / 1e6 - performance.now()
 const path = new ThreadPath({
   ...data.settings,
@@ -85,7 +85,8 @@ main.on('message', (message: ToThread) => {
   isDraining = true
   if (message === 'Stop') server.close(() => process.exit())
 })
-// Send a heartbeat: an empty decision shows the main thread that the serving thread is alive.
+// Send a heartbeat: beginning and ending a decision advances the ring's step counter, which shows the main thread that
+// this thread is alive.
 setInterval(() => {
   ring.beginDecision()
   ring.endDecision()
