@@ -14,7 +14,9 @@ interface Arrow {
   readonly isReply?: boolean
 }
 
-/** Draws a flow (an entry's causes and effects) as a sequence diagram, with a column per actor, grouped by node. */
+/**
+ * Draws a flow (a timeline entry's causes and effects) as a sequence diagram, with a column per actor, grouped by node.
+ */
 export function FlowDiagram({
   entries,
   chosen,
@@ -82,7 +84,7 @@ export function FlowDiagram({
 
 function arrowsOf(entries: readonly ShownEntry[]): Arrow[] {
   const bySeq = new Map(entries.map((entry) => [entry.seq, entry]))
-  // Each actor's node, for entries that lack the sender's node.
+  // Maps each actor to its node, for timeline entries that name a sender but not its node.
   const homes = new Map(entries.map(columnOf).map(({ name, node }) => [name, node]))
   return entries.flatMap((entry): Arrow[] => {
     const { kind, name, id, errorText, acknowledgements = [] } = entry

@@ -15,7 +15,10 @@ export interface CampaignRecord {
   readonly siteAllowlist: readonly string[]
   readonly budgetMicros: number
   readonly spentMicros: number
-  /** Today's spend under the campaign's former advertisers. It is excluded from `budgetMicros` and `spentMicros`. */
+  /**
+   * What the campaign spent today while it belonged to other advertisers. It is excluded from `budgetMicros` and
+   * `spentMicros`.
+   */
   readonly formerMicros?: number
   /** Money leased to nodes and not yet reported as spent. */
   readonly outstandingMicros: number

@@ -10,7 +10,7 @@ export interface ReportLine {
   readonly spentMicros: number
 }
 
-/** A batch of report lines, numbered so that the report entity can ignore duplicates. */
+/** Batches are numbered so that the report entity can ignore duplicates. */
 export interface Batch {
   readonly number: number
   /** Total spend per day. If the report entity has recorded less for a day, it adds the difference. */
@@ -79,7 +79,7 @@ export function ledgerOf(days: readonly DaySpend[], number: number): Ledger {
 
 type Addend = Charge & { readonly clicks?: number }
 
-/** Avoids slow object spreads, because this is a hot path. */
+/** Adds two report lines. It lists each field because object spreads are slow, and this is a hot path. */
 export function sumOf(line: Addend, other: ReportLine | undefined): ReportLine {
   return {
     day: line.day,

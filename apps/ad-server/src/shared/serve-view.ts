@@ -19,7 +19,6 @@ export interface Candidate {
   readonly height: number
   readonly category: string
   readonly cpmMicros: number
-  /** The lowest CPM for which this slot sells. */
   readonly floorMicros: number
   /** How well the page fits the category, 0 to 1. Used as the click rate of a creative without impressions. */
   readonly categoryScore: number
@@ -28,13 +27,15 @@ export interface Candidate {
   readonly ctrStats: CreativeCounts
 }
 
-/** A candidate ad as stored in the replicated serving index. */
 export interface ServeView extends Candidate {
   /**
    * When the ad stops being served, even if it is still in the index. Uses the ad server's clock, which demos speed up.
    */
   readonly expiresAtMs: number
-  /** Rises when an auction rewrites this index entry, so that a retried removal can skip newer entries. */
+  /**
+   * Rises when an auction rewrites this index entry, so that a retried removal does not delete an entry that was
+   * rewritten meanwhile.
+   */
   readonly version: number
 }
 

@@ -24,8 +24,8 @@ export class SpendJournal {
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
   /**
-   * Counts durable `write` calls (one per second) while an update is unconfirmed. Success resets it to undefined;
-   * failure sets it to Infinity.
+   * The number of durable `write` calls (one per second) since the replicator was given an update that it has not
+   * confirmed. A successful update resets it to undefined, and a failed one sets it to Infinity.
    */
   #unconfirmedCalls: number | undefined
   #forgotAt = 0
@@ -108,8 +108,8 @@ export class SpendJournal {
   }
 
   /**
-   * Forgets the tombstones of settled leases after two to three minutes. A resurrected entry is harmless, because a
-   * closed lease stays closed. Call it every second on every node.
+   * Forgets the tombstones of settled leases after two to three minutes. If a removed entry then reappears, it is
+   * harmless, because a closed lease stays closed. Call it every second on every node.
    */
   forgetSettled(wallMs: number): void {
     const mark = markOf(this.#members.self)
@@ -133,8 +133,8 @@ export class SpendJournal {
   }
 
   /**
-   * Removes entries that already existed at the previous sweep, except current members' markers. Such old entries
-   * presumably belong to crashed nodes. Call it hourly.
+   * Removes entries that already existed at the previous sweep, except the `node|UID` entries of current members. Such
+   * old entries presumably belong to crashed nodes. Call it hourly.
    */
   sweep(): void {
     const old = this.#seenAtLastSweep
@@ -156,8 +156,8 @@ export class SpendJournal {
     // Release 0.3.0 ignores an in-memory total that lacks spend lines, so omit the lines only once all nodes run 0.4 or
     // later.
     if (to === 'memory') return members.allReadClientSessions
-    // Include spend lines after a write fails or stays unconfirmed for several seconds. The lines add load, so brief
-    // delays do not count.
+    // Include spend lines after a write fails or stays unconfirmed for several seconds. The lines add load, so they are
+    // not included after a brief delay.
     if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
     // Omit spend lines only if all nodes are reachable and run release 0.7 or later. Older releases charge a total at
     // once, without its breakdown by creative and site.

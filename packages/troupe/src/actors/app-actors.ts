@@ -18,9 +18,9 @@ import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
 /**
- * The supervision strategy of app actors. `isDefault` makes tests report each failure. It also affects the backoff.
- * From `defaults: '0.10'` on, `RestartPace` decides whether to back off. With older defaults, the backoff resets once
- * the actor handles a message.
+ * The supervision strategy of app actors. `isDefault` marks it as not chosen by the user, so tests report each failure.
+ * The flag also changes the backoff. With `defaults: '0.10'` or later, `RestartPace` decides whether to delay a
+ * restart. With older defaults, the backoff resets once the actor handles a message.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
@@ -37,7 +37,6 @@ const MAILBOX_MS = 1_000
 const CHILDREN_MS = 900
 const POLL_MS = 5
 
-/** Starts an app's `actors` on one node and returns their refs by name. A singleton's ref is its proxy. */
 export function startActors(
   node: NodeContext,
   definitions: readonly ActorDefinition<never>[],
@@ -97,8 +96,8 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
-    // Only descendants are busy. Extend the top-level actors' deadline, so that time spent waiting for a polling child
-    // does not count against it.
+    // Only descendants are busy. Extend the top-level actors' deadline, so that waiting for a child that keeps polling
+    // does not use up their time to finish their own work.
     drainedAt += POLL_MS
     return false
   }
@@ -116,7 +115,7 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
         'actor did not finish its mailbox in time and is stopped by force; its queued messages become dead letters. Keep its backlog short, or store work that must not be lost',
       )
     actor.tellSystem(new SystemMessage('Stop'))
-    // No timeout is needed, because closing the actor's resources has its own timeout.
+    // This wait needs no timeout, because the actor's closing of its resources already has one.
     await until(() => actor.isTerminated, Infinity)
   }
 }

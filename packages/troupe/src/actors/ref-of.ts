@@ -89,8 +89,8 @@ export function refOf(
       'INVALID_SETTING',
       "the first argument of refOf must be an actor's context, an entity's self or task, or a node of a running app, such as t.nodes[0] in a test. Dependencies are created before the actors: call refOf when a dependency is used, not in its factory",
     )
-  // Entities must not call each other through `refOf`. When the calling method is retried, a `refOf` call would be
-  // applied again, whereas a `self.call` would not.
+  // Entities must not call each other through `refOf`. When the calling method is retried, a call made through `refOf`
+  // would take effect twice, whereas one made with `self.call` would not.
   if (where.system === undefined && definition instanceof Definition)
     throw new TroupeError(
       'INVALID_SETTING',
