@@ -21,8 +21,8 @@ export interface ActorOptions {
    */
   readonly stopTimeoutMs?: number | undefined
   /**
-   * The most messages that each node buffers for a singleton while no instance runs. Default 50,000. The default drops
-   * to 1,000 after 30 s without an instance, unless a node is leaving.
+   * The most messages that each node buffers for a singleton while no instance runs. Default 50,000. The default limit
+   * drops to 1,000 once no instance has run for 30 s, unless a node is leaving the cluster.
    */
   readonly bufferSize?: number | undefined
 }

@@ -121,8 +121,8 @@ export interface App<E = Entities, Deps = unknown> {
   /** Types from `entity`, and behavior-based `EntityType`s. One type may be listed under several keys. */
   readonly entities: E
   /**
-   * The app's `actor()` definitions. A stopping node hands over its shards, then stops its per-node actors in reverse
-   * order.
+   * The app's `actor()` definitions. A stopping node hands over its shards, then stops its per-node actors in the
+   * reverse order of this list.
    */
   readonly actors?: readonly ActorDefinition<never>[]
   /** A factory for each dependency, called once per node. Disposable dependencies are disposed when the node stops. */
@@ -292,7 +292,6 @@ export function definitionsOf(app: App): ReadonlyMap<string, Definition> {
   )
 }
 
-/** Maps each role that the app requires to the entity types and actors needing it. */
 export function rolesOf(app: App): ReadonlyMap<string, readonly string[]> {
   const needs = new Map<string, readonly string[]>()
   const add = (role: string | undefined, name: string): unknown =>
@@ -305,8 +304,8 @@ export function rolesOf(app: App): ReadonlyMap<string, readonly string[]> {
 }
 
 /**
- * Returns a node's roles in tests and `troupe dev`. Combines `own`, from the node's settings, with the `given`
- * argument. If neither is set, returns all the app's roles, so that the app runs without role configuration.
+ * Returns a node's roles in tests and `troupe dev`: `own`, from the node's settings, plus the `given` roles. If neither
+ * is set, returns all roles that the app requires, so that the app runs without role configuration.
  */
 export function localRoles(
   app: App,

@@ -70,7 +70,10 @@ export interface Self<
   cancelReminder(name: Reminder, options?: Pick<ReminderOptions, 'key'>): void
   /** Calls another entity. That call is its own transaction: a later throw here does not undo it. */
   call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods>
-  /** Queues a call in this entity's outbox. After the commit, the call is applied once, in order per target. */
+  /**
+   * Queues a call in this entity's outbox. After the commit, the call is applied once. Calls to the same entity are
+   * applied in the order sent.
+   */
   send<Methods>(type: Entity<Methods>, id: string): Sender<Methods>
   /** Returns one of the entity's `collections`. */
   collection<Name extends keyof P['collections'] & string>(
@@ -163,7 +166,7 @@ export interface TaskOptions {
 export interface CallOptions<Caller = User> {
   /** Calls as this user, so the access rules apply. */
   readonly as?: Caller | undefined
-  /** Deduplicates calls: repeats with the same key change an entity's state at most once in 24 hours. */
+  /** Deduplicates calls: within 24 hours, calls with the same key change an entity's state at most once. */
   readonly idempotencyKey?: string | undefined
   /** How long the call is retried. Default 60 s. */
   readonly timeout?: Duration | undefined
@@ -244,7 +247,10 @@ export interface EntityOptions<
       readonly [K in keyof Streams]?: Partial<Streams[K]>
     }
   >
-  /** Index functions, which map the state to the tuple that `find` searches. Rename a function when you change it. */
+  /**
+   * Index functions, which map the state to the tuple that `find` searches. When you change a function, rename it so
+   * that its index is rebuilt.
+   */
   readonly indexes?: Indexes & IndexTable<NoInfer<State>>
   /** Background tasks for `self.start`. They run concurrently with calls. */
   readonly tasks?: {
@@ -303,10 +309,10 @@ export interface EntityOptions<
    */
   readonly keepsFailures?: boolean
   /**
-   * Whether an overloaded entity rejects an incoming `self.call` whose reply would arrive after the outer call's
-   * timeout. The calling method then ends without a commit, and the outer call is retried or fails with `OVERLOADED`. A
-   * call is not rejected if the calling method has changed another entity or read `self.callId`. Default: `false`, with
-   * a warning when nested calls pile up.
+   * Whether an overloaded entity of this type rejects a `self.call` from another entity's method, if the reply would
+   * arrive after the call to that method has timed out. The calling method then ends without a commit, and the call to
+   * it is retried or fails with `OVERLOADED`. A `self.call` is not rejected if the calling method has changed another
+   * entity or read `self.callId`. Default: `false`, with a warning when nested calls pile up.
    */
   readonly shedsNestedCalls?: boolean
 }

@@ -13,9 +13,9 @@ export interface View<State, Caller = User> {
   readonly state: State
   /** The id of this entity. */
   readonly id: string
-  /** The calling user. Throws NO_CALLER in a service call without `as`. */
+  /** The calling user. Throws NO_CALLER unless the call came from a user's client or passed `as`. */
   readonly caller: Caller
-  /** Whether a user is calling. False for service calls without `as`. */
+  /** Whether a user is calling, so that `caller` can be read. */
   readonly hasCaller: boolean
   /** The distinct users watching this entity or following its streams, sorted by id. */
   readonly watchers: readonly Caller[]
@@ -32,8 +32,8 @@ export interface QueryTable<State, Caller> {
 /** Options of `watch`. */
 export interface WatchOptions<Caller = User> {
   /**
-   * Aborting ends the iteration without an error. As an exception, `stream` without `follow` throws if the signal times
-   * out during an outage.
+   * Aborting ends the iteration without an error. As an exception, if an `AbortSignal.timeout` fires while `stream`
+   * without `follow` is retrying a failed read, `stream` throws that read's error.
    */
   readonly signal?: AbortSignal | undefined
   /** Reads as this user, so the access rules apply. */

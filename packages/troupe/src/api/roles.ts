@@ -16,7 +16,6 @@ export function checkRole(
 /** Maps each role to its nodes. */
 export type RoleHolders<Node = string> = Readonly<Record<string, readonly Node[]>>
 
-/** Throws INVALID_SETTING unless `holders` has only valid role names and lists only members of `nodes`. */
 export function checkHolders(holders: RoleHolders<unknown>, nodes: readonly unknown[]): void {
   const invalid = (message: string): TroupeError => new TroupeError('INVALID_SETTING', message)
   const example = `{ worker: ${JSON.stringify(nodes.slice(-2))} }`

@@ -30,8 +30,8 @@ export type SchemaArguments<Schemas, Name> = Name extends keyof Schemas
   : any[]
 
 /**
- * Infers unannotated parameter types from schemas. Accepts any function, since a schema's type may be wider than the
- * annotated parameter type.
+ * Infers the types of unannotated method parameters from their schemas. It also accepts any other function, since a
+ * schema's type may be wider than an annotated parameter's type.
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam First - The type of `self`.
@@ -200,9 +200,9 @@ type Extra<Entry, Index> = Index extends unknown
 type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceType(): unknown }
 
 /**
- * The input type of a schema that converts its value, else `never`. Every `ZodType<T>` has `unknown` input, even
- * without converting. So `unknown` input implies a conversion only for primitive or `Date` outputs and for
- * `z.preprocess`.
+ * The input type of a schema that converts its value, else `never`. Every `ZodType<T>` has the input type `unknown`,
+ * even if it converts nothing. So a schema with that input type counts as converting only if it outputs a primitive or
+ * a `Date`, or comes from `z.preprocess`.
  */
 type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never
@@ -249,7 +249,7 @@ type Problem<Name extends string, List, Args> = [List] extends [readonly unknown
 
 type Primitive = string | number | bigint | boolean | symbol | null | undefined
 
-/** Includes `true` if a value could have both types, or if that is undecidable. */
+/** A union that includes `true` if one value could be both an `A` and a `B`, or if that cannot be decided. */
 type Overlaps<A, B, Depth extends unknown[] = []> = unknown extends A | B
   ? true
   : [A] extends [never]

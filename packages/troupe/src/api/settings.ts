@@ -58,7 +58,7 @@ export function checkSettings(settings: AppSettings): void {
   checkReplicator(settings.replicator ?? {})
 }
 
-/** Builds the settings for `DistributedData.start`. `durable` is undefined without durable keys. */
+/** `durable` is undefined if the app has no durable keys. */
 export function replicatorSettingsOf(
   settings: AppSettings | undefined,
   durable: DurableSettings | undefined,

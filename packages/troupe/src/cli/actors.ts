@@ -42,7 +42,6 @@ export async function send(target: string, json: string, options: Options): Prom
   if (timeout) printJson(reply)
 }
 
-/** Runs `troupe inspect`: looks `name` up as an `entity()` type first, then as an actor. */
 export async function inspectAny(
   name: string,
   id: string | undefined,
@@ -59,8 +58,8 @@ export async function inspectAny(
     report = await clientOf(options)
       .request<ActorsReport>(withQuery('actors', { name, id }))
       .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
-    // During a deploy, an entity() type may be known only to other nodes. Rethrow in that case, because `report` omits
-    // entities that are not running.
+    // During a deploy, an entity() type may be known only to other nodes. Rethrow in that case, because `report` lists
+    // only running entities and would be incomplete.
     if (report.groups.some(({ kind }) => kind === 'entity')) throw error
   }
   const result = inspected(report, name, id)
