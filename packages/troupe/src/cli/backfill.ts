@@ -47,7 +47,7 @@ export async function backfill(
         `That may call ${method} a second time on up to ${counted(run.repeats, 'entity', 'entities')}.`,
       )
   }
-  // Assume failure, in case the process exits early because its output pipe has closed.
+  // Start with a failure exit code, in case the process exits early because its output pipe has closed.
   process.exitCode = 1
   let interruptedAt: number | undefined
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
@@ -57,7 +57,7 @@ export async function backfill(
       if (interruptedAt === undefined)
         say('Waiting for the open calls; Ctrl-C again stops at once.')
       interruptedAt ??= performance.now()
-      // npm forwards its own copy of the signal, so ignore a second signal within 500 ms.
+      // Under npm, one Ctrl-C arrives twice, because npm forwards it too. So ignore a second signal within 500 ms.
       if (performance.now() - interruptedAt < 500) return
       reportStop()
       process.exit()

@@ -19,7 +19,7 @@ interface CheckFlags {
 export async function check(file: string, flags: CheckFlags): Promise<void> {
   const { stdout, stderr } = process
   let exitCode = 2
-  // Protect the exit code and output from app code that exits, throws in a timer or prints.
+  // The app's code might exit, throw in a timer or print. Keep it from changing this command's exit code or output.
   process.prependListener('exit', () => void (process.exitCode = exitCode))
   const print = stdout.write.bind(stdout)
   stdout.write = stderr.write.bind(stderr)

@@ -94,13 +94,13 @@ function stopSignal(): AbortSignal {
   const controller = new AbortController()
   const stop = (): void => {
     controller.abort()
-    // npm forwards its own copy of the signal, so only a later Ctrl-C forces the exit.
+    // Under npm, one Ctrl-C arrives twice, because npm forwards it too. So only a Ctrl-C after 500 ms forces the exit.
     setTimeout(() => process.on('SIGINT', () => process.exit(130)), 500).unref()
   }
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, stop)
   for (const output of [process.stdout, process.stderr])
     output.on('error', () => controller.abort())
-  // npm's shell does not forward signals, so stop when the parent exits.
+  // The shell in which npm runs scripts does not forward signals, so stop when the parent process exits.
   const parent = process.ppid
   if (process.env['npm_command'])
     setInterval(() => hasParent(parent) || controller.abort(), 500).unref()

@@ -135,7 +135,7 @@ function configure(
   const isRoot = root === resolve(folder)
   if (settings !== undefined) {
     const path = join(root, settings.file)
-    // Do not create a file that would override pnpm settings in package.json.
+    // If package.json has pnpm settings, do not create a settings file, which would override them.
     const hasOwn = /"pnpm"\s*:\s*\{/.test(textOf(join(root, 'package.json')))
     if (isRoot && !hasOwn) create(settings.file, () => settings.head + settings.text)
     if (!settings.pattern.test(textOf(path)))

@@ -4,7 +4,7 @@ import type { Send } from '../client/http-client.ts'
 
 /**
  * Sends a request to this machine with `node:http`, because loading `fetch` takes longer than the rest of a command.
- * Other hosts, proxies and redirects are left to `fetch`.
+ * Falls back to `fetch` for other hosts, proxies and redirects.
  */
 export const loopbackRequest: Send = async (url, init) => {
   const isLoopback = /^http:\/\/(127\.0\.0\.1|localhost)(:\d+)?$/.test(url.origin)

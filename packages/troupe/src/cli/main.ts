@@ -121,7 +121,7 @@ program
   .addOption(fromEnv('--tls-ca <file>', 'the authority that signs the certificates of all nodes'))
   .addOption(
     // After a crash, startup waits 1.1 times this value for old node leases to expire. Startup times out after 120 s,
-    // so the maximum is 90 s.
+    // so this option is limited to 90 s.
     fromEnv(
       '--acceptable-pause-ms <ms>',
       'how long a node may pause before it is evicted; failover grows with it',

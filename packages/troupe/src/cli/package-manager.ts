@@ -27,7 +27,8 @@ export function packageManagerOf(folder: string): PackageManager {
   while (namedIn(root) === undefined && root !== dirname(root)) root = dirname(root)
   const named = namedIn(root)
   if (named === undefined) root = resolve(folder)
-  // A lock file may not reveal the version, so prefer the user agent if it names the same manager.
+  // A lock file may not reveal the package manager's version, so prefer `npm_config_user_agent` if it names the same
+  // manager.
   const [name, major] = (
     named === undefined || agent.startsWith(`${named}/`) ? agent : named
   ).split(/[@/.]/)

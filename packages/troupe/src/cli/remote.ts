@@ -117,8 +117,8 @@ export async function status(options: Options): Promise<void> {
       entities: answer?.types.reduce((sum, type) => sum + type.entities, 0) ?? 0,
     }),
   )
-  // Merge all nodes' index reports, which differ during a deploy. The leader's report wins, because the leader builds
-  // the indexes.
+  // Merge all nodes' index reports, which can differ during a deploy. If they conflict, use the leader's, because the
+  // leader builds the indexes.
   const reports = nodes
     .toSorted((a, b) => Number(a.answer?.isLeader === true) - Number(b.answer?.isLeader === true))
     .flatMap(({ answer }) => answer?.indexes ?? [])

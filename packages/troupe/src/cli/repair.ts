@@ -56,7 +56,6 @@ export async function purge(type: string, id: string, options: Connection): Prom
   console.log(isApplied ? `purged ${label}` : `${label} has been erased already`)
 }
 
-/** Prints an entity's stored data as one JSON object, with one line per row or event. */
 export async function inspectRaw(type: string, id: string, options: Connection): Promise<void> {
   const repair = repairOf(options)
   const { type: name, record, ...head } = await repair.record({ type, id })

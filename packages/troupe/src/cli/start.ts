@@ -164,5 +164,8 @@ async function flushAndExit(runsListeners: boolean): Promise<void> {
   process.exit()
 }
 
-/** The exit deadline. It must come before `terminateOnSignals` reports open handles at 5 s. */
+/**
+ * How long until the process exits regardless. It must be below the 5 s after which `terminateOnSignals` reports open
+ * handles.
+ */
 const EXIT_WAIT_MS = 4_500
