@@ -42,7 +42,7 @@ export interface InspectedChild extends Pick<
 
 /** A timer of an actor. */
 export interface InspectedTimer {
-  /** The key under which it was started. */
+  /** The timer's key. */
   readonly key: string
   /** The type of its message. */
   readonly message: string

@@ -38,5 +38,5 @@ export function nextGrant(last: Grant, hostMs: number, nodes: readonly Heartbeat
   return { stoppedMs, untilMs, caughtUpMs: mayJump ? stoppedMs : last.caughtUpMs }
 }
 
-/** A grant's length: how far the clock can advance after a breakpoint is hit. */
+/** How far each `Grant` lets the shared clock run. The clock stops within this time after a breakpoint is hit. */
 export const SLICE_MS = 100

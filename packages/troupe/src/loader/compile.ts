@@ -245,7 +245,7 @@ function finish(
 
 /**
  * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, returns false if the
- * importing file is `.mjs`, `.mts` or in a `"type": "module"` package, or if `specifier` names a package.
+ * importing file is `.mjs`, `.mts` or in a `"type": "module"` package. Also returns false for an installed package.
  */
 function unwrapsDefault(path: string, specifier: string): boolean {
   if (/\.m[jt]s$/.test(path)) return false

@@ -2,7 +2,7 @@ import { timingSafeEqual } from 'node:crypto'
 
 /**
  * The access policy. `'local'` needs no token, requires a loopback Host header, and returns full errors. An undefined
- * `token` disables entity calls and the dashboard.
+ * `token` disables the gateway and the dashboard. Users that `authenticate` admits can still call entities.
  */
 export type Access = 'local' | { readonly token: string | undefined }
 

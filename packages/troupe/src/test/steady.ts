@@ -225,8 +225,8 @@ const DAY_MS = 86_400_000
  */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
 /**
- * Once deploys stop, at most this many days plus `warmUpDays` are compared, so that data kept for a month can level
- * off.
+ * The most daily measurements after deploys stop, not counting `warmUpDays`. It exceeds a month, so that data kept for
+ * a month can level off.
  */
 const UNDEPLOYED_DAYS_MAX = 33
 /**

@@ -40,7 +40,7 @@ export interface PutOptions {
   readonly version: number
   /** Restricts the plan to this bucket, which `current` must hold. Default: all. */
   readonly bucket?: number | undefined
-  /** Each candidate's bucket number, precomputed because the plan runs once per bucket. */
+  /** Each candidate's bucket number, precomputed so that candidates are not hashed again for each bucket. */
   readonly buckets?: readonly number[] | undefined
   /** Creatives to keep even if they are not among the candidates. */
   readonly keepCreativeIds?: ReadonlySet<string> | undefined

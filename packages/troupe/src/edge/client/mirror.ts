@@ -106,8 +106,8 @@ export class Mirror {
   }
 
   /**
-   * Starts a subscription, and remembers which of this client's slots the cluster has confirmed. The node then reads
-   * the key from a majority. If the result lacks one of these slots, the cluster has dropped that slot.
+   * Prepares a subscription by recording this client's replica ids that have confirmed counts. If the node's majority
+   * read lacks one of these ids, the cluster has dropped its counts.
    */
   open(): void {
     this.#snapshot = undefined
