@@ -1,6 +1,6 @@
 /**
- * Encodes arguments, results and state for the cluster, the store and HTTP. Values that JSON lacks are tagged, as in `{
- * "$type": "Date", "value": … }`. Runs in browsers too.
+ * Encodes arguments, results and state for the cluster, the store and HTTP. Runs in browsers too. Values that JSON
+ * lacks are tagged, as in `{ "$type": "Date", "value": … }`.
  */
 import { TroupeError } from './errors.ts'
 
@@ -9,8 +9,8 @@ export const VALUE_BYTES_MAX: number = 1024 * 1024
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
 /**
- * A property that marks an otherwise empty object as not encodable. Its value explains what to send instead. The
- * message and CRDT encoders check it too.
+ * A property that marks an otherwise empty object as not encodable, also for the message and CRDT encoders. Its value
+ * explains what to send instead.
  */
 export const NOT_DATA: unique symbol = Symbol.for('troupe.notData')
 
@@ -40,8 +40,8 @@ export function checkEncodable(value: unknown, name: string): void {
 }
 
 /**
- * Decodes the output of `encode`. Throws SyntaxError for bad JSON, and INVALID_VALUE for an invalid tagged value or
- * excessive nesting.
+ * Decodes the output of `encode`. Throws SyntaxError for bad JSON. If the text contains `$type`, throws INVALID_VALUE
+ * for an invalid tagged value or excessive nesting.
  */
 export function decode(text: string): unknown {
   return text === '[]' ? [] : revived(JSON.parse(text), text)
@@ -90,7 +90,7 @@ function toJson(value: unknown, walk: Walk): unknown {
   if (symbols.length > 0) checkSymbols(value, symbols, walk)
   const prototype = Object.getPrototypeOf(value) as object | null
   if (prototype === Object.prototype) return objectToJson(value as Record<string, unknown>, walk)
-  // Compares by shape and name, because `instanceof` fails for values of another realm (Jest).
+  // Use the constructor's name, because `instanceof` fails for values of another realm (Jest).
   const kind = prototype === null ? 'Object' : prototype.constructor?.name
   if (kind === 'Object' && (prototype === null || Object.getPrototypeOf(prototype) === null)) {
     return objectToJson(value as Record<string, unknown>, walk)
@@ -196,8 +196,8 @@ function fromJson(json: unknown, depth: number): unknown {
     for (const key of Object.keys(object)) object[key] = fromJson(object[key], depth + 1)
     return object
   }
-  // Decode nested tags only in collections. Otherwise hundreds of tags around one large bigint would each convert it
-  // again, blocking the process for minutes.
+  // Only collections may contain tagged values. Otherwise a client could wrap a large bigint in hundreds of tags, and
+  // converting it for each tag would block the process for minutes.
   if (COLLECTIONS.has($type) && Array.isArray(value)) fromJson(value, depth + 1)
   try {
     return revive(value as never)

@@ -23,7 +23,6 @@ export interface Backend {
   /** Under `exploreApp`, the actor system for the test's probes and asks. It survives node crashes. */
   readonly outside?: ActorSystem
   now(): number
-  /** Randomness for `openEdge` devices. */
   readonly deviceRandom: Random
   /** Starts a timer outside any node, without advancing time. */
   after(ms: number, happen: () => void): void
@@ -50,8 +49,8 @@ export interface Backend {
 export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
   readonly app: App
   /**
-   * Whether this or an earlier release sets `cluster.roles`. If so, a node that is not listed in the test's `roles`
-   * option has only the roles in `cluster.roles`. It never defaults to all the app's roles.
+   * Whether this or an earlier release sets `cluster.roles`. If so, a node without configured roles gets none, instead
+   * of all the app's roles.
    */
   readonly followsRoles?: boolean
 }

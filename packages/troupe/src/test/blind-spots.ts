@@ -11,8 +11,8 @@ export class BlindSpots {
   /** The methods whose delay stalled a database, and which are therefore not delayed again. */
   readonly blocking: Set<string> = new Set()
   /**
-   * Whether the `delaySockets` option has intercepted a non-HTTP request. If so, `warn` does nothing, because it
-   * assumes that `delaySockets` delays the database calls.
+   * Whether the `delaySockets` option has intercepted a non-HTTP request. Database calls are then assumed to be delayed
+   * at the socket, so no warning is needed.
    */
   hasDriverSockets = false
 

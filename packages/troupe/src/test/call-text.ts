@@ -7,7 +7,7 @@ export function callText(path: string, args: readonly unknown[]): string {
   return `${path}(${(last < 0 ? texts : texts.slice(0, last + 1)).join(', ')})`
 }
 
-/** Formats an argument or result of `call`. Hides it if `call` matches `SECRET` or has a hidden argument. */
+/** Formats an argument or result of `call`. Returns `HIDDEN` if `call` matches `SECRET` or has a hidden argument. */
 export function valueText(value: unknown, call: string): string {
   if (SECRET.test(call) || call.endsWith(`${HIDDEN})`)) return HIDDEN
   const text = messageText([value], 10 * TEXT_MAX)

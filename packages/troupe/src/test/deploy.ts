@@ -72,8 +72,8 @@ export class Deploys {
   }
 
   /**
-   * Returns whether some release's initial state lacks `field`. Only then is stored data without the field an error.
-   * Otherwise the omission may be intentional, as with a union type.
+   * Returns whether some release's initial state lacks `field`. If so, stored data without the field is an error.
+   * Otherwise the app may have omitted the field intentionally, as with a union type.
    */
   #isNewField({
     entity = '',

@@ -31,11 +31,11 @@ type Run = readonly PlannedFault[]
 
 interface Outcome {
   readonly error: Error | undefined
-  /** Whether the last fault was an `overtake` that timed out before enough messages overtook the held message. */
+  /** The result of `wasLate` for the run's last fault. */
   readonly isLate: boolean
   /**
-   * The faults that this run could have injected, up to and including the last fault that it did inject. `later` lists
-   * those possible afterwards. Both are empty unless `#run` was called with `findsFaults`.
+   * The faults possible up to and including the run's last injected fault. `later` lists those possible afterwards.
+   * Both are empty unless `findsFaults` was set.
    */
   readonly earlier: readonly PlannedFault[]
   readonly later: readonly PlannedFault[]
@@ -170,8 +170,9 @@ class Search {
   }
 
   /**
-   * After an `overtake` run, also tries it with one more overtaking message, until the overtake times out or
-   * `PASSES_MAX` messages overtake. Returns how many runs were left out because of `runsMax`.
+   * Tries `runs`, and returns how many were left out because of `runsMax`. An `overtake` fault holds a message until
+   * others pass it. Such a run is repeated with one more passing message each time, up to `PASSES_MAX` or until the
+   * wait times out.
    */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()

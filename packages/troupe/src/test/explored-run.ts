@@ -36,15 +36,13 @@ export interface RunPlan {
   readonly limitMs: number
   readonly isSpread: boolean
   choose(point: FaultPoint): Injection | undefined
-  /** Intercepts each promise that a dependency returns to a node, and returns its replacement. */
+  /** Intercepts a native promise that a dependency returns to the app, and returns its replacement. */
   readonly onCall?: ((call: DepCall) => Promise<unknown>) | undefined
   readonly onMissed?: OnMissed
   /** Returns how many milliseconds to delay a request on a client socket. */
   readonly onRequest?: ((request: SocketRequest) => number) | undefined
   readonly deepDeps?: boolean
-  /**
-   * If true, `clock.advance` skips idle time when advancing by a second or more. Otherwise the threshold is one minute.
-   */
+  /** Whether `clock.advance` skips idle time for durations from one second, instead of only above one minute. */
   readonly skipsIdleTime?: boolean
 }
 
@@ -207,8 +205,8 @@ function spreadTypes(): AllocationStrategy {
 }
 
 /**
- * Crashes and restarts a node, letting its in-flight messages arrive. `hasReplied` means that the crash follows an
- * actor's reply. Then only messages to actor refs arrive; the node's replicated writes and entity calls are lost.
+ * Crashes and restarts a node, letting its in-flight messages arrive. If the crash follows an actor's reply
+ * (`hasReplied`), the node's in-flight replicated writes and entity calls are lost instead.
  */
 async function crashAndRestart(
   backend: Backend,

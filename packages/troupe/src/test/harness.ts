@@ -243,8 +243,8 @@ class Router implements Transport {
   readonly #preferred: (() => App) | undefined
 
   /**
-   * `preferred` returns the release whose nodes the router prefers. Passing it also makes calls fail over when a node
-   * stops.
+   * The router prefers nodes that run the release `preferred()`. If `preferred` is given, calls also fail over when a
+   * node stops.
    */
   constructor(
     backend: Backend,
@@ -264,8 +264,8 @@ class Router implements Transport {
     const { store, hasArbiter } = this.#backend
     const reach = ({ name, node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
-      // An evicted node still sees all members, so do not rank it by member count. Fenced nodes rank below healthy
-      // ones, and nodes cut off from the store lower still.
+      // A node that is cut off from the store or fenced may have been evicted, yet still see all members. So rank it
+      // below every healthy node.
       if (store.isCutOff(name)) return 0.25
       if (hasArbiter && node.cluster.isFenced) return 0.5
       const { members, unreachable } = node.cluster.state

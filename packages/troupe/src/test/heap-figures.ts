@@ -34,8 +34,8 @@ export async function heapFigures(): Promise<Figures> {
     return fieldsOf(heap, node, 'property', (each) => `${name}.${each} (${basename(script)})`)
   }
   /**
-   * Adds the bytes reachable from one variable or field to its figure. Variables in closure scopes and fields of the
-   * app's class instances get their own figures, unless they are inside a collection.
+   * Adds the bytes reachable from one variable or field to its total. Stops at closure variables and at fields of the
+   * app's classes, which get their own totals unless they are inside a collection.
    */
   const charge = ([label, start]: Holder): void => {
     let bytes = 0
@@ -56,7 +56,7 @@ export async function heapFigures(): Promise<Figures> {
         // For a library function, follow only its properties, such as a memoization cache.
         if (isFunction && (field === 'prototype' || (type !== 'property' && !isApp(script)))) return
         if (namesItsFields) {
-          // An instance of a collection subclass holds its items outside any field, so count them here.
+          // A subclass of `Map`, for example, holds its items outside any field, so count them here.
           if (type === 'internal' && ITEMS.test(field)) stack.push([to, true])
         } else if (
           !hasItems &&
@@ -121,8 +121,9 @@ function fieldsOf(
 }
 
 /**
- * Returns a block scope's variables (Vitest runs each module in a block). V8 lists the values without names and omits
- * small integers, so each value is labeled with all the names that it could have.
+ * Returns a block scope's variables (Vitest runs each module in a block). V8 lists names and values separately, and
+ * omits values that are small integers. The lists may therefore not align, so each value is labeled with all its
+ * possible names.
  */
 function blockVariablesOf(heap: HeapSnapshot, scope: number): readonly Holder[] {
   const values: (readonly [index: number, node: number])[] = []

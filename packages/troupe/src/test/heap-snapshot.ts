@@ -67,7 +67,6 @@ export class HeapSnapshot {
     return this.#field(node, EDGE_COUNT)
   }
 
-  /** Visits a node's outgoing edges. Each has either a `name` or an `index`. */
   forEachEdge(
     node: number,
     visit: (to: number, type: string, name: string, index: number) => void,

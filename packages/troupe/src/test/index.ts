@@ -333,10 +333,7 @@ function addTimeline(report: Error, lines: readonly string[]): void {
   if (stack !== undefined) report.stack = stack.replace(message, () => report.message)
 }
 
-/**
- * Takes the logger and option defaults from the app that the test starts with. Other settings come from the release
- * that each node runs.
- */
+/** Fills in the logger and the default test options from the test's initial app. Deploys do not change them. */
 function withDefaults<Options extends TestAppOptions>(
   { settings, defaults }: App,
   options: Options,

@@ -4,7 +4,6 @@ import { type Backend, type Machine, waitFor } from './backend.ts'
 import { whenAllReady } from './harness.ts'
 import type { AppFaultOptions } from './types.ts'
 
-/** Injects one round of node, network and store faults, and resolves when the cluster has recovered. */
 export async function injectFaults(
   simulation: Simulation,
   backend: Backend,

@@ -41,9 +41,7 @@ export class Invariants {
     this.#messages.onStep = (step) => this.#run(step)
   }
 
-  /**
-   * Runs the checks once more, since the scenario may have changed state after the last step, and then removes them.
-   */
+  /** Runs the checks a last time, since the scenario may have changed state after they last ran. */
   close(): void {
     this.#messages.endTest()
     this.#run('the last step')
@@ -81,7 +79,7 @@ export class Invariants {
   }
 
   #run(step: string): void {
-    // Prevent recursion: a check that writes replicated data triggers another step.
+    // Prevent recursion: a check that writes replicated data triggers the checks again.
     if (this.#isChecking) return
     this.#isChecking = true
     for (const check of this.#checks) if (this.violation === undefined) this.#evaluate(check, step)
@@ -111,7 +109,6 @@ export class Invariants {
         this.#checks.delete(check)
       }
     } catch (cause) {
-      // A check that reads a stopped node is skipped rather than failed.
       if (!(cause instanceof TroupeError && cause.code === 'NODE_STOPPED'))
         fail(reasonOf(cause), { cause })
       else if (kind === 'always' && this.#messages.hasTestEnded)

@@ -39,13 +39,13 @@ export class LateDeps {
   readonly #onMissed: OnMissed
   readonly #isDeep: boolean
   /**
-   * Records that the factory of the dependency `user` got the database client `driver` without a proxy, directly or
-   * through another dependency. Calls from `user` to `driver` cannot be delayed.
+   * Pairs of dependencies in which `user` holds the database client `driver` without a proxy, directly or through
+   * another dependency. Calls from `user` to `driver` cannot be delayed.
    */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
   /**
-   * The dependencies whose factory returned a promise. Such a factory might use a database client just to load initial
-   * data. So `#drivers` does not count using one of these dependencies as using that client.
+   * The dependencies whose factory returned a promise. Such a factory might use a database client only to load initial
+   * data, so other dependencies do not inherit its entries in `#drivers`.
    */
   readonly #loaded = new Set<string>()
   /** The query builders and clients that are inside a transaction. */
@@ -57,10 +57,7 @@ export class LateDeps {
     this.#isDeep = isDeep
   }
 
-  /**
-   * Runs `factory` to create the dependency named `user`. With `deepDeps`, the factory sees proxies of the other
-   * dependencies.
-   */
+  /** Creates the dependency named `user`. With `deepDeps`, `factory` sees proxies of the other dependencies. */
   async create(user: string, deps: object, factory: () => unknown): Promise<unknown> {
     const before = Object.getOwnPropertyDescriptors(deps)
     for (const [name, own] of Object.entries(before)) {
@@ -92,7 +89,7 @@ export class LateDeps {
   #proxyOf(path: string, value: object): object {
     if (this.#originals.has(value)) return value
     const isLazy = this.#isDeep && hasMethod(value, 'then')
-    // A function can be reached by several property paths, such as `db.query`, so cache one proxy per path.
+    // A proxy reports calls under its `path`, so a function reachable by several paths needs a proxy for each.
     const key = typeof value === 'function' || isLazy ? path : ''
     const known = this.#views.get(value)?.get(key)
     if (known !== undefined) return known

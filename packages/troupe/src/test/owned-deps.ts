@@ -65,10 +65,7 @@ export class OwnedDeps {
   }
 }
 
-/**
- * Calls the factory again. If it returns the same object, `dep` is shared. Returns false if the factory throws or
- * hangs.
- */
+/** Calls the factory again, and returns whether it yields `dep` again. Returns false if the factory throws or hangs. */
 async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
   let second: unknown
   const again = async (): Promise<void> => {
@@ -107,10 +104,7 @@ const printed = new Set<string>()
 const factoryOf = new WeakMap<object, object>()
 /** The factories assumed to create a new object on each call. */
 const freshFactories = new WeakSet<object>()
-/**
- * The factories for which a call, or the disposal of a result, timed out. A factory is removed when any such call or
- * disposal finishes.
- */
+/** The factories that timed out while creating a dependency, or whose dependency timed out while being disposed. */
 const slowFactories = new WeakSet<object>()
 const WAIT_MS = 1_000
 const BRIEF_WAIT_MS = 10

@@ -19,10 +19,7 @@ export class PairSample {
     for (const each of singles) countIn(this.#usual, each)
   }
 
-  /**
-   * Adds candidate pairs of `first` with each `later` fault. `earlier` and `later` are the faults possible before and
-   * after `first` in its run.
-   */
+  /** `earlier` and `later` are the faults possible before and after `first` in its run. */
   offer(
     first: PlannedFault,
     earlier: readonly PlannedFault[],

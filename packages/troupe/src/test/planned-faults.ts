@@ -44,8 +44,8 @@ export function faultsAt(
     }
   }
   if (fault !== 'lag-one') return [planned()]
-  // For a `WriteLocal`, the writing node lags. For other writes, plan one fault for each other node. Plan none below
-  // three nodes, because the nodes that do not lag must form a majority.
+  // `lag-one` delays replication for one node: the writing node for a `WriteLocal`, and otherwise each other node in
+  // turn. It needs three nodes, because those that do not lag must form a majority.
   const isLocal = traced.type === 'WriteLocal'
   return nodes
     .filter((node) => nodes.length > 2 && (node === traced.node) === isLocal)

@@ -79,8 +79,8 @@ export class RandomHolds {
       (value) => settle(valueText(value, text)).then(() => value),
       (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
     )
-    // Mark `late` as handled. The dependency itself may handle a rejection of `result`, and `late` would then reject
-    // unhandled. `exploreApp`'s non-random runs still report unhandled rejections.
+    // If the dependency handles a rejection of `result` itself, the caller may ignore `late`. That must not count as an
+    // unhandled rejection. `exploreApp`'s non-random runs still report real ones.
     late.catch(() => {})
     return late
   }

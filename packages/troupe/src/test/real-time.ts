@@ -36,8 +36,8 @@ export class RealBackend implements Backend {
   readonly roster: MemoryRoster = new MemoryRoster()
   readonly slots: SlotKeys = new SlotKeys()
   /**
-   * Keeps nodes from disposing dependencies that tests share. On real time, a node disposes its other dependencies
-   * itself, even after `crash`.
+   * Only prevents the disposal of dependencies that tests share. On real time, each node disposes the rest itself, even
+   * after `crash`.
    */
   readonly owned: OwnedDeps | undefined
   #delays: ReadonlyMap<string, number> = new Map()

@@ -3,13 +3,13 @@ import type { DurableStore } from '@troupe/replicator'
 import { MemoryStore } from '@troupe/testkit'
 
 /**
- * Stores durable keys for a test cluster with an arbiter. As in production, keys belong to a node slot, which a
- * replacement node can inherit.
+ * Stores durable keys for a test cluster with an arbiter. As in production, keys belong to a node slot: an identity
+ * that a replacement node can inherit.
  */
 export class SlotKeys {
   readonly #slots = new Map<string | undefined, { keys: MemoryStore; owner: Cluster }>()
 
-  /** Returns a node's key store. `load` waits for a node slot, and fences the slot's previous owner. */
+  /** Returns a node's key store. `load` waits for a node slot, and makes writes by the slot's previous owner fail. */
   storeOf(owner: Cluster, travel: () => Promise<void>): DurableStore {
     let slot: string | undefined
     return {

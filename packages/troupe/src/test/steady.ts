@@ -77,8 +77,8 @@ export class SteadyCheck {
         timerDays = Math.max(timerDays, longestTimerDays(nodes()))
       }
     }
-    // Advances time until long timers have fired, and drops the suspected leaks that they clean up. For speed, no
-    // rounds run meanwhile.
+    // Advances time until long timers have fired, and returns the suspected leaks that remain. For speed, the test's
+    // workload does not run meanwhile.
     const withoutExpiring = async (suspects: readonly Growth[]): Promise<readonly Growth[]> => {
       for (
         let i = 0;
@@ -109,8 +109,7 @@ export class SteadyCheck {
     await live(this.#warmUpDays, deployed)
     await compare(DAYS_MAX, deployed)
     const figures = readings.at(-1) as Figures
-    // A deploy clears leaked actors and timers, which hides such leaks. So compare again without deploys, starting from
-    // fresh readings.
+    // A deploy hides leaks by clearing actors and timers, so compare fresh readings without deploys.
     readings = []
     if (this.#deploys) this.#daysNote = ', which had no deploys'
     const [growing, days] = await this.#compareHeap(this.#deploys ? count : live)
@@ -206,8 +205,8 @@ function risesEachDay({ name, values }: Growth): boolean {
 }
 
 /**
- * Returns whether the heap grows in the first interval, and at nearly that rate in the second, which is twice as long.
- * This excludes caches, whose growth slows as they fill.
+ * Returns whether a measurement grows in the first interval, and at least 70% as fast in the second, which is twice as
+ * long. This excludes caches, whose growth slows as they fill.
  */
 function keepsItsPace({ values: [a = 0, b = 0, c = Infinity] }: Growth): boolean {
   return b - a >= HEAP_BYTES_MIN && c - b >= 1.4 * (b - a)
@@ -219,14 +218,11 @@ function check(isValid: boolean, name: string, expected: string, got: unknown): 
 }
 
 const DAY_MS = 86_400_000
-/**
- * The minimum and maximum number of daily measurements to compare. For the maximum after deploys stop, see
- * `UNDEPLOYED_DAYS_MAX`.
- */
+/** The minimum and maximum number of daily measurements in the first comparison. */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
 /**
- * The most daily measurements after deploys stop, not counting `warmUpDays`. It exceeds a month, so that data kept for
- * a month can level off.
+ * After deploys stop, the comparison lasts at most this many days plus `warmUpDays`, so that data kept for a month can
+ * level off.
  */
 const UNDEPLOYED_DAYS_MAX = 33
 /**
@@ -235,8 +231,8 @@ const UNDEPLOYED_DAYS_MAX = 33
  */
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
 /**
- * The check waits for the longest timer's duration up to this many times, so that cleanup can run. Idle passivation
- * takes up to five such durations. The sixth is needed because the duration may be underestimated by a day.
+ * How many times, at most, `withoutExpiring` waits for the longest timer's duration. Passivating an idle actor takes up
+ * to five such waits. The sixth is needed because the duration may be underestimated by a day.
  */
 const TIMER_PERIODS = 6
 /** The smallest daily growth in bytes that counts as a leak. Smaller growth may come from numbers gaining digits. */

@@ -24,7 +24,7 @@ export class TestRecord implements TimelineSink {
   readonly timeline: Timeline = new Timeline()
   /** The unexpected errors. The test may remove those that it expects. */
   readonly errors: Error[] = []
-  /** Whether an error was ignored because a current or recent fault explains it. */
+  /** Whether an error was ignored because `#followsFault` returned true. */
   hasExcused = false
   faultRounds = 0
   /** Runs once at the end of the test, while its nodes still run. */
@@ -82,8 +82,9 @@ export class TestRecord implements TimelineSink {
   }
 
   /**
-   * Returns whether `error` is a failed request that a current or recent fault explains. An actor that never replies is
-   * still reported, because requests to it still fail `RECOVERY_MS` after the fault.
+   * Returns whether `error` is a failed request that a current or recent fault explains. Always false without the
+   * `expectsFaultErrors` switch. A fault is recent only for `RECOVERY_MS`, so an actor that never replies is still
+   * reported.
    */
   #followsFault(error: Error, beganAt: number): boolean {
     if (!this.#expectsFaultErrors || ![error, error.cause].some(isLostRequest)) return false
@@ -155,7 +156,8 @@ export class TestRecord implements TimelineSink {
 
   /**
    * Prints a warning once. `strict: 'warnings'` also adds it to `errors`, unless it is only advice or a fault may
-   * explain it. With any other `strict` value, warnings marked `isSuspicion` are not even printed.
+   * explain it. Ignores warnings about an error that a fault or deploy explains. Ignores those marked `isSuspicion`
+   * unless `strict` is `'warnings'`.
    */
   #warn(
     { fields, phrase, subject, mayFollowFault, isSuspicion, isAdvice }: Mistake,

@@ -109,7 +109,7 @@ export class TestStore {
     return false
   }
 
-  /** Returns one node's view of the store. `travel` simulates one-way latency, and never resolves after a crash. */
+  /** Returns one node's view of the store. `travel` simulates one-way latency, and hangs or rejects after a crash. */
   viewOf(travel: () => Promise<void>, node = ''): PersistenceStore {
     const store = this.#store
     const read = <T>(act: () => Promise<T>): Promise<T> =>

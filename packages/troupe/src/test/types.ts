@@ -186,7 +186,8 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
     now(): number
     /**
      * Advances virtual time, and runs the timers, messages and reminders that fall due. With `real: true`, it sleeps
-     * for at most one second. The rest of `duration` advances only the clock of `self.now()` and reminders.
+     * for at most one second. The rest of `duration` advances only the wall clock, which `self.now()` and reminders
+     * use.
      *
      * @example
      * ```ts
@@ -245,9 +246,9 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   /** Returns the recent calls, sends, reminders and tasks, oldest first, optionally for one type or entity. */
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
   /**
-   * The errors thrown by reminders, sends and tasks. Omits `UserError`s, transient errors such as CALL_TIMED_OUT, and
-   * some errors that injected faults explain. `strict` can add other errors, and so can stored data that does not match
-   * a deployed release. Remove the errors that the test expects.
+   * The errors thrown by reminders, sends, tasks and entity loads. Omits `UserError`s, transient errors such as
+   * CALL_TIMED_OUT, and some errors that injected faults explain. `strict` can add other errors, and so can stored data
+   * that does not match a deployed release. Remove the errors that the test expects.
    */
   readonly errors: Error[]
 }
@@ -333,8 +334,8 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
   }
   /**
    * Runs the synchronous `check` after each message that an actor of the app handles, and after each change of a
-   * replica. If it throws or returns `false`, the next `clock.advance` or `stop` rejects, naming that step. Requires
-   * virtual time.
+   * replica. If it throws or returns `false`, the next `clock.advance`, `clock.until` or `stop` rejects, naming that
+   * message or change. Requires virtual time.
    *
    * @example
    * ```ts

@@ -77,8 +77,8 @@ export async function virtualBackend(
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
   record?.watch(world.messages, app)
-  // A no-op timer at each entity's due time keeps `fastForward` from skipping that time. While all nodes are down,
-  // overdue entities are kept in `resting` without timers, so that long outages simulate quickly.
+  // A no-op timer keeps `fastForward` from skipping the time when an entity's work is due. While all nodes are down,
+  // overdue entities wait in `resting` without timers, so that long outages simulate quickly.
   const resting = new Map<string, number>()
   const hold = (id: string, dueAt: number): void =>
     world.after(dueAt > now() ? dueAt - now() + 1 : POLL_MS, () => {

@@ -18,8 +18,8 @@ export function settingItems(records: ReadonlyMap<string, string>): Item[] {
 }
 
 /**
- * Lists node slots, starting with those most likely to hold recent data: the slots of cluster members, then other slots
- * in the roster, then the rest sorted by name.
+ * Lists the node slots, under which nodes store durable keys. Those most likely to hold recent data come first: cluster
+ * members' slots, then the roster's other slots, then the rest.
  */
 export function slotItems(slots: Iterable<string>, records: ReadonlyMap<string, string>): Item[] {
   const { nodes = [], vacant = [] } = JSON.parse(records.get(ROSTER) ?? '{}') as {
