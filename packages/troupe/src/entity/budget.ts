@@ -35,7 +35,7 @@ export class Budget {
   readonly memory: Memory
   readonly waitingBytesMax: number
   readonly waiting: Total = { calls: 0, firsts: 0, bytes: 0 }
-  /** The combined backlog of the node's entities. It builds up when CPU is short or the store is slow. */
+  /** Tracks queueing delay across the node's entities. Delay builds up when CPU is short or the store is slow. */
   readonly backlog: Backlog = new Backlog()
   readonly reads: ReadQueue
   readonly deliveries: DeliveryLimit
@@ -66,8 +66,9 @@ export class Budget {
   }
 
   /**
-   * Decides whether to refuse a request for lack of memory. A request that does not add to a backlog is refused only at
-   * a higher memory use, and only if the heap is running out or the app set `waitingBytesMax`.
+   * Decides whether to refuse a request for lack of memory. If the request adds to a backlog, it is refused once the
+   * budget is full. Other requests are refused only at `REFUSES_ALL` times that use, and only if the heap is running
+   * out or the app set `waitingBytesMax`.
    */
   refuses(addsToBacklog: boolean): boolean {
     if (addsToBacklog) return this.isFull
@@ -106,8 +107,8 @@ export class Budget {
   }
 
   /**
-   * If too many entities are still passivating, returns a promise that entity loads must await. Queries and
-   * subscriptions load entities without waiting in a mailbox, so these loads could otherwise fill the heap.
+   * If passivating entities still hold too much memory, returns a promise to await before loading another entity.
+   * Queries and subscriptions load entities without waiting in a mailbox, so they could otherwise fill the heap.
    */
   roomForLoad(): Promise<void> | undefined {
     if (this.#loadsPause === undefined && this.#isPassivationBehind) {
@@ -222,7 +223,6 @@ const LOADS_PAUSE_MS = 1_000
 const BACKLOG_MS = 1_000
 const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024
-/** An entity without stored state is passivated after being idle for one to two times this duration. */
+/** How often to passivate entities that have no stored state and have been idle for at least this long. */
 const EMPTY_MS = 3_000
-/** `loads()` examines at most this many entities with stored state, and this many without. */
 const REPORTED_MAX = 10_000

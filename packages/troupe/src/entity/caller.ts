@@ -248,7 +248,7 @@ export class Caller {
       for (let leftMs = timeoutMs; leftMs > 0;) {
         let reply: Reply | undefined
         try {
-          // Do not capture a stack trace, because errors of `ref.ask` are replaced below.
+          // Do not capture a stack trace, because this method retries or wraps the failures of `ref.ask`.
           const options: OwnAskOptions = {
             timeoutMs: leftMs,
             signal,
@@ -317,9 +317,9 @@ export class Caller {
   /**
    * Resends unanswered calls, because messages can be lost silently.
    *
-   * Normally, a probe first asks the entity whether it has the call, because a needless resend forces the entity to
-   * store a receipt (although the call keeps its queue position). During a shard handoff, the resend could also rerun a
-   * method that stored nothing.
+   * Normally, a probe first asks the entity whether it already has the call. A needless resend would not change the
+   * call's queue position, but it would force the entity to store a receipt. During a shard handoff, it could also
+   * rerun a method that stored nothing.
    */
   async #resend(): Promise<void> {
     this.#isResending = true
@@ -582,7 +582,7 @@ const BATCH_WAIT_MS = 3_600_000
 const HOLDS_TIMEOUT_MS = 5_000
 const RESEND_MS = 3_000
 const PAUSE_MS_MAX = 500
-/** A probe asks the entity whether it has a call this long before the call would be resent. */
+/** How long before resending a call the node asks the entity whether the call arrived. */
 const PROBE_MS = 1_500
 /** Longer than the longest interval between probes, so that some probe is always pending while an entity moves. */
 const PROBE_TIMEOUT_MS = 10_000

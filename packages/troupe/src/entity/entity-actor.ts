@@ -106,7 +106,10 @@ class EntityActor implements TaskHost, Publishing, Resident {
   #loading: Promise<StoredEntity> | undefined
   /** An operator's repair in progress, which blocks loads and calls. */
   #repairing: Promise<Reply> | undefined
-  /** Until this time, a retry without a receipt is rejected, because a purge may have erased the receipt. */
+  /**
+   * A purge erases receipts. Until this time, a retried call without a receipt is rejected, because it may already have
+   * run.
+   */
   #purgedUntil = 0
   #driver: WorkDriver | undefined
   #sends: OutboxDriver | undefined
@@ -164,8 +167,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged into that call. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // Do not update the entity's memory estimate when a call is enqueued. The entity cannot be evicted until the call
-    // ends, and the estimate is updated then.
+    // An enqueued call prevents eviction until it ends, so updating the entity's memory estimate can wait until then.
+    // The exception is an entity that the budget does not track yet.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
@@ -478,8 +481,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.#serveBeside(replyTo, async (entity) => {
       entity.woken()
       this.plan()
-      // Reply only after the tasks are read, because the scheduler bounds memory use by limiting the number of
-      // unanswered Wake requests.
+      // The scheduler bounds memory use by limiting its unanswered Wake requests. So delay the reply until the entity
+      // has read its tasks from the store.
       if (this.#tasks !== undefined) await this.#tasks.reads()
       return (await entity.durable()) ?? NOTHING
     })
@@ -675,8 +678,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   }
 
   /**
-   * Checks whether the client may retry this call on another node, such as during a shutdown. If so, the result must be
-   * stored even if nothing changed.
+   * Checks whether to store the call's result even if nothing changed. That is needed when the client may retry on
+   * another node, such as during a shutdown.
    */
   #mayBeRepeated({ call }: Arrival): boolean {
     if (!isFromClient(call)) return false
@@ -729,7 +732,7 @@ const MAILBOX_CHARACTERS = 64 * 1024 * 1024
 /** A waiting query's memory besides its arguments. */
 const QUERY_CHARACTERS = 2_048
 /**
- * Once this many entities of one type wait for a `WorkLimit` permit, unloaded entities of that type refuse Wake
+ * Once this many entities of one type are waiting to run reminders or sends, unloaded entities of that type refuse Wake
  * requests.
  */
 const WAITING_ENTITIES_MAX = 2_000

@@ -112,8 +112,8 @@ function histogramOf({ buckets, totalMs }: MethodMetrics): [string, number][] {
 }
 
 /**
- * Sums failures by code across methods. A code that never occurred is exported with a count of zero, but only in these
- * totals. Exporting zeros for each method would multiply the number of time series.
+ * Sums failures by code across methods. These totals are exported for all `FAILURE_CODES`, even at zero. Doing that for
+ * each method would multiply the number of time series.
  */
 function failuresOf({ methods }: AppMetrics): Map<string, number> {
   const totals = new Map<string, number>()

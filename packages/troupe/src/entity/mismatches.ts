@@ -6,8 +6,8 @@ import { isEntityRecord, unqualified } from '../record/record.ts'
 import { missingFields } from './upgrade.ts'
 
 /**
- * Warns once about each mismatch between the stored data and the app. `troupe check` finds further mismatches before a
- * deploy.
+ * Warns about mismatches between the stored data and the app, once per field or type. `troupe check` finds further
+ * mismatches before a deploy.
  */
 export class Mismatches {
   readonly #log: Pick<Logger, 'warn'>
@@ -47,8 +47,8 @@ export class Mismatches {
       const ids = await store.ids({ after, limit })
       if (ids.length === 0) return
       const first = ids.find((id) => id.includes('|'))
-      // After an id with a `TYPE|` prefix, skip the other ids of that type. Ids of persistent behaviors have no such
-      // prefix, so read them in pages.
+      // An entity's id starts with `TYPE|`, and one id per type suffices, so skip to the next type. Ids of persistent
+      // behaviors have no such prefix, so read those in pages.
       limit = first === undefined ? PAGE : 1
       after = first === undefined ? (ids.at(-1) as string) : unqualified(first).type + AFTER_BAR
       if (first === undefined) continue

@@ -33,7 +33,10 @@ export function shapeOf({ version, defaults }: Definition): string {
   return digest(JSON.stringify([version, defaults.fields.map(([name]) => name).sort()]))
 }
 
-/** Fails if the function of `index` fails. Without `index`, fails if any index function fails. */
+/**
+ * Writes the entity with its index entries. Returns a failure if the entry for `index` cannot be computed. Without
+ * `index`, every entry must be computable.
+ */
 async function write(
   entity: StoredEntity,
   storesMigration: boolean,

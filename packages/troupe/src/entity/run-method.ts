@@ -10,7 +10,10 @@ import type { Recording } from './timeline/recorder.ts'
 import { Transaction } from './transaction.ts'
 import type { Cause } from './causes/cause.ts'
 
-/** Commits or discards a run's changes. The caller must then add the outcome to the call history before any `await`. */
+/**
+ * Commits or discards the method's changes. For a call or send, add the returned outcome to the call history before any
+ * `await`.
+ */
 export type Settle = () => Run
 
 /** One attempt of a call, send or reminder, or a task's commit. */
@@ -39,7 +42,10 @@ export class MethodRun implements Execution {
     return this.#cause.attemptId
   }
 
-  /** Runs the application's code under its timeout. Returns a promise only if something must be awaited. */
+  /**
+   * Runs the application's code, with a timeout if it is asynchronous. Returns a promise only if something must be
+   * awaited.
+   */
   start(chain: readonly string[] | undefined): Settle | Promise<Settle> {
     this.recording = this.#cause.record()
     this.#startedAt = this.#entity.owner.environment.timers.elapsed()
@@ -189,7 +195,8 @@ export class MethodRun implements Execution {
   }
 
   /**
-   * Reports a call's error to the observer. Skips sends, reminders and tasks, whose errors `handleObserved` reports.
+   * Reports a call's error to the observer. Skips sends, reminders and tasks, because `handleObserved` reports what
+   * they throw.
    */
   #observe(reply: Reply, error: unknown): void {
     if (reply.type !== 'Failure' || this.#cause.isStoredWork) return

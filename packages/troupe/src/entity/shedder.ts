@@ -31,7 +31,7 @@ export class Shedder {
   }
 
   /**
-   * Returns a refusal for an arriving call, or undefined to queue it. Refusing early is cheaper than dropping later.
+   * Returns a refusal for an arriving call, or undefined to accept it. Refusing early is cheaper than dropping later.
    */
   refusalOf({ leftMs, caller }: Call, isQuery: boolean, now: number): Reply | undefined {
     if (leftMs === undefined) return undefined

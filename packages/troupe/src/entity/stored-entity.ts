@@ -189,8 +189,8 @@ export class StoredEntity {
   }
 
   /**
-   * Handles a wake from the scheduler: starts due sends and row erasures. If the store wrongly lists the entity as
-   * having due work, starts a write to correct that listing.
+   * Handles a wake from the scheduler: starts due sends and row erasures. If no work is due, the stored due time may be
+   * stale, and a write then corrects it.
    */
   woken(): void {
     this.owner.planSends(this)
@@ -212,7 +212,7 @@ export class StoredEntity {
     if (this.failure === undefined) rows.scanned(page, page.length < PAGE)
   }
 
-  /** Reads up to `limit` rows. Returns `[]` if the read fails. */
+  /** Returns `[]` if the read fails. */
   async firstRows(
     range: KeyRange,
     limit: number,
@@ -348,8 +348,8 @@ export class StoredEntity {
         const write = this.record.nextWrite(this.owner.epoch, this.#fence, this.now())
         this.#isUnanswered = true
         let outcome = await persistence.write(write)
-        // A conflict with a `generation` means that another entity of the shard was removed, which incremented the
-        // shard's generation. Such a conflict occurs only while this entity has no stored record, so retry with the new
+        // The store increments a shard's `generation` whenever it removes one of the shard's entities. It refuses to
+        // create a record with an older generation, and returns the current one. In that case, retry with the current
         // generation.
         for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
           if (outcome.generation === undefined || this.failure !== undefined) break

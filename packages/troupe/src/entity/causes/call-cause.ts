@@ -95,7 +95,7 @@ export class CallCause implements Cause {
     return checked instanceof Promise ? checked.then(run) : run(checked)
   }
 
-  /** The caller stores the resolved result in `checked`. */
+  /** Validates the arguments of a user's call. */
   check(execution: Execution): Checked | Promise<Checked> {
     const { entity, name, attemptId, isRetry } = execution
     const use = { entity, name, attemptId, isRetry, user: new Frozen(this.user as string) }

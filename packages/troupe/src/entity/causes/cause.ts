@@ -11,18 +11,21 @@ export interface Cause {
   readonly name: string
   /** `self.callId`. The ids of nested calls are derived from it. */
   readonly callId: string
-  /** The id by which the crash guard recognizes retries of this run. */
+  /** The id that all attempts of this transaction share, so that the crash guard recognizes retries. */
   readonly attemptId: string
   /**
-   * The reminder, send or task that can retry this run without a time limit. Receipts of nested calls are kept until
-   * that reminder, send or task finishes.
+   * The reminder, send or task that can retry this transaction without a time limit. Receipts of nested calls are kept
+   * until that reminder, send or task finishes.
    */
   readonly holder: Pick<CallKey, 'holder' | 'work'> | undefined
-  /** The latest time at which a retry of this run can repeat its nested calls. A `holder` can repeat them later. */
+  /**
+   * The latest time at which a retry can repeat this transaction's nested calls. If `holder` is set, later retries are
+   * possible too.
+   */
   readonly retriedUntil: number
   /** Whether the cause is a send, reminder or task. These continue the trace stored in `message`. */
   readonly isStoredWork: boolean
-  /** Whether the app's `setup` may have caused this run, and so may be waiting for the run to end. */
+  /** Whether the app's `setup` may have caused this transaction, and so may be waiting for it. */
   readonly isSetup: boolean
   readonly message: { readonly trace?: Trace | undefined }
   /** The encoded `self.caller`, if a user made the call. */
@@ -35,8 +38,9 @@ export interface Cause {
   /** If this call or an enclosing call has an idempotency key, the hash of that call's method and arguments. */
   readonly fingerprint?: string | undefined
   /**
-   * If an earlier call with this idempotency key stored a failure, the time when that failure expires. This time
-   * becomes part of the nested calls' ids, so that they run again instead of returning their stored replies.
+   * The expiry time of the failure stored under this call's idempotency key, if any. After that time, the method may
+   * run again. Its nested calls then include this time in their ids, so that they also run again instead of returning
+   * stored replies.
    */
   readonly failureEndedAt?: number | undefined
   /** A call's client deadline, and whether the client has disconnected. */

@@ -21,8 +21,8 @@ export class ReminderCause implements Cause {
     this.reminder = this.message = reminder
     this.name = reminder.name
     this.callId = reminder.callId
-    // All occurrences of a reminder share this id. If a callback that an earlier occurrence scheduled crashes the
-    // process, the crash guard therefore blames this reminder.
+    // A callback left by one occurrence of a reminder can crash the process later. All occurrences share this id, so
+    // that the crash guard still blames the reminder.
     this.attemptId = `reminder/${reminder.key}`
     this.holder = { holder: entity.storeId, work: reminder.callId }
   }

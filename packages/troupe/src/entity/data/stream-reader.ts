@@ -94,8 +94,8 @@ async function readStored(
       bytesMax: PAGE_BYTES,
     }
     const rows = await persistence.rowRange(storeId, range)
-    // A concurrent trim or deletion may have removed rows. If `request.after` is unset, start at the oldest remaining
-    // row. Otherwise, the next iteration reports the trim or deletion.
+    // A concurrent trim or deletion may have removed the first rows. If `request.after` is unset, skip them. Otherwise
+    // `page` is empty, and the next iteration detects the trim or deletion.
     const [first] = rows
     const after = request.after === undefined && first ? seqOf(first.key) - 1 : window.after
     const gap = rows.findIndex(({ key }, i) => seqOf(key) !== after + 1 + i)

@@ -9,8 +9,8 @@ export type FillStep =
   | { readonly type: 'Wait' }
 
 /**
- * Plans one round of adding existing entities to an index. The round succeeds once every entity missing from the index
- * has written its entries. Scanning pauses while too many entities have failed to write them.
+ * Plans one round of filling an index: scans for entities that the index lacks, and has each write its entries. The
+ * round succeeds once all have done so. Scanning pauses while too many entities are failing.
  */
 export class Fill {
   readonly round: string

@@ -39,7 +39,7 @@ export async function purgeRows(
       expiresAt: Math.floor(timers.now()),
       rows: ranges.map((each) => ({ type: 'DeleteRange', ...each })),
     })
-    // Stop here. The caller's final write will also fail, and report the failure.
+    // Leave it to the caller's final write to detect and report the problem.
     if (outcome.type !== 'Written') return revision
     from = to
   }

@@ -4,7 +4,6 @@ import { TroupeError } from '../../errors.ts'
 import { encode } from '../../values.ts'
 import type { User } from '../../api/live-types.ts'
 
-/** Throws INVALID_VALUE or VALUE_TOO_LARGE if the user is invalid. */
 export function encodeUser(user: User): string {
   const id: unknown = user?.id
   if (typeof id === 'string' && id.length >= 1 && id.length <= 256)
@@ -13,10 +12,6 @@ export function encodeUser(user: User): string {
   throw new TroupeError('INVALID_VALUE', message)
 }
 
-/**
- * Throws FORBIDDEN unless `name` is listed under `access`. Throws INVALID_ARGUMENTS if there are arguments but `name`
- * has no schema.
- */
 export function checkListed(definition: Definition | undefined, name: string, args: string): void {
   if (definition?.access.has(name) !== true) throw forbidden(name)
   if (args === '[]' || definition.schemas.has(name)) return

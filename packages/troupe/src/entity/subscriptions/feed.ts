@@ -140,7 +140,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
       if (mark !== this.#results.get(member)) {
         const isShared = results.has(outcome)
         const bytes = 8 + (isShared ? 0 : Buffer.byteLength(value))
-        // An update that has no result yet accepts one of any size.
+        // Always include the first result, however large it is.
         if (bytes > room.bytes && count > 0 && !(isShared && count < SHARING_MAX)) {
           if (isFull) break
           isFull = true

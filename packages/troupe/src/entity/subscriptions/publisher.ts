@@ -42,8 +42,8 @@ export class Publisher {
   #size = 0
   #subscribedBytes = 0
   /**
-   * The entity's size when `#checkMemory` last passed. The value is kept after subscribers disconnect, so that
-   * reconnecting does not trigger another check.
+   * The entity's size when `#checkMemory` last found enough memory. The value is kept after subscribers disconnect, so
+   * that reconnecting does not trigger another check.
    */
   #grantedBytes = 0
   readonly #userSizes = new Map<string, number>()
@@ -229,10 +229,7 @@ export class Publisher {
     this.#remove(member, toFailure(new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)))
   }
 
-  /**
-   * Adds `size` to the subscription memory totals of the entity and of the user. Returns false if either total exceeds
-   * its limit.
-   */
+  /** Adds `size` to the entity's and the user's memory totals. Returns false if either exceeds its limit. */
   #count({ user }: Member, size: number): boolean {
     this.#size += size
     let userSize = 0
@@ -279,8 +276,8 @@ export class Publisher {
     }
     member.status = 'Validating'
     const blame = member.isRetry ? environment.guard.blame(member) : undefined
-    // While `isRetry` is set, the crash guard tracks async callbacks. That tracking is unnecessary here, because
-    // queries and access rules are synchronous.
+    // Clear `isRetry`, which would make the crash guard track async callbacks. Queries and access rules are
+    // synchronous, so they need no tracking.
     Object.assign(member, { isRetry: false })
     const pending =
       blame === undefined

@@ -128,8 +128,7 @@ export class Reader implements Holder {
     try {
       result = guard.run(use, () => code(self as never, ...use.values))
     } finally {
-      // In the cache's size, count the older state's encoded text too, because only this cache keeps that text in
-      // memory.
+      // Only this cache keeps the older state's encoded text in memory, so count that text too.
       const [newer, older] = this.#views
       const bytes = (newer?.bytes ?? 0) + (older ? older.bytes + older.text.length : 0)
       memory.use(this.#holding, 'Cache', bytes)

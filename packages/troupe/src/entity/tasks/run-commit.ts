@@ -12,8 +12,8 @@ export type Applied =
   | { readonly type: 'Ended'; readonly reason: string }
 
 /**
- * Runs a task's commit function, and resolves with a callback. Calling the callback applies the commit's changes,
- * unless the task attempt has ended.
+ * Runs the `change` function of a commit, and resolves with a callback. Calling the callback applies the function's
+ * changes, unless the function failed or the task attempt has ended.
  */
 export async function runCommit(commit: Commit): Promise<() => Applied> {
   const { attempt } = commit

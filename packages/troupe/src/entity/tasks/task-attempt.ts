@@ -226,13 +226,13 @@ export class TaskAttempt {
   }
 }
 
-/** Identifies a task's code to the crash guard. All runs of the task with the same key share this identity. */
+/** Identifies a task's code to the crash guard. */
 export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
-  // Runs share an id so that the crash guard still blames this task if a callback scheduled by an earlier run crashes
-  // the node.
+  // A callback left by one run can crash the node later. All runs with the same key share this id, so that the crash
+  // guard still blames the task.
   const attemptId = `task/${task.key}`
-  // If a task has repeatedly crashed a node, the crash guard tracks its callbacks for longer, because the crash may
-  // come late in an attempt.
+  // If nodes have repeatedly crashed while running this task, the crash guard tracks the task's callbacks for longer,
+  // because the crash may come late in an attempt.
   const isLong = (task.crashes ?? 0) >= 2
   return { entity: storeId, name: task.name, attemptId, isRetry: false, isLong }
 }

@@ -29,7 +29,6 @@ export class TaskDraft {
     return unread.length > 0 ? unread.map(([name]) => name) : undefined
   }
 
-  /** Returns an error if the transaction has started too many runs. */
   start(name: string, options: TaskOptions, trace: StoredTask['trace']): Error | undefined {
     const key = this.#keyOf(name, options)
     const at = this.#entity.now()

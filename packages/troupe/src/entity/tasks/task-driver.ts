@@ -49,7 +49,7 @@ export class TaskDriver implements Supervisor {
   readonly #waits = new Map<Lane, () => void>()
   /** Each task's pending store read or crash guard check. The task starts no run until that finishes. */
   readonly #busy = new Map<Lane, Promise<void>>()
-  /** Task runs that the crash guard has checked, without finding that they caused a crash not yet counted. */
+  /** Task runs that were checked with the crash guard, which blamed them for no new crash. */
   readonly #cleared = new WeakSet<StoredTask>()
   /**
    * The errors of commits that the store refused, by task id. Each counts as a task failure after the entity reloads.
@@ -209,7 +209,7 @@ export class TaskDriver implements Supervisor {
 
   async #read(entity: StoredEntity, lane: Lane, page: Page): Promise<void> {
     await entity.readTaskPage(lane, page)
-    // No run was due after all, so write the entity to correct its stored due time.
+    // If no run was due after all, write the entity to correct its stored due time.
     if (lane.dueAt > entity.now()) entity.changed()
   }
 
@@ -473,7 +473,7 @@ export class TaskDriver implements Supervisor {
       const isInDoubt = applied.type === 'Applied' && tasks.isInDoubt(writes)
       commit.reject(isInDoubt ? unconfirmed(attempt) : attempt.refusal)
     })
-    // The task's `run` function has already returned and cannot catch the commit's error, so fail the attempt.
+    // If the task's `run` function has already returned, it cannot catch the commit's error, so fail the attempt.
     if (applied.type === 'Threw' && attempt.outcome === 'Returned')
       this.fail(attempt, applied.error)
     if (applied.type === 'Applied' && attempt.isFinal && !attempt.hasEnded) this.#finish(attempt)
@@ -489,8 +489,8 @@ function unconfirmed({ entity, task }: TaskAttempt): Error {
 
 const COMMIT = { type: 'Commit' } as const
 /**
- * Work due further ahead than this gets no timer. The value exceeds the task lease duration, so that each lease renewal
- * gets a timer.
+ * A timer is set only for work due within this time. The value exceeds the task lease duration, so that each lease
+ * renewal gets a timer.
  */
 const SOON_MS = 20_000
 const RELOAD_MS = 1_000

@@ -20,8 +20,8 @@ export class TaskSlots {
   #lastTakenAt = 0
   #bookedUntil = 0
   /**
-   * When the backlog began: the first time an entity was postponed for lack of slots. `take` clears this field if no
-   * entity waits and at most half the slots and bytes are used.
+   * When `book` first postponed an entity. `take` resets this field once no entity waits and at most half the slots and
+   * bytes are used.
    */
   #backlogSince: number | undefined
 

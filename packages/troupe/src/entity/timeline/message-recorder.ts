@@ -38,8 +38,8 @@ interface Called {
 }
 
 /**
- * The records of one flow that `collect` has not yet returned, oldest first. A flow is all the causal chains that begin
- * with one kind of message.
+ * The records of one flow that `collect` has not yet returned, oldest first. A flow consists of one kind of initial
+ * message, such as a tick, and all the messages that it causes.
  */
 interface Waiting {
   readonly records: (Recorded | Called)[]
@@ -52,9 +52,8 @@ export interface Collected {
 }
 
 /**
- * Counts actor messages and replicated writes on a `troupe dev` node, and buffers the latest for the timeline. Records
- * are grouped by the kind of message that began their causal chain. Each group has its own limit, so frequent ticks do
- * not displace other messages.
+ * Counts actor messages and replicated writes on a `troupe dev` node, and buffers the latest for the timeline. Each
+ * flow (see `Waiting`) has its own limit, so frequent ticks do not displace other messages.
  */
 export class MessageRecorder implements TraceListener {
   readonly isIntercepting = false
@@ -275,7 +274,6 @@ function errorOf({ outcome, problem }: TracedMessage): Progress['error'] {
   return { name: problem.name, message, stack: problem.stack?.slice(0, 2_000) }
 }
 
-/** Matches the `type` of unnamed messages, such as numbers, arrays and plain objects. */
 const NAMELESS = /^(bigint|boolean|null|number|object|undefined|Array)$/
 /** Matches strings that look like a message name, such as `Tick`, rather than an id. */
 const WORD = /^[a-z][a-z_-]*$/i
