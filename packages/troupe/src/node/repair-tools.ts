@@ -181,7 +181,7 @@ export class RepairTools {
       throw new TroupeError('UNKNOWN_ENTITY', message)
     }
     const startedAt = timers.elapsed()
-    // Wait until all members are known to run a release after 0.2.0, because older nodes ignore repair commands.
+    // Nodes on release 0.2.0 ignore repair commands. `allReadRows` shows that every member runs a later release.
     while (!cluster.allReadRows && !timers.isStopped) {
       if (timers.elapsed() - startedAt >= RELEASES_MS)
         throw refused(

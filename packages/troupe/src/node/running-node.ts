@@ -125,7 +125,6 @@ export interface NodeOptions {
   /** Detects code that crashes nodes. Default `NO_GUARD`. */
   readonly guard?: CrashGuard | undefined
   readonly timeline?: TimelineSink | undefined
-  /** Records actor messages for the call timeline of `troupe dev`. */
   readonly messages?: MessageRecorder | undefined
   /** Whether the previous process with this node's name has certainly exited, as under `troupe dev`. */
   readonly isPredecessorGone?: boolean
@@ -292,7 +291,6 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.#call(call, false)
   }
 
-  /** Resolves with the encoded result of an external client's call. */
   callEncoded(call: NodeCall): Promise<string> {
     return this.#call(call, true) as Promise<string>
   }
@@ -307,8 +305,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const { share, isBacklog } = caller.loadOf(type, id, now)
     if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
-    // Estimate how many calls on this node would run before this one. If the target entity is lightly loaded, count
-    // only the calls that arrived at an empty inbox. The backlog never causes a query to be shed.
+    // Estimate how many calls on this node would run before this one. If the target entity is lightly loaded, count at
+    // most one waiting call per entity. The backlog never causes a query to be shed.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (
       caller.types.get(type)?.definition.queries.has(method) ||
@@ -431,8 +429,8 @@ export class RunningNode implements AppNode, Environment, Transport {
           const dispose = owned ?? disposerOf(dep)
           if (dispose === undefined) return
           await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
-          // If the app has tasks, `timeoutMs` includes a grace period for aborted tasks. The disposer gets only the
-          // remaining time.
+          // If the app has tasks, `timeoutMs` includes `STOP_GRACE_MS` for the wait above, which is not meant for the
+          // disposer.
           const limitMs =
             disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
           await disposeWithin(dispose, limitMs, this.timers)

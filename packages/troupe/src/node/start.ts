@@ -59,11 +59,10 @@ interface Internals extends Pick<
   'opensLater' | 'timeline' | 'drainMs' | 'allocation'
 > {
   readonly isDev?: boolean
-  /** Called after the app's `setup`, before `startNode` waits for the node to be ready. */
   readonly onSetUp?: (node: RunningNode) => void
 }
 
-/** Like `start`, but exposes the node's internals to the CLI and gateway. */
+/** Like `start`, but exposes the node's internals. */
 export async function startNode(
   app: unknown,
   options: StartOptions,
@@ -136,9 +135,9 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // An app with `entity()` types needs one store for all nodes. But a joining node must prove that it uses this store
-    // only if it reports the same store identity. A data import can change the real identity, so the nodes of such an
-    // app all report a constant.
+    // If the store is not the arbiter, nodes that report the same store identity must prove that they share one store.
+    // An app with `entity()` types always needs that proof, so its nodes report a constant. The real identity would not
+    // do, because a data import can change it.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store

@@ -55,7 +55,7 @@ export class StoreCheck {
   readonly #limit: number
   readonly #findings = new Map<string, Finding & { lastId?: string }>()
   readonly #sampled = new Set<string>()
-  /** The current era (row key prefix) of each entity whose deleted rows are still being erased. */
+  /** For each entity whose deleted rows are still being erased, the id that prefixes its live rows' keys. */
   readonly #eras = new Map<string, string | undefined>()
   readonly #prefixes = new Set<string>()
 
@@ -97,19 +97,13 @@ export class StoreCheck {
     }
   }
 
-  /**
-   * Checks whether the item belongs to a persistent behavior rather than an `entity()` type. If a behavior stores only
-   * events, its item has no `bytes`.
-   */
+  /** A persistent behavior that stores only events has no `bytes`. */
   #isOfBehavior({ id, bytes }: Entity): boolean {
     if (bytes === undefined || !id.includes('|')) return true
     return !this.#definitions.has(unqualified(id).type) && !isEntityRecord(bytes)
   }
 
-  /**
-   * Reports a persistent behavior as unchecked, grouped by id prefix. Ids are arbitrary, so at most `PREFIXES_MAX`
-   * prefixes get their own group.
-   */
+  /** Ids are arbitrary, so at most `PREFIXES_MAX` id prefixes get a finding of their own. */
   #noteUnchecked({ id, deleted, revision }: Entity): void {
     if (deleted || revision === 0) return
     const target = unqualified(id)
@@ -129,7 +123,6 @@ export class StoreCheck {
     const { record } = stored
     if (!('value' in stored)) this.counts.set(entity.type, count)
     if (definition === undefined) {
-      // Report a deleted entity too if it has undelivered sends.
       if ('value' in stored || record.outbox || record.sendRows)
         this.#report('TYPE_MISSING', entity)
       return

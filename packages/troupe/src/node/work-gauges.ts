@@ -77,7 +77,7 @@ export class WorkGauges {
       }
     }
     // `FAILING_TAG` may be stale. So count the tagged entities outside the sample as failing only if a sampled entity
-    // has a failure. A due time of 0 means unknown, not overdue.
+    // has a failure. If the store has no due-time index, every `dueAt` is 0, which does not mean overdue.
     const failing = census.failing > 0 ? marked.filter((id) => !sample.has(id)) : []
     const overdue = due.filter(({ id, dueAt }) => dueAt > 0 && !sample.has(id)).map(({ id }) => id)
     census.failing += failing.length

@@ -20,10 +20,7 @@ export interface EntityWork {
 
 export interface StoredWork extends EntityWork, Pick<WorkItems, 'repeating'> {}
 
-/**
- * Lists one page of reminders, sends and tasks, grouped by entity. A page is limited to `INDEX_PAGE` entities, and
- * roughly to `PAGE_ITEMS` items and `PAGE_MS` milliseconds.
- */
+/** Lists one page of reminders, sends and tasks, grouped by entity. */
 export async function listWork(
   environment: Environment,
   query: WorkQuery,

@@ -14,7 +14,7 @@ export interface Subscriber {
   readonly args: string
   /** The encoded user; undefined for a trusted service. */
   readonly user: string | undefined
-  /** Whether the subscriber's query or access rule may have crashed a node in an earlier run. */
+  /** Whether this subscription was sent before, so its query or access rule may already have crashed a node. */
   readonly isRetry: boolean
 }
 

@@ -41,11 +41,10 @@ export interface Load {
 }
 
 export interface Change {
-  /** The new encoded state; undefined if the entity has no state. */
   readonly state: string | undefined
   /** Returns the decoded `state`. Called only if the tags may have changed. */
   readonly decoded: () => unknown
-  /** Whether to remove rows, reminders and tasks before applying the other changes. */
+  /** Whether to remove collections, streams, reminders and tasks before applying the other changes. */
   readonly isDeleted?: boolean
   readonly rows?: DataChange | undefined
   readonly reminders?: ReminderChanges | undefined
@@ -69,8 +68,7 @@ export interface Written {
 }
 
 /**
- * One entity's record in memory: state, tags, call history, collections and streams, reminders, outbox, crash counts
- * and tasks. Builds each write. Pure.
+ * One entity's record in memory. Builds each write. Pure.
  *
  * The caller calls `nextWrite`, stores the result, and calls `written` on success. Changes applied in between enter the
  * following write. After a failed write, the record must be reloaded.
@@ -79,7 +77,7 @@ export class LoadedRecord {
   readonly storeId: string
   readonly loadedAt: number
   readonly history: CallHistory
-  /** Whether receipts have been released since the last write. Such changes can often wait for the next write. */
+  /** Whether `CallHistory.release` has changed a receipt since the last write. Storing that change can often wait. */
   isUntidy = false
   readonly #environment: RecordEnvironment
   readonly #definition: Definition
@@ -108,8 +106,8 @@ export class LoadedRecord {
    */
   #scrubAt = 0
   /**
-   * The earlier of the due time and the expiry time that the last write stored for the entity; 0 if nothing was written
-   * since loading.
+   * When the store lists the entity for waking: the earlier of the last write's due time and expiry time. 0 if nothing
+   * was written since loading.
    */
   #listedAt = 0
 
@@ -227,7 +225,7 @@ export class LoadedRecord {
   }
 
   /**
-   * Whether the store may wrongly list the entity as due, while the entity has no due work whose write would correct
+   * Checks whether the store may list the entity as due although no work is due. Only an extra write would correct
    * that.
    */
   hasStaleListing(now: number): boolean {
@@ -269,7 +267,7 @@ export class LoadedRecord {
     this.#isUpgraded = false
   }
 
-  /** `fence` is undefined for a store without rows. */
+  /** `fence` is undefined if the store has no usable rows. */
   nextWrite(epoch: number, fence: Write['fence'], now: number): Write {
     const { mayUseRows, hasDueIndex } = this.#environment
     const { storeId: id } = this
@@ -371,7 +369,8 @@ export class LoadedRecord {
     const { after, fence } = head
     const emptied = { ...head, events: [], state: null, forgetUpTo: after, tags: [] }
     const removes = this.#environment.mayUseRows && fence !== undefined
-    // Removing the record requires `mayUseRows`. Without it, set an expiry, so that the removal is tried again later.
+    // Without `mayUseRows`, the record can only be emptied. If the store has rows, set an expiry, so that the removal
+    // is tried again later.
     const expiresAt = removes || fence === undefined ? undefined : now
     this.#listedAt = expiresAt ?? Infinity
     this.#writingRevision = removes ? 0 : after + 1

@@ -52,7 +52,10 @@ export class Memory {
     return this.bytes > Math.max(this.bytesMax - this.lent, this.bytesMax / 4)
   }
 
-  /** Marks `holding` as most recently used, and sets its size. May evict any holding, including this one. */
+  /**
+   * Marks an entity or cache as most recently used, and sets its size. May evict any entity or cache, including this
+   * one.
+   */
   use(holding: Holding, kind: Kind, bytes: number): void {
     const { Cache, Empty, Stored } = this.#lists
     holding.list?.remove(holding)
@@ -81,10 +84,7 @@ export class Memory {
     return released
   }
 
-  /**
-   * Tries to evict the least recently used holding. If it is busy, marks it as the newest, so that another is tried
-   * next.
-   */
+  /** Tries to evict the least recently used item. A busy item becomes the newest, so that another is tried next. */
   #releaseOldest(list: RecencyList): boolean {
     const oldest = list.oldest as Holding
     list.remove(oldest)

@@ -57,8 +57,8 @@ export type Command =
   | { readonly type: 'Stop' }
 
 /**
- * An operator's change to a stored entity. It names an exact `workId` or `generation`, so duplicates and delays are
- * harmless.
+ * An operator's change to a stored entity. Duplicates and delays are harmless, because new work gets a new `workId`,
+ * and a recreated record gets a new `generation`.
  */
 export type Repair =
   | { readonly action: 'Retry' | 'Drop'; readonly workId: string }
@@ -101,7 +101,7 @@ export interface Call {
    * node. Releases up to 0.9.0 ignore this field.
    */
   readonly isInterrupted?: boolean | undefined
-  /** For a send, the trace that caused it. */
+  /** For a send, the trace context of the sender. */
   readonly trace?: Trace | undefined
   /** The second and later sends of a batch. Nodes on release 0.2.0 ignore them. */
   readonly more?: readonly Send[] | undefined

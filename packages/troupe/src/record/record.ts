@@ -42,8 +42,8 @@ export interface EntityRecord {
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
   /**
-   * The call id of the running reminder or send, if stored in advance to detect a crash. Nodes on release 0.2.0 drop
-   * this field and `suspects`.
+   * The call id of the running reminder or incoming send, if stored in advance to detect a crash. Nodes on release
+   * 0.2.0 drop this field and `suspects`.
    */
   readonly running?: string | undefined
   readonly suspects?: readonly Suspect[] | undefined
@@ -77,9 +77,9 @@ export interface Retried {
 export interface Reminder extends Retried {
   readonly name: string
   readonly key: string
-  /** Identifies this run across retries. */
+  /** Identifies this occurrence across retries. */
   readonly callId: string
-  /** When this run was first due. */
+  /** When this occurrence was first due. */
   readonly at: number
   readonly everyMs?: number | undefined
   /** Set on each occurrence of a repeating reminder after the first. */
@@ -123,7 +123,7 @@ export interface ReminderSummary {
 }
 
 export interface TaskSummary {
-  /** When a run last committed, by task name. */
+  /** When each task last committed, by task name. */
   readonly committedAt?: Readonly<Record<string, number>> | undefined
   /**
    * No task run counts as failing after this time. A write can therefore decide whether to set `FAILING_TAG` without
@@ -243,7 +243,6 @@ export function decodeRecordAndState(
   return record.state === undefined ? { record } : { record, value: revived(record.state, text) }
 }
 
-/** Distinguishes records of `entity()` from those of persistent behaviors, by their first ten bytes. */
 export function isEntityRecord(bytes: Uint8Array): boolean {
   return RECORD_START.every((byte, i) => bytes[i] === byte)
 }

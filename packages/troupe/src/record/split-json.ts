@@ -6,7 +6,7 @@
  */
 export class SplitJson {
   readonly text: string
-  /** The parts of a one-element array that wraps the value. */
+  /** The parts of the array `[value]`, where `value` is the parsed `text`. */
   readonly #parts: readonly Part[]
 
   constructor(text: string, parts: readonly Part[] = [{ text, count: 1 }]) {

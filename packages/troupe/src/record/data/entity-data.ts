@@ -57,7 +57,6 @@ export class EntityData {
       this.#streams.set(name, { erased, trimmed, last })
   }
 
-  /** Whether a transaction that changes rows must wait for unwritten changes to be stored. */
   get isSaturated(): boolean {
     return this.#next.size >= TRANSACTION_ROWS_MAX || this.#nextBytes >= TRANSACTION_BYTES_MAX
   }
@@ -131,7 +130,7 @@ export class EntityData {
   }
 
   /**
-   * Queues `keys` for erasure. They must be the first page of the `garbage` range, and must have been read after the
+   * Queues `keys` for erasure. They must be the first keys in the `garbage` range, and must have been read after the
    * deletion or trim was stored.
    */
   erase(garbage: Garbage, keys: readonly string[], isLastPage: boolean): void {

@@ -29,7 +29,7 @@ import { isOverdue, Sessions } from './sessions.ts'
 
 export interface Capacity {
   readonly mayUseRows: boolean
-  /** Whether receipts may be stored in client sessions. Requires that the entity's next owner can read that format. */
+  /** Whether receipts may be stored in `ClientSessions`. The entity's next owner must be able to read that format. */
   readonly mayUseClientSessions?: boolean
   /** The memory limit for receipts and kept replies, if the entity cannot use rows. */
   readonly resultBytesMax: number
@@ -131,7 +131,6 @@ export class CallHistory {
     return ids
   }
 
-  /** Whether `decide` can run without reading receipts from the store. */
   knows(call: Call, now: number): boolean {
     return !this.hasRows || this.idsOf(call, now).every((id) => this.rows.knows(id))
   }
@@ -200,9 +199,9 @@ export class CallHistory {
   }
 
   /**
-   * Returns the expiry time of the failure stored under this call's key, if any. After that time, the method may run
-   * again. The new run includes this time in the ids of its nested calls, so that they run again too. Otherwise they
-   * could match the old run's receipts, which a reminder, send or task can keep alive.
+   * If a failure is stored under this call's key, returns when that failure expires. After that time, a retry runs the
+   * method again, and adds the time to the ids of its nested calls. With unchanged ids, those calls could be skipped as
+   * duplicates, because a reminder, send or task can keep their receipts alive.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
     const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
@@ -264,8 +263,8 @@ export class CallHistory {
   }
 
   /**
-   * Only a first attempt with an ordinary timeout may use a client session, because an entity has few sessions, and a
-   * long-lived receipt would keep one occupied.
+   * Returns false for retries and calls with a long timeout. An entity has few client sessions, and a long-lived
+   * receipt would keep one occupied.
    */
   #addToClient(call: Call, receipt: Receipt, now: number): boolean {
     if (receipt.until > now + CLIENT_SESSION_MS) return false
@@ -274,7 +273,10 @@ export class CallHistory {
     return (this.#clients ??= new ClientSessions()).add(receipt)
   }
 
-  /** Uses the log even if it is full. The receipts cannot go into rows, because a row lookup may be in progress. */
+  /**
+   * Moves the receipts in `ClientSessions` to the log, even if the log is full. They cannot go into rows, because a row
+   * lookup may be in progress.
+   */
   #downgrade(now: number): void {
     const log = (this.#log ??= new ReceiptLog([], now))
     for (const receipt of this.#clients?.takeReceipts() ?? [])
@@ -282,9 +284,9 @@ export class CallHistory {
   }
 
   /**
-   * Returns the record's `forgotten` time: an entity refuses retries whose deadline is at or before it. Releases up to
-   * 0.3.0 cannot read client sessions, and would run a retried call again. So the time is raised until those releases
-   * refuse the retries of all calls in client sessions.
+   * Returns the record's `forgotten` time. An entity refuses an unknown retry whose deadline is at or before that time.
+   * Releases up to 0.3.0 cannot read `ClientSessions`, and would run the calls recorded there again. To make those
+   * releases refuse instead, the time is raised to the latest deadline of those calls.
    */
   #forgottenByReleased(): number | undefined {
     const { forgotten } = this.#sessions
@@ -321,8 +323,8 @@ export class CallHistory {
   }
 
   /**
-   * Stores a successful send's receipt even if the method changed nothing, because a duplicate that arrives after later
-   * sends might change something.
+   * Stores a successful send's receipt even if the method changed nothing. Otherwise a late duplicate would run on a
+   * newer state, and might change it.
    */
   #concludeSend(key: CallKey, reply: Outcome, now: number): Verdict {
     if (reply.type === 'Failure') return { reply, needsWrite: false }
@@ -403,11 +405,11 @@ function resultId({ caller, sequence }: Call): string {
 }
 
 /**
- * The size limit of the receipt log, and separately of the replies in callers' sessions. Further entries go into rows,
- * if rows are available.
+ * The size limit of the receipt log. The replies in `Sessions` have a separate limit of the same size. Further entries
+ * go into rows, if rows are available.
  */
 export const INLINE_BYTES_MAX: number = 256 * 1024
-/** Results up to this length stay in their caller's session, and never move to a row. */
+/** Results up to this length stay in `Sessions`, and never move to a row. */
 const SESSION_RESULT_LENGTH = 256
 /** The maximum number of receipts in a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000

@@ -48,7 +48,7 @@ export class ClientSessions {
     )
   }
 
-  /** Returns false if the receipt's id has no sequence number or there is no room. */
+  /** Returns false if the receipt's id has no sequence number, its result is too large, or there is no room. */
   add({ id, until, value }: Receipt): boolean {
     const number = numberIn(id)
     if (number === undefined || sizeOf(value) > RESULT_LENGTH_MAX) return false
@@ -63,7 +63,7 @@ export class ClientSessions {
     return true
   }
 
-  /** The sessions keep their acknowledgements. */
+  /** Removes and returns all receipts. `isAcknowledged` is unaffected. */
   takeReceipts(): Receipt[] {
     const receipts: Receipt[] = []
     for (const [session, { until, results }] of this.#sessions) {

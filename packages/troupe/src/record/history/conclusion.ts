@@ -42,8 +42,8 @@ export interface Conclusion {
   readonly session: SessionEntry
   readonly receipt: CallKey | undefined
   /**
-   * The key of a second receipt, which only retries of this call match. A user's new call with the same idempotency key
-   * does not match it.
+   * The key of a second receipt, stored under the call id. It distinguishes a retry of this call from a user's new call
+   * with the same idempotency key.
    */
   readonly attemptReceipt: CallKey | undefined
 }
@@ -98,9 +98,10 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
 }
 
 /**
- * A receipt for an end user is kept for at least a day, because the user can deliberately resend the call id. The
- * receipt of a user's call or a failed call must also outlive the receipts of its nested calls. Otherwise the method
- * could run again while its nested calls are skipped as duplicates.
+ * Returns when the receipt of a call that had an effect expires. A receipt for an end user is kept for at least a day,
+ * because the user can deliberately resend the call id. The receipt of a user's call or a failed call must also outlive
+ * the receipts of its nested calls. Otherwise the method could run again while its nested calls are skipped as
+ * duplicates.
  */
 function retainedUntil(call: Call, reply: Outcome, reach: Reach, now: number): number {
   const { until } = call.key as CallKey

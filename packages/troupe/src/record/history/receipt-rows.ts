@@ -36,8 +36,8 @@ export class ReceiptRows {
   }
 
   /**
-   * Call once per lookup in the store. While the Bloom filter is incomplete, some calls return a row range to read and
-   * pass to `scanned`.
+   * Call once per lookup in the store. While the Bloom filter is incomplete, this method periodically returns a row
+   * range to read and pass to `scanned`.
    */
   nextScan(): KeyRange | undefined {
     if (this.#unscanned === undefined || ++this.#lookups % LOOKUPS_PER_SCAN !== 0) return undefined

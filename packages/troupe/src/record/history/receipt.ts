@@ -5,7 +5,7 @@ export interface Receipt extends CallKey {
   readonly value: StoredOutcome
 }
 
-/** A receipt with a `holder` does not expire until it is released. */
+/** A receipt's `holder` is an entity that may still retry the call, so such a receipt outlives `until`. */
 export function isLive(receipt: Receipt | undefined, now: number): receipt is Receipt {
   return receipt !== undefined && (receipt.until >= now || receipt.holder !== undefined)
 }

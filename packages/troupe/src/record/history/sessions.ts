@@ -14,7 +14,6 @@ import type { EntityRecord, StoredSession } from '../record.ts'
  * received, so the entity keeps only unacknowledged replies. Pure.
  */
 export class Sessions {
-  /** The approximate total length of the kept replies. */
   bytes = 0
   readonly #sessions = new Map<string, Session>()
   #forgotten: number | undefined
@@ -37,7 +36,8 @@ export class Sessions {
   }
 
   /**
-   * Returns the earlier reply to `call`, `Expired` if that reply may have been dropped, or undefined for a new call.
+   * Returns the kept reply to `call`. If there is none, returns `Expired` if the reply may have been acknowledged or
+   * expired, and otherwise undefined.
    */
   find(call: Call, now: number): Known | 'Expired' | undefined {
     const session = this.#sessions.get(call.caller)

@@ -15,12 +15,12 @@ export function crashPauseMs(crashes: number): number {
 }
 
 /**
- * Stops one entity's reminders and sends from crashing node after node. Pure.
+ * Stops one entity's reminders and incoming sends from crashing node after node. Pure.
  *
- * Work that is overdue when the entity loads may have crashed the previous node, so its attempt is stored before it
- * runs. If the next load finds that stored attempt, it counts a crash and marks the work as a suspect. After two
- * crashes, a suspect is postponed for increasing periods. A node runs such suspects one at a time, to identify the
- * culprit.
+ * A reminder that is overdue when the entity loads, or a retried send, may have crashed the previous node. So the
+ * attempt is stored before it runs. If the next load finds that stored attempt, it counts a crash and marks the work as
+ * a suspect. After two crashes, a suspect is postponed for increasing periods. A node runs such suspects one at a time,
+ * to identify the culprit.
  */
 export class Attempts {
   #running: string | undefined
@@ -46,10 +46,11 @@ export class Attempts {
   }
 
   /**
-   * Checks whether to store an attempt before it runs, to detect a crash. A suspect's attempts are always stored. Of
-   * other work, normally only the first overdue attempt is stored. Crashes caused by later work are still detected. If
-   * the next owner finds the stored attempt, it stores all overdue attempts. Otherwise, it runs the later work first,
-   * and so stores that attempt.
+   * Checks whether to store an attempt before it runs, to detect a crash. A retried send counts as overdue.
+   *
+   * Storing only the first overdue attempt normally suffices. Suppose that later work crashes the node. If the first
+   * attempt is still stored, the next owner sets `#isCareful`. Otherwise, the next owner starts with the later work,
+   * and so stores its attempt.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
     return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))
@@ -113,6 +114,6 @@ export const BACKOFF_MS_MAX = 300_000
  */
 export const BLAMED_CRASHES = 4
 export const PAUSE_MS_MAX: number = 6 * 3_600_000
-/** A crash record is dropped this long after its `notBefore`, because the work was presumably canceled. */
+/** A suspect is forgotten this long after its `notBefore`, because the work was presumably canceled. */
 const KEPT_MS = 24 * 3_600_000
 const SUSPECTS_MAX = 64

@@ -28,8 +28,8 @@ export interface Edit {
   readonly rows: readonly RowChange[]
   readonly dueAt: number
   /**
-   * The edited reminder, send or task. Undefined if the record holds only a crash count for the work, as a send's
-   * target does.
+   * The edited reminder, send or task. Undefined if the record holds only a crash count for the work, for example for
+   * an incoming send.
    */
   readonly work: Reminder | StoredSend | StoredTask | undefined
 }

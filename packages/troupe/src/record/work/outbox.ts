@@ -24,8 +24,8 @@ export interface NewSend extends Target, Omit<Send, 'callId'> {}
 export interface Batch extends Target {
   readonly sends: readonly [Send, ...Send[]]
   /**
-   * Whether the first send was loaded from the store and has not failed since. The sending entity's previous owner may
-   * already have attempted it.
+   * Whether the first send was loaded from the store, so the entity's previous owner may have attempted it. False once
+   * a send in the same `Parcel` has failed on this node.
    */
   readonly isInherited: boolean
   /**
@@ -55,7 +55,10 @@ export class Outbox {
   readonly #waiting = new Heap<Queue>()
   #inFlight = 0
   readonly #slow = new Set<Batch>()
-  /** The summary of the sends in unread rows; undefined once they are read. These sends precede all sends in memory. */
+  /**
+   * A summary of the stored sends that are not yet loaded; undefined once they are. They are older than all sends in
+   * memory.
+   */
   #unread: OutboxSummary | undefined
   /** The parcels that the next write changes; undefined unless sends are stored as rows. */
   #dirty: Set<Parcel> | undefined
@@ -108,7 +111,7 @@ export class Outbox {
     return this.#inFlight > 0
   }
 
-  /** When the next batch is due, or when the stored rows must be read. */
+  /** When the next batch is due, or when the stored rows must be read. Infinity while `IN_FLIGHT_MAX` is reached. */
   get dueAt(): number {
     if (this.#unread !== undefined) return this.#queues.size > 0 ? 0 : this.#unread.dueAt
     if (this.#inFlight - this.#slow.size >= IN_FLIGHT_MAX) return Infinity
@@ -135,9 +138,7 @@ export class Outbox {
     )
   }
 
-  /**
-   * Returns the call ids and series ids of all loaded sends, including delivered sends that no write has removed yet.
-   */
+  /** Returns the call ids and series ids of the loaded sends, plus the keys in `#releases`. */
   ids(): string[] {
     const waiting = this.all().flatMap(({ callId }) => [callId, seriesOf(callId) ?? callId])
     return [...waiting, ...this.#releases.flatMap(({ keys }) => keys)]
@@ -228,7 +229,6 @@ export class Outbox {
     this.#slow.add(batch)
   }
 
-  /** Records that the batch's first `delivered` sends were applied. A `failure` postpones the next send. */
   finished(batch: Batch, delivered: number, failure: Failed | undefined, now: number): Retried {
     const queue = this.#queueOf(batch)
     this.#inFlight--
@@ -250,7 +250,7 @@ export class Outbox {
     return first.retry
   }
 
-  /** Returns when to wake the entity, either to retry a send or to resume delivery if this node stops. */
+  /** Returns when to wake the entity: to retry a send, or to let another node resume delivery if this node stops. */
   wakeAt(now: number): number {
     // Round to seconds, so that most writes leave the store's index unchanged.
     const recoveryAt = Math.ceil(now / RECOVERY_MS + 1) * RECOVERY_MS
@@ -392,7 +392,7 @@ interface Queue extends Target {
   hasSetup: boolean
 }
 
-/** A group of sends to one target, added by the same write. */
+/** Consecutive sends to one target. In a large outbox, each parcel is one row. */
 interface Parcel {
   readonly target: Target
   readonly number: number
