@@ -13,7 +13,6 @@ export interface Deployment {
   sleep(ms: number): Promise<void>
 }
 
-/** Runs two rounds, first with all clients online and then with some offline, and reports their view counts. */
 export async function runAdCounter(
   deployment: Deployment,
   config: AdCounterConfig,

@@ -1,4 +1,3 @@
-/** One round of the demo: its ads and their view limit. Plain, serializable data. */
 export interface Round {
   readonly name: 'online' | 'offline'
   readonly adIds: readonly string[]

@@ -232,8 +232,8 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   forgetDeparted(): void {
     this.#statsReplica.forgetGone((uid) => this.isMember(uid), this.moment().wallMs)
     const today = Math.floor(this.moment().clockMs / DAY_MS)
-    // Keep a removed campaign's record until the record's `day` has ended, so that the spend metrics of that day are
-    // complete.
+    // The spend metrics are read from the campaign records. So keep a removed campaign's record until the day that it
+    // covers has ended.
     this.#records.forgetOutdated(
       ({ campaignId, status, day }) =>
         status === 'Ended' && day < today && this.catalog.campaign(campaignId) === undefined,

@@ -33,8 +33,8 @@ export default defineApp({
     readyWhenCutOff: readyWhenCutOff(),
     replicator: {
       expireAfterMs: {
-        // The ad index's keys share no prefix, so they need the catch-all `*`. Each key must outlive the ads stored
-        // under it.
+        // The catch-all `*` is for the ad index, whose replicated keys share no prefix. These keys must expire later
+        // than the ads that they hold.
         '*': CANDIDATE_TTL_MS + 3_600_000,
         campaigns: Infinity,
         takedowns: Infinity,

@@ -54,9 +54,9 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
     () => node.copies.list(),
   )
   api.hono.use(async ({ req }, next) => {
-    // Refresh the catalog only for a GET, or if the path has an unknown `advertiser|campaign` id. Other handlers read
-    // the latest catalog themselves when they need it, and a refresh here would delay requests that pause or remove
-    // ads.
+    // Refresh the catalog only for a GET, or if the path has an unknown `advertiser|campaign` id. Refreshing for every
+    // request would delay pauses and removals. The other requests' handlers fetch the latest catalog themselves if they
+    // need it.
     const isUnknown = (id: string): boolean => id.includes('|') && !node.catalog.campaign(id)
     if (req.method === 'GET' || req.path.split('/').some(isUnknown)) await sync.refresh()
     await next()

@@ -65,7 +65,6 @@ export class AdminRouter {
       const text = await readBody(c, 512 * 1024)
       const body = operation.body && parse(operation.body, () => JSON.parse(text))
       const format = c.req.header('accept')?.startsWith('text/csv') ? { format: 'csv' } : {}
-      // Also accept `groupBy` as a repeated query parameter.
       const groupBy = c.req.queries('groupBy')?.join()
       const given = { ...format, ...c.req.query(), ...(groupBy && { groupBy }) }
       const query = operation.query && parse<Query>(operation.query, () => given)

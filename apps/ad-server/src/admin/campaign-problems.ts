@@ -3,7 +3,6 @@ import type { CampaignData, CatalogData } from '../catalog/catalog-data.ts'
 import { placesOf } from '../catalog/place.ts'
 import { impressionMicros, MICROS_PER_DOLLAR } from '../money.ts'
 
-/** The properties of a slot that decide which campaigns can bid for it. */
 interface Terms {
   readonly siteId: string
   readonly size: string

@@ -14,8 +14,8 @@ export interface Head {
   /** The ids of the latest takedowns (pauses and removals), so that each is applied once. */
   readonly takedowns: readonly string[]
   /**
-   * Hashes of recently removed items. In production, a startup import may restore such an item only if `fileTakedowns`
-   * also lists it.
+   * Hashes that identify recently removed catalog items. When a production node imports its catalog file at startup,
+   * these items stay removed unless `fileTakedowns` allows restoring them.
    */
   readonly removed?: readonly string[]
   /**
@@ -31,9 +31,10 @@ export interface Head {
 }
 
 /**
- * A pause or removal made by a catalog file, not by the API. `item` is the item's hash. `node` names the node that made
- * the change by reloading its file. Other nodes may not undo that change at startup, because their files may be
- * outdated. If `node` is null, any node's startup import may undo the change.
+ * A pause or removal made by a catalog file, not by the API. `item` is a hash that identifies the catalog item.
+ *
+ * If a running node made the change by reloading its file, `node` names that node. Other nodes may have outdated files,
+ * so their startup imports must not undo the change. If `node` is null, any startup import may undo it.
  */
 export type FileTakedown = readonly [item: string, node: string | null]
 
@@ -86,8 +87,9 @@ export const catalogEntity = entity('catalog', {
       return true
     },
 
-    // During an upgrade, nodes on release 0.2.0 call `update` and `import`. Both methods refuse changes, and return the
-    // catalog only while it is stored in the 0.2.0 format.
+    // During an upgrade, nodes on release 0.2.0 call `update` and `import`. Both methods refuse changes. `update`
+    // replies only while the catalog is stored in the 0.2.0 format. `import` replies only if `file` equals the last
+    // import, and release 0.2.0 stored that import.
     update: ({ state }, _takedowns: unknown, change?: unknown) =>
       change === undefined && state.current.catalog ? state.current : refuseUntilUpgraded(),
     import: ({ state }, file: Uint8Array) =>

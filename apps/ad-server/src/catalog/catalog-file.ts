@@ -26,8 +26,8 @@ export async function readCatalog(file: string, current?: CatalogData): Promise<
 }
 
 /**
- * The hash of the last file that the parser worker accepted. Less heap is required to reload the same file, because
- * that usually leaves the catalog unchanged.
+ * The hash of the last file that the parser worker accepted. Reloading the same file usually leaves the catalog
+ * unchanged, so `readCatalog` then lowers its estimate of the heap needed.
  */
 let lastSum: string | undefined
 /** The heap limit as reported by the parser worker; infinite until a worker has run. */

@@ -29,7 +29,6 @@ export type Editor = (
   readImport: () => Promise<CatalogData>,
 ) => Promise<Edit | undefined> | Edit | undefined
 
-/** Reads and writes whole catalogs through the catalog entity, and caches the latest version. */
 export class CatalogStore {
   latest: Version | undefined
   readonly #ref: CatalogRef

@@ -19,7 +19,6 @@ interface SyncedNode {
   readonly copies: NodeCopies
   moment(): { readonly clockMs: number }
   load(data: CatalogData, retired: readonly Retired[]): void
-  /** Starts removing from the ad index the ads that the catalog disallows. */
   removeFromIndex(): void
 }
 
@@ -105,7 +104,10 @@ export class CatalogSync {
     })
   }
 
-  /** Pauses or removes an item. Throws UNCONFIRMED unless a majority of the nodes acknowledges the change. */
+  /**
+   * Pauses or removes an item. Throws NOT_FOUND for an unknown item, BUSY if too many takedowns are pending, and
+   * UNCONFIRMED if no majority of the nodes acknowledges the change.
+   */
   async takeDown(takedown: Change): Promise<void> {
     if (!hasItem(this.#store.catalog, takedown)) await this.refresh()
     itemOf(this.#store.catalog, takedown)

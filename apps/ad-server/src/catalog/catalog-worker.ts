@@ -1,7 +1,7 @@
 /**
  * The worker that parses a catalog file that is large or may have YAML aliases. Each message to the main thread holds
- * the catalog or an error text, plus the heap limit. Only the last message counts, so the worker sends an out-of-memory
- * error before parsing, in case parsing crashes it.
+ * the catalog or an error text, plus the heap limit. The main thread uses only the last message. A worker that runs out
+ * of memory can send nothing more, so this worker sends the "too large" error in advance.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { AdServerError } from '../errors.ts'

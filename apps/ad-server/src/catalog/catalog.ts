@@ -26,7 +26,6 @@ interface SiteEntry {
   readonly slots: ReadonlyMap<string, Place>
 }
 
-/** This node's copy of the campaigns and sites, indexed by id. */
 export class Catalog {
   data: CatalogData | undefined
   readonly #listeners = new Set<() => void>()
@@ -39,7 +38,6 @@ export class Catalog {
   readonly #retired = new Map<string, Retired[]>()
   #campaignsHash = 0
 
-  /** Returns the catalog, which is empty until the first load. */
   get current(): CatalogData {
     return this.data ?? validated({})
   }

@@ -87,7 +87,6 @@ export function validated(catalog: unknown): CatalogData {
   throw new UserError('CONFLICT', error.issues.slice(0, 3).map(describeIssue).join('; '))
 }
 
-/** Returns a name that uniquely identifies an item in the catalog. */
 export function nameOf({ kind, parent, id }: Target): string {
   return `${kind}|${kind === 'campaign' || kind === 'site' ? undefined : parent}|${id}`
 }

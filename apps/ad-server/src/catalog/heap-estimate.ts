@@ -33,8 +33,8 @@ export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): bool
       if (indicator === ',' && token === ',') bytes += FLOW_ITEM_BYTES
       indicator = token
     }
-    // The parser builds a double-quoted string one character at a time, and V8 allocates a rope node for each character
-    // after the 12th.
+    // The parser builds a double-quoted string by appending one character at a time. From the 13th character on, V8
+    // allocates an object (a rope node) for each append.
     if (type === 'double-quoted-scalar' && token.length > 14)
       bytes += PIECE_BYTES * (token.replaceAll(/\\[uUx]\w+|\\.|\s+/g, '.').length - 14)
     if (bytes > heapBytes) return false
@@ -100,8 +100,8 @@ const NODE_BYTES = 27_000_000
 const OBJECT_BYTES = 400
 const LIST_BYTES = 32
 /**
- * The estimated heap bytes per item. The figures are below what release 0.9.0 needs, so that any catalog that fit in
- * that release is still accepted.
+ * The estimated heap bytes per item. The figures are deliberately lower than the actual use in release 0.9.0, so that
+ * an upgrade does not reject a catalog that used to fit.
  */
 const ITEM_BYTES = new Map(Object.entries({ creatives: 985, sites: 1_280, pages: 865, slots: 545 }))
 const CHARACTER_BYTES = 4.5

@@ -15,7 +15,7 @@ export function identifierFault(text: string): string | undefined {
   return textFault(text)
 }
 
-/** Returns why `text` is neither an HTTP(S) URL nor an absolute path, or undefined. */
+/** Returns why `text` is not acceptable as an HTTP(S) URL or absolute path, or undefined. */
 export function urlFault(text: string): string | undefined {
   if (text.length === 0) return 'is empty'
   if (text.length > URL_LENGTH_MAX) return `is longer than ${URL_LENGTH_MAX} characters`

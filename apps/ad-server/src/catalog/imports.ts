@@ -29,8 +29,9 @@ export function reasonToSkip(
   id: string,
   node: string,
 ): 'Unchanged' | 'Outdated' | undefined {
-  // An unchanged file is normally skipped. But if this node paused or removed an item by reloading its file, import the
-  // file again, because this node's startup import is allowed to undo that change.
+  // If this file was also the latest import, it is normally skipped. But another node may have made that import, and
+  // had to keep a pause or removal from this node's earlier reload. This node may undo such a change, so it imports the
+  // file again.
   if (imported?.files.at(-1) === id)
     return fileTakedowns.some(([, origin]) => origin === node) ? undefined : 'Unchanged'
   // A file from an earlier import is outdated. The exception is when this node also made the latest import: the user
@@ -107,8 +108,8 @@ function keepingTakedowns(
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
-  // If the file moves a removed slot to another page, `merged` would restore the slot. To prevent that, delete the slot
-  // from `known`: the next loop keeps an item removed only if it is not in `known`.
+  // If the file moves a removed ad slot to another page, `merged` would restore the slot. Delete such slots from
+  // `known`, so that the next loop checks whether they must stay removed.
   const existing = targetsOf(catalog)
   for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as CatalogData))
     if (kind === 'slot' && !existing.has(name)) known.delete(name)
@@ -142,8 +143,8 @@ function merged(previous: unknown, next: unknown, current: unknown, field = ''):
         : ((value ?? []) as Item[]).map((item) => [item[key] as string, item]),
     )
   const [before, after, now] = [byName(previous), byName(next), byName(current)]
-  // Assume a previous status of `Active` (the default), so that adding an existing, paused campaign to the file does
-  // not resume it.
+  // If a paused campaign is newly added to the file, its status there defaults to `Active`. Treat its previous status
+  // as `Active` too, so that the merge sees no change and does not resume the campaign.
   if (key === undefined && !before.has('status') && after.has('status'))
     before.set('status', 'Active')
   const entries = [...new Set([...now.keys(), ...after.keys()])]

@@ -22,7 +22,6 @@ export interface NodeCopy {
 
 const KEY = LWWMapKey.create<string, NodeCopy>('node-copies')
 
-/** Shares each node's catalog revision and ad index entry counts with all nodes. */
 export class NodeCopies {
   readonly #node: CopyingNode
   #announced = ''
@@ -44,8 +43,8 @@ export class NodeCopies {
   }
 
   /**
-   * Publishes this node's `NodeCopy`. Once all members have reached catalog `revision`, also deletes the replicated
-   * takedowns (pauses and removals) that are already applied in that revision.
+   * Publishes this node's `NodeCopy`, if the node is ready. Once all members have catalog `revision`, the pauses and
+   * removals in that revision need no more replication, so this method also deletes them from `Takedowns`.
    */
   async announce(revision: number): Promise<void> {
     const { name, cluster, data, flat, takedowns, isReady } = this.#node

@@ -15,7 +15,6 @@ export function withoutPasteMarks(text: string): string {
   return withoutComments(bare, isJson ? JSON_COMMENTS : YAML_COMMENTS)
 }
 
-/** Returns a hint to append to a parse error if its line has a JavaScript comment or no-break space. */
 export function pasteHint(line: string): string {
   if (/\s\/[/*]\s/.test(line)) return '; in YAML, start a comment with #'
   return /[^\S \t]/.test(line) ? '; replace the no-break space in this line with a space' : ''

@@ -233,7 +233,6 @@ export function checkImport(input: unknown): { data?: CatalogData; issues: z.cor
 
 const LISTS = Object.entries(KINDS).map(([kind, { create }]) => [`${kind}s`, create] as const)
 
-/** Formats an issue as `campaigns[2].maxCpmMicros: expected …`. */
 export function describeIssue({ path, message }: z.core.$ZodIssue): string {
   return (path.length === 0 ? message : `${z.core.toDotPath(path)}: ${message}`).slice(0, 400)
 }

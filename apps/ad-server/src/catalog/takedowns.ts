@@ -43,8 +43,8 @@ export class Takedowns {
     const put = async (consistency: typeof writeLocal): Promise<boolean> =>
       (await this.#data.update(KEY, (map) => map.put(id, takedown), { consistency })).type ===
       'UpdateSuccess'
-    // Also write locally, which needs no other node, to find out why a majority write fails. If the local write fails
-    // too, the error blames the store instead of a missing majority.
+    // The extra local write only selects the error message for a failed majority write. If the local write succeeded,
+    // too few nodes replied. Otherwise, the store is unavailable.
     let isStored = false
     return withMajority(this.#system, async (majority) => {
       if (!isStored) void put(writeLocal).then((isDone) => (isStored ||= isDone))
@@ -65,7 +65,6 @@ export class Takedowns {
     return catalog
   }
 
-  /** Marks these takedowns as included in this node's copy of the stored catalog. */
   stored(ids: readonly string[]): void {
     this.#stored = new Set(ids)
     for (const id of ids) this.pending.delete(id)

@@ -152,7 +152,6 @@ function folderOf(
   return folder
 }
 
-/** Parses a flag's value into a number, or returns an error message. */
 type Parse = (text: string) => number | string
 
 function whole(min: number, max: number): Parse {

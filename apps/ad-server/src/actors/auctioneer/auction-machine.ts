@@ -4,7 +4,7 @@ type State<Bids> =
   | { readonly type: 'Writing'; readonly pass: Pass<Bids>; repricedAt?: number }
   | { readonly type: 'Pausing'; readonly pass: Pass<Bids> }
 
-/** One pass over a site's pages to write an auction's results. A pass can span several `AuctionQueue` turns. */
+/** One pass over a site's pages to write an auction's results. A pass may be suspended to let other sites run. */
 type Pass<Bids> = { kind: 'First' | 'FirstWithDeferred' | 'Second'; bids: Bids; pagesLeft: number }
 
 export type AuctionEvent<Bids> =
@@ -22,12 +22,12 @@ export type AuctionStep<Bids> =
   | { readonly type: 'UpdateCpm'; readonly campaignIds: readonly string[] }
 
 /**
- * The state machine for one site's auctions. It writes results one page at a time, so that ad requests are served in
- * between.
+ * The state machine for one site's auctions. It writes results one page at a time, so that the node can serve ads
+ * between pages.
  *
- * Hourly bid changes can reprice every index entry, and writing all entries at full speed would delay heartbeats and
- * lease requests. So if a page has many price changes, the first pass over the site's pages usually skips those
- * changes. A second pass writes them, and pauses after each such page.
+ * Hourly bid changes can reprice every entry of the ad index. Writing all entries at full speed would delay heartbeats
+ * and budget lease requests, so the pages are written in two passes. If a page has many price changes, the first pass
+ * usually skips those changes. The second pass writes them, and pauses after each such page.
  */
 export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
@@ -40,8 +40,8 @@ export class AuctionMachine<Bids> {
   #nextPage = 0
   #deferredPages = 0
   /**
-   * The campaigns whose price changes wait for the next auction. While this set is undefined, a price change is written
-   * at once and creates the set. Later changes are added to the set.
+   * The campaigns whose new prices will be written when the site's auctions have finished. The first price change is
+   * written at once, and only creates this set. Later changes are collected here.
    */
   #waitingPrices: Set<string> | undefined
 
@@ -50,8 +50,9 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns whether to postpone a page's `repriced` price changes to the second pass. Frequent catalog edits can keep
-   * that pass from running, so at most `PAUSE_FACTOR` pages are postponed in a row.
+   * Returns whether to postpone a page's price changes to the second pass. `repriced` is the number of changes. At most
+   * `PAUSE_FACTOR` pages are postponed in a row, because frequent catalog edits can restart the auction before its
+   * second pass.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'
@@ -98,7 +99,7 @@ export class AuctionMachine<Bids> {
         return isLast ? this.#endTurn(pass, pages) : [{ type: 'Wait', delayMs: PAGE_GAP_MS }]
       }
       case 'WaitEnded':
-        // End this site's turn after one pause, so that waiting sites can run.
+        // After one pause, give up this site's turn in the `AuctionQueue`, so that waiting sites can run.
         if (state.type === 'Pausing') return this.#endTurn(state.pass, pages)
         if (state.type !== 'Writing') return []
         if (state.repricedAt === undefined) return this.#write(state.pass, pages)
@@ -120,8 +121,8 @@ export class AuctionMachine<Bids> {
     this.#state = this.#due || pass ? { type: 'Queued', pass } : { type: 'Idle' }
     if (this.state === 'Queued')
       return [{ type: 'EndTurn' }, { type: 'JoinQueue', isUrgent: this.#due?.isUrgent ?? false }]
-    // Write `#waitingPrices` now. The auction may have missed some of them, because it skips campaigns that did not
-    // reply and slots that got no bid.
+    // The auction may not have written all of `#waitingPrices`, because it skips campaigns that did not reply and ad
+    // slots that got no bid. So write these prices now.
     const campaignIds = [...(this.#waitingPrices ?? [])]
     this.#waitingPrices = undefined
     if (campaignIds.length === 0) return [{ type: 'EndTurn' }]

@@ -95,8 +95,8 @@ export function turnAt(scenarioMs: number): number {
 }
 
 /**
- * Returns a sort key that breaks ties between equal bids. The key depends only on the arguments, so rerunning an
- * auction with the same `turn` causes no needless index writes.
+ * Returns a sort key that breaks ties between equal bids. `turn` seeds the order. An auction that is rerun with the
+ * same seed breaks ties in the same way, which avoids needless index writes.
  */
 export function tieBreak(name: string, turn: number): number {
   // Keep only 30 bits of the mixed hash, so that V8 stores it as a small integer.

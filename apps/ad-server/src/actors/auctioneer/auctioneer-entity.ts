@@ -53,8 +53,8 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
     const open = (): (() => void)[] => [
       parts.directory.onChange((change) => self.tell({ type: 'CampaignChanged', change })),
       parts.catalog.onLoad(() => self.tell({ type: 'CatalogChanged' })),
-      // Another node may see a brief campaign pause that this node missed, and remove the campaign's ads. Rerun the
-      // auction to restore those ads.
+      // If a campaign is paused and quickly resumed, another node may remove the campaign's ads while this node never
+      // sees the pause. Rerun the auction to restore those ads.
       parts.replica.onRemoteRemoval(entity.id, (slot, view) => {
         if (parts.catalog.allows(entity.id, slot, view)) self.tell({ type: 'Reauction' })
       }),
@@ -157,8 +157,8 @@ function auctioneer(
     const repriced = new Set<Candidate>()
     const puts = slots.map(({ slot, candidates }) => {
       const held = replica.flat.read(entity.id, slot)
-      // If the slot already has entries, send new creatives with `Append`. The `Put` below then writes only the other
-      // changes.
+      // If the ad slot already has entries, each new creative gets its own `Append` message. The `Put` message below
+      // writes the remaining changes.
       const views = new Map(held.map((view) => [view.creativeId, view]))
       for (const candidate of held.length > 0 ? candidates : []) {
         const view = views.get(candidate.creativeId)

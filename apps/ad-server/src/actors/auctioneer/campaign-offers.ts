@@ -35,7 +35,7 @@ interface Offer {
   /** Resolves when the campaign replies, or `BID_MS` after the request is sent. */
   readonly asked: Promise<void>
   reply?: CampaignBidResponse
-  /** Whether the reply matched the campaign's directory record and catalog entry. */
+  /** Whether the reply agreed with this node's data about the campaign (see `agrees`). */
   isFinal?: boolean
   /** The monotonic expiry time; undefined until `asked` resolves. */
   expiresAt?: number
@@ -44,9 +44,9 @@ interface Offer {
 /**
  * Caches each campaign's bid for all of a node's auctions.
  *
- * A bid is not reused after the campaign's catalog entry changes, or after the directory reports a `CampaignChange`.
- * The campaign entity may run on a node with another catalog version, so a reply that contradicts this node's data is
- * cached only briefly. Timeouts are also cached briefly.
+ * A bid is not reused after the campaign's catalog entry changes, or after the directory reports a `CampaignChange`. If
+ * a reply contradicts this node's data, the replying node may have another catalog version. Such replies, and timeouts,
+ * are cached only for `PAUSE_MS`.
  */
 export class CampaignOffers {
   readonly #parts: OfferParts
@@ -75,8 +75,9 @@ export class CampaignOffers {
       const entry = catalog.campaign(record.campaignId)
       if (record.status !== 'Active' || entry?.campaign.status !== 'Active') continue
       if (!targets(record, site.siteId, categories)) continue
-      // The catalog entry may be newer than `record`, so check the entry's targeting too. A campaign that just stopped
-      // targeting this site would reply with no bid, and that reply would be cached for all sites.
+      // The catalog entry may be newer than `record`, so check the entry's targeting too. Otherwise this node might ask
+      // a campaign that just stopped targeting this site. Its empty reply would be cached, and other sites would get no
+      // bid either.
       if (!targets(entry.campaign, site.siteId, categories)) continue
       const known = this.#offers.get(record.campaignId)
       const isExpired = known?.expiresAt !== undefined && (isFresh || known.expiresAt <= now)
@@ -107,8 +108,8 @@ export class CampaignOffers {
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    // A campaign bids only on categories that it targets. After a catalog edit, it is unknown whether the campaign
-    // entity has the targeting of `record` or of `campaign`, so request one category from each.
+    // A campaign bids only on categories that it targets. After a catalog edit, `record` and `campaign` may list
+    // different categories, and the campaign entity may be using either list. So request one category from each.
     const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {

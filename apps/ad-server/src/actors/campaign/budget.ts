@@ -159,9 +159,8 @@ export class Budget {
   }
 
   /**
-   * Charges each open lease with the spend that `spendOf` finds in the spend journal. Returns whether the spend
-   * increased. `isReported` tells `spendOf` whether the lease's node has reported since the previous `chargeLeases`
-   * call.
+   * Calls `spendOf` to look up each open lease in the spend journal, and charges any new spend. Returns whether there
+   * was any. `isReported` is true if a spend report for the lease has arrived since the previous `chargeLeases` call.
    */
   chargeLeases(
     spendOf: (
@@ -209,8 +208,8 @@ export class Budget {
       this.#day = day
       this.#spentMicros = 0
     } else if (day < this.#day - 1) {
-      // The clock had jumped ahead and was corrected, so return to the earlier day. Without this, no daily reset would
-      // happen until the clock caught up.
+      // The stored day is at least two days ahead, presumably because the clock was wrong. Go back to the current day,
+      // or the spend would not be reset until the clock passed the stored day.
       this.#day = day
     }
     return this.#day !== before
@@ -226,8 +225,8 @@ export class Budget {
 
   /**
    * Returns the size limit of a node's reserve, a long lease that keeps the node serving during store outages. All
-   * reserves total at most about half the remaining budget. The limit also shrinks as other nodes' reserves grow: a
-   * crashed node's reserve stays locked for minutes, so repeated crashes could otherwise lock the whole budget.
+   * reserves total at most about half the remaining budget. If a node crashes, its reserve stays locked for minutes. To
+   * keep repeated crashes from locking the whole budget, the limit shrinks as other nodes' reserves grow.
    */
   #reserveShare(nodeId: string, nodes: number): number {
     const leftMicros = this.#budgetMicros - this.#spentMicros
@@ -332,8 +331,8 @@ export function freshBudget(
 }
 
 /**
- * Returns the index of the `booked` entry with the same creative and site as `line`, or the next free index. The index
- * `guess` is tried first, and is usually right because successive spend reports list their lines in the same order.
+ * Finds the entry in `booked` with the same creative and site as `line`. Returns its index, or `booked.length` if there
+ * is none. The index `guess` is tried first, because successive spend reports list their entries in the same order.
  */
 function positionOf({ booked, positions }: Lease, line: Line, guess: number): number {
   const known = booked[guess]
@@ -360,7 +359,7 @@ interface Lease extends LeaseState {
   isReported: boolean
   readonly booked: Line[]
   readonly positions: Map<string, number>
-  /** The time by which the node must have stopped spending from this lease. */
+  /** The monotonic time after which the lease's holder may no longer spend from it. */
   readonly expiresAt: number
 }
 

@@ -73,8 +73,8 @@ type Message =
    */
   | { readonly type: 'Reported'; readonly number: number | undefined }
   /**
-   * The reply from the entity that owned this campaign under a former advertiser. `info` holds that entity's spend, and
-   * is absent if the request failed.
+   * A campaign gets a new entity when its advertiser changes. This message carries the spend of an earlier entity.
+   * `info` is absent if the request to that entity failed.
    */
   | { readonly type: 'FormerReplied'; readonly retired: Retired; readonly info?: SpendInfo }
 
@@ -276,8 +276,8 @@ class CampaignOwner {
     const { maxCpmMicros } = this.#published ?? {}
     const isRepriced = (maxCpmMicros ?? 0) !== campaign.cpmMicrosAt(scenarioNow)
     if (this.#writes.isDue(this.#now()) || isStale || isRepriced) return this.#store(campaign)
-    // Republish this campaign's record if it is missing. Cleaning up a deleted campaign can remove the record of a new
-    // campaign with the same id.
+    // If a campaign is deleted and then created again with the same id, the cleanup of the old campaign can remove the
+    // new campaign's replicated record. So republish a missing record.
     const isMissing =
       this.#published?.status !== 'Ended' && this.#parts.directory.recordOf(this.#id) === undefined
     const { spentMicros, formerMicros = 0 } = this.#published ?? {}
@@ -362,8 +362,9 @@ const TICK_MS = 500
 /** The minimum time before a removed campaign's entity passivates, so that its leases can be settled. */
 const LINGER_MS = 900_000
 /**
- * Caps a non-reserve lease at this fraction of the budget, but not below the request's `leastMicros` or the cost of 20
- * impressions. The cap is low because a crashed node's lease stays locked for minutes.
+ * The largest fraction of the budget that one lease may take, unless it is a reserve for store outages. The fraction is
+ * small because a crashed node's lease stays locked for minutes. The cap is never below the request's `leastMicros` or
+ * the cost of 20 impressions.
  */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }

@@ -18,7 +18,6 @@ export class CampaignReplica {
     this.#directory = directory
   }
 
-  /** Feeds published records into the directory. Returns a function that unsubscribes. */
   follow(): () => void {
     return this.#data.subscribe(CampaignsKey, ({ value, changed }) => {
       for (const place of changed) {

@@ -145,8 +145,8 @@ export class Campaign {
   }
 
   /**
-   * Builds the campaign record to replicate. `owner` is the entity's ownership epoch, which is unrelated to the
-   * campaign's `epoch`.
+   * Builds the campaign record to replicate. `owner` is the sharding epoch, which rises when the entity moves to
+   * another node. It is unrelated to the campaign's `epoch`.
    */
   record(scenarioMs: number, owner: number, revision: number): CampaignRecord {
     return {

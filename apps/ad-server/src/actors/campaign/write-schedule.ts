@@ -2,8 +2,8 @@
 export class WriteSchedule {
   readonly #phaseMs: number
   /**
-   * When the next write is due. The first write is due at once, because a write also publishes the campaign's record to
-   * all nodes.
+   * When the next write is due. The first write is due at once, because the other nodes need the `CampaignRecord` that
+   * each write publishes.
    */
   #dueAt = -Infinity
   #startedAt = 0

@@ -31,7 +31,6 @@ export class FlatIndex {
     return this.read(...placeOf(namespace))
   }
 
-  /** Lists the non-empty slots as `site|slot`, for one site or all. */
   namespaces(site?: string): string[] {
     return (site === undefined ? [...this.#sites.keys()] : [site]).flatMap((each) =>
       Array.from(this.#sites.get(each)?.keys() ?? [], (slot) => namespaceOf(each, slot)),

@@ -23,7 +23,8 @@ import { TombstoneSchedule } from './tombstone-schedule.ts'
 export type Plan = (current: Buckets, bucket?: number) => readonly BucketEdit[]
 
 /**
- * This node's replica of the ad index. It edits the replicated buckets, and mirrors them in the `FlatIndex`.
+ * This node's replica of the ad index. Each ad slot's entries are split over replicated maps, called buckets. This
+ * class edits the buckets, and mirrors them in the `FlatIndex`.
  *
  * An emptied bucket stays as an empty map, because a deleted key's name cannot be reused at once.
  */
@@ -94,8 +95,8 @@ export class IndexReplica {
    * is not served if the catalog disallows it, and the next auction removes it again.
    */
   forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // Postpone pruning if a node runs a release before 0.7, which would resend tombstones, or if an unreachable node
-    // may have missed removals. Also postpone after a membership change, so that all nodes resume pruning together.
+    // Postpone pruning in three cases. A node on a release before 0.7 would send pruned tombstones back. An unreachable
+    // node may have missed removals. After a membership change, all nodes should resume pruning together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
     if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)

@@ -215,8 +215,8 @@ class IndexWriter {
     const { clock, replica } = this.#parts
     const now = this.#now()
     // The TTL is in scenario (simulated) time. If that clock runs fast, entries must still last a real minute, to
-    // outlive the gap between auctions. If it runs slowly, entries must still expire before their replicated buckets,
-    // which expire in real time.
+    // outlive the gap between auctions. If it runs slowly, the TTL is shortened so that entries do not outlive their
+    // replicated keys, which expire in real time.
     const ttlMs = Math.max(CANDIDATE_TTL_MS * Math.min(1, clock.speed), 60_000 * clock.speed)
     return { now, ttlMs, version: replica.versions.next(now) }
   }
@@ -227,6 +227,5 @@ class IndexWriter {
 }
 
 const SWEEP_MS = 120_000
-/** The number of index entries that triggers a warning about garbage collection pauses. */
 const LARGE_ENTRIES = 300_000
 const BATCH_SLOTS = 200

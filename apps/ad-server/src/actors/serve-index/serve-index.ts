@@ -79,8 +79,8 @@ export function bucketOf(creativeId: string): number {
  * Plans the replacement of a slot's entries with `candidates`. `current` holds all the slot's buckets, or just
  * `options.bucket`.
  *
- * An empty `candidates` list changes nothing. A candidate is skipped if the existing entry has a higher
- * `campaignEpoch`, because the campaign was then paused or removed after it made that bid. To reduce replication, an
+ * An empty `candidates` list changes nothing. If the existing entry has a higher `campaignEpoch` than its candidate,
+ * the candidate's bid predates a pause or removal of the campaign, so the entry stays. To reduce replication, an
  * unchanged entry is rewritten only after half its lifetime.
  */
 export function planPut(
@@ -111,7 +111,6 @@ export function planPut(
   return plan.edits()
 }
 
-/** Plans adding one creative. Needs only that creative's bucket. */
 export function planAppend(
   current: Buckets,
   candidate: Candidate,
@@ -140,8 +139,8 @@ export function planUpdateCpm(
 }
 
 /**
- * Plans the removal of the entries in `versionsSeen`, except those whose version has risen since. A retried removal
- * therefore keeps entries that an auction has rewritten meanwhile, even under clock skew.
+ * Plans the removal of the entries in `versionsSeen`, which maps creative ids to entry versions. An entry that now has
+ * a higher version is kept. So a retried removal cannot undo a later auction's write, even under clock skew.
  */
 export function planRemove(
   current: Buckets,

@@ -15,8 +15,8 @@ export class TombstoneSchedule {
   #waitUntilMs = 0
 
   /**
-   * Tracks a bucket that received a tombstone. The bucket is due for pruning at once, because a slower node may have
-   * resent a tombstone that this node had already pruned.
+   * Schedules pruning for a bucket that received a tombstone. The first pruning is due at once, because the tombstone
+   * may be an old one that a slower node has sent back.
    */
   add(name: string): void {
     this.#names[secondOf(name)]?.add(name)

@@ -6,7 +6,6 @@ import { AdServerError } from '../../errors.ts'
 
 export interface DataFolder {
   readonly path: string
-  /** Unlocks the folder, or removes it if temporary. */
   release(): Promise<void>
 }
 
