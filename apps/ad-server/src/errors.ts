@@ -5,7 +5,6 @@ export type AdServerErrorCode =
   | 'PORT_UNUSABLE'
   | 'REPLAY_UNREADABLE'
 
-/** An ad server failure, with a stable `code` and a message for the user. */
 export class AdServerError extends Error {
   override readonly name = 'AdServerError'
   readonly code: AdServerErrorCode

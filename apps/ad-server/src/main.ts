@@ -1,6 +1,5 @@
 import { AdServerError } from './errors.ts'
 
-// `troupe-ad-server node` runs one node of the service. Other arguments start a local cluster with simulated traffic.
 try {
   if (process.argv[2] === 'node')
     await (await import('./cli/run-node.ts')).runNode(process.argv.slice(3))

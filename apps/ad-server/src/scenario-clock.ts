@@ -19,7 +19,6 @@ export class ScenarioClock {
     return Math.floor(this.#scenarioStartMs + (realMs - this.#realStartMs) * this.speed)
   }
 
-  /** Converts a scenario duration to real milliseconds, at least `leastMs`. */
   realDurationOf(scenarioMs: number, leastMs: number = 0): number {
     return Math.max(leastMs, scenarioMs / this.speed)
   }

@@ -39,7 +39,7 @@ export interface NodeServingParts {
 
 /**
  * The main thread's part of ad serving. It mirrors the catalog, ad index and campaign records into the `ServeTable` and
- * shared memory, and charges the main and serving threads' ads to their leases.
+ * shared memory. It also records each served ad, from either thread, in the budget lease that paid for it.
  */
 export class NodeServing {
   readonly parts: NodeServingParts
@@ -111,7 +111,6 @@ export class NodeServing {
         )
   }
 
-  /** Copies cluster-wide impression and click counts into shared memory for the ad decisions. */
   shareCounts(creatives: Iterable<number> = this.table.creatives.keys()): void {
     const { wallMs } = this.parts.moment()
     for (const number of creatives) {

@@ -11,9 +11,9 @@ import { Row, type ServeTable, type TableCampaign } from './table/serve-table.ts
 export class OutbidCampaigns {
   readonly #table: ServeTable
   /**
-   * The search is skipped if fewer campaigns than this are eligible, because the index has room for all of them. The
-   * value is only half of `candidatesMax`, the index's limit per slot, because removed campaigns may still fill part of
-   * the index.
+   * The minimum number of eligible campaigns for a search. With fewer, the index has room for all of them. The index
+   * holds `candidatesMax` ads per slot, but some may belong to removed campaigns, so this minimum is half of that
+   * limit.
    */
   readonly #crowd: number
   /** Active campaigns by creative size, highest `maxCpmMicros` first. */
@@ -27,8 +27,8 @@ export class OutbidCampaigns {
   }
 
   /**
-   * Yields each eligible campaign's candidate rows, highest `maxCpmMicros` first. Skips a campaign if `bidOf` returns
-   * 0.
+   * Yields one array per eligible campaign, highest `maxCpmMicros` first. The array holds up to five fitting creatives,
+   * in the `Row` layout. Skips a campaign if `bidOf` returns 0 or less than the floor price.
    */
   *rowsFor(
     place: Place,

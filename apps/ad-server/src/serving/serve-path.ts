@@ -28,8 +28,8 @@ export class ServePath {
   readonly #outbid: OutbidCampaigns
   readonly #pacing: Pacing
   /**
-   * Records, per campaign, whether it may bid on the current request. An element equal to the request's number
-   * (`#request`) means yes, `-#request` means no, and any other value means undecided.
+   * Records, per campaign, whether it may bid on the current request. `#request` is that request's sequence number. The
+   * value `#request` means yes, `-#request` means no, and any other value means undecided.
    */
   readonly #gates = new Float64Array(CAMPAIGNS_MAX)
   /** Each candidate's row offset, by its position in `#sampling`. */
@@ -100,9 +100,9 @@ export class ServePath {
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
-        // Candidates are tried in groups, and each failed payment triggers a lease request. To limit these requests,
-        // once a group contains a campaign whose last lease request was not refused, later groups skip campaigns for
-        // which this node has no leased money.
+        // If this node has no leased money for a campaign, trying the campaign triggers a lease request. To limit these
+        // requests, later groups of candidates skip such campaigns. The skipping starts only once a campaign has been
+        // tried that did not refuse its last lease request.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)
@@ -137,10 +137,7 @@ export class ServePath {
     return probability >= 1 || this.#parts.random.next() < probability || this.#note('paced')
   }
 
-  /**
-   * Returns the lower of the campaign's bid at the last auction and its current bid, because the auction may be
-   * outdated.
-   */
+  /** Returns the lower of the bid in `row` and the campaign's current bid, because the row may be outdated. */
   #bidOf(rows: Float64Array, row: number, campaign: number): number {
     return Math.min(rows[row + Row.cpmMicros] as number, this.#field(campaign, Campaign.cpmMicros))
   }

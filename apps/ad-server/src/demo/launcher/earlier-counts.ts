@@ -8,7 +8,6 @@ export interface EarlierCounts {
   readonly gossipBytes: number
 }
 
-/** Adds an exited process's statistics to the totals, in constant space. */
 export function withEnded(earlier: EarlierCounts | undefined, ended: NodeStats): EarlierCounts {
   const { decisionMs, dropped, gossipBytes } = ended
   if (earlier === undefined) return { decisionMs, dropped, gossipBytes }

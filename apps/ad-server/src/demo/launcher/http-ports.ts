@@ -7,7 +7,6 @@ export interface NodePorts {
   readonly clusterPort: number
 }
 
-/** Chooses two ports per node: free ones, or consecutive from `base`. Throws `PORT_UNUSABLE` if one is taken. */
 export async function nodePorts(
   nodes: number,
   host: string,

@@ -56,8 +56,8 @@ export class LocalNodes {
   }
 
   /**
-   * The ad-serving URLs of running nodes. A node's main port is used until polling finds the port of the node's serving
-   * thread.
+   * The URLs at which running nodes serve ads. Each node has a separate port for ads. Until `poll` has learned that
+   * port, the node's main port is used.
    */
   get urls(): string[] {
     return (this.cluster?.nodes ?? [])
@@ -127,8 +127,8 @@ export class LocalNodes {
       }
       if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
     })
-    // While a node is fenced or cannot use its store, read the cluster status on every poll, since no event reports the
-    // node's recovery.
+    // No event reports that a node is no longer fenced, or can use its store again. So while a node has either fault,
+    // read the cluster status on every poll.
     const hasFault = this.observed.some(({ phase }) => phase === 'fenced' || phase === 'no store')
     if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)

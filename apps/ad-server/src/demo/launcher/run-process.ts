@@ -26,8 +26,8 @@ import { ScenarioTime } from './scenario-time-file.ts'
 
 export interface Display {
   /**
-   * Called before the nodes start. `access` explains how to reach the admin API. `links` is a short form of `access`
-   * for an 80-column terminal.
+   * Called before the nodes start. `access` is a text that tells the user how to watch an auction and reach the admin
+   * API. `links` holds shorter lines with the same URLs, for an 80-column terminal.
    */
   prepared(drive: Drive, pageUrl: string, access: string, links: readonly string[]): void
   /** Called about twice a second with the current figures. */
@@ -72,7 +72,7 @@ async function driveOf({
     const { readCatalog } = await import('../../catalog/catalog-file.ts')
     return catalogDrive({ ...(await readCatalog(catalogFile)), name: 'catalog' })
   }
-  // If an earlier run used a user's catalog, reuse that catalog instead of the built-in scenario.
+  // If the previous run used a user's catalog, reuse that catalog instead of the built-in scenario.
   const file = dataFolder && join(dataFolder, IMPORTED_FILE)
   const last =
     file && existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as CatalogData) : undefined
@@ -254,7 +254,6 @@ class Run {
     }
   }
 
-  /** Replaces placeholder landing URLs with the demo's pages, except in a user's catalog. */
   #withLandingPages(scenario: CatalogData): CatalogData {
     return scenario.name === 'catalog' ? scenario : withLandingPages(scenario, this.#page.url)
   }

@@ -1,8 +1,8 @@
 /**
  * Computes how many page views are due, from the rate and the hour's traffic volume.
  *
- * The load is open-loop, because a generator that waited for responses would send fewer requests to a slow server and
- * hide its latency. Views that are more than `LATE_MS` late are skipped, not sent in a burst.
+ * The rate does not depend on responses (an open-loop load). Waiting for responses would reduce the load on a slow
+ * server, and so hide its latency. Views that are more than `LATE_MS` late are skipped, not sent in a burst.
  */
 export class DueViews {
   readonly #ratePerMs: number
@@ -38,5 +38,4 @@ export class DueViews {
   }
 }
 
-/** The longest that a page view may be overdue and still be sent. */
 const LATE_MS = 100

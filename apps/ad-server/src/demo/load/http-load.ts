@@ -76,7 +76,6 @@ export class HttpLoad {
     }, TICK_MS)
   }
 
-  /** Stops sending page views, and waits a limited time for those in flight. */
   async stop(): Promise<void> {
     clearInterval(this.#timer)
     const deadline = performance.now() + TIMEOUT_MS + 1_000

@@ -15,7 +15,6 @@ export function consoleDisplay(output: Output): Display {
   return output.isTerminal ? inPlaceDisplay(output) : plainDisplay(output)
 }
 
-/** Creates the `--json` display: the final report goes to `print`, and notices to `warn`. */
 export function jsonDisplay(print: (line: string) => void, warn: (line: string) => void): Display {
   return {
     prepared: ({ remarks }, _, access) => [...remarks, access].forEach((line) => warn(line)),

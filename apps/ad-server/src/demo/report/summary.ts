@@ -122,8 +122,8 @@ function ageOf(earlier: Observation | undefined, now: Observation): number {
 }
 
 /**
- * Builds a summary. Rates are measured since the observation `before`, and latencies since the observation
- * `beforeThat`. Without `beforeThat`, all recorded latencies count.
+ * Summarizes the observation `now`. Rates cover the time since `before`. Latencies cover the time since `beforeThat`,
+ * or all time if that argument is undefined.
  */
 function summaryOf(
   now: Observation,
@@ -212,7 +212,6 @@ function countedBy({ nodes }: Observation): Counted[] {
     .filter((each) => each !== undefined)
 }
 
-/** Summarizes each campaign from its newest record (the highest revision) among all nodes. */
 function campaignsOf({ nodes }: Observation): CampaignSummary[] {
   const newest = new Map<string, NodeStats['campaigns'][number]>()
   for (const campaign of nodes.flatMap(({ stats }) => stats?.campaigns ?? [])) {

@@ -33,7 +33,6 @@ export class InPlace {
     this.#linesShown = fitting.length
   }
 
-  /** Ends redrawing: leaves the last output on screen, and restores the cursor. */
   end(): void {
     if (this.#linesShown > 0) this.#screen.write(SHOW_CURSOR)
     this.#linesShown = 0

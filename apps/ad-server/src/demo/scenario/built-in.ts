@@ -4,7 +4,6 @@ import { EXCHANGES, PAGE_VIEWS, SOURCE, VOLUME_BY_HOUR } from './figures.ts'
 import { sitesOf } from './sites.ts'
 import type { Drive, PagePlace, Traffic } from './traffic.ts'
 
-/** Builds the default scenario and traffic from embedded figures. */
 export function builtInDrive(demand: Demand): Drive {
   const { sites, places } = sitesOf(PAGE_VIEWS)
   const scenario: CatalogData = {
@@ -17,7 +16,6 @@ export function builtInDrive(demand: Demand): Drive {
   return { scenario, scenarioOn: () => scenario, traffic: trafficOf(places), rows: [], remarks: [] }
 }
 
-/** Builds simulated traffic for the pages of a user's catalog. */
 export function catalogDrive(scenario: CatalogData): Drive {
   const pages = scenario.sites.flatMap((each, site) =>
     each.pages.flatMap(({ weight, slots }, page) =>

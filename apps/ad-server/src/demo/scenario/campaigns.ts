@@ -21,8 +21,8 @@ export interface Demand {
 /**
  * Creates two campaigns per advertiser: one targets certain categories, and the other targets any page.
  *
- * The budgets are small enough to run out, so that pacing has an effect: at the mean bids, they together buy at most
- * the fraction `FILL` of the day's ad slots. An advertiser's share of these slots is proportional to its mean bid.
+ * The budgets are small enough to run out, so that pacing has an effect (see `FILL`). The number of ad slots that an
+ * advertiser can afford is proportional to its mean bid.
  */
 export function campaignsOf(
   advertisers: readonly AdvertiserFigures[],
@@ -73,7 +73,6 @@ function campaignOf(
   }
 }
 
-/** Replaces the campaigns' placeholder landing URLs with pages that the simulator serves under `pageUrl`. */
 export function withLandingPages(scenario: CatalogData, pageUrl: string): CatalogData {
   const campaigns = scenario.campaigns.map(({ creatives, ...campaign }) => ({
     ...campaign,
@@ -121,7 +120,7 @@ const VARIANTS = [
 ] as const
 
 /**
- * The share of the day's ad slots that all budgets together could buy at the mean bids, before the budgets of targeted
- * campaigns are halved.
+ * The share of a day's ad slots that all budgets together are sized to buy, at the mean bids. The actual share is
+ * lower, because targeted campaigns get only half their budget.
  */
 const FILL = 0.6

@@ -3,7 +3,6 @@ import type { RowTally } from './row-tally.ts'
 import { TimeSeries } from './time-series.ts'
 import { readValueRows } from './value-rows.ts'
 
-/** One ad exchange's recorded prices and click rates, by hour. */
 export interface Exchange {
   /** The id of the exchange and its simulated advertiser, such as `exchange-2`. */
   readonly id: string

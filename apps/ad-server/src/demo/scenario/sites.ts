@@ -12,9 +12,9 @@ export const SLOT_SIZES = [
 ] as const
 
 /**
- * Splits a recorded site into one site per first URL path segment (`/blog/…` becomes `blog`), so that there are several
- * entities to distribute over the nodes. Pages whose segment is rarely viewed or is not a valid id share one site.
- * `places[i]` gives the position of `pages[i]` in `sites`.
+ * Splits a recorded website into several sites, so that there are several auctioneers to distribute over the nodes. A
+ * page's first path segment names its site: `/blog/…` belongs to `blog`. If the segment is rarely viewed or is not a
+ * valid id, the page belongs to `others`. `places[i]` gives the position of `pages[i]` in `sites`.
  */
 export function sitesOf(pages: readonly PageViews[]): {
   readonly sites: readonly SiteData[]

@@ -7,8 +7,8 @@ export interface Sample {
  * Evenly spaced recorded values, repeated endlessly.
  *
  * A recording of up to six days is padded to whole days. A longer recording is padded to whole weeks, so that weekdays
- * stay aligned. The padding at the end copies the value from a week earlier, or else from a day earlier. All remaining
- * gaps are filled with the previous value.
+ * stay aligned. Each padded value is copied from a week earlier, or from a day earlier if the recording is too short.
+ * Any other missing value repeats the value before it.
  */
 export class TimeSeries {
   readonly #firstMs: number

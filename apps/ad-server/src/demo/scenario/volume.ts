@@ -4,7 +4,6 @@ import { readValueRows } from './value-rows.ts'
 
 export interface RecordedVolume {
   readonly volume: TimeSeries
-  /** The number of intervals capped at `VOLUME_MAX`. */
   readonly capped: number
 }
 

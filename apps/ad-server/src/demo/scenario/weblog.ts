@@ -62,8 +62,8 @@ function pageOf({ line, cells }: Row, tally: RowTally): string | undefined {
 }
 
 /**
- * Detects bots by user agent. Plain labels from anonymized logs, such as `browser`, are not passed to the `isbot`
- * library, which would flag them as bots.
+ * Detects bots by user agent. Anonymized logs replace the user agent with a label such as `browser`. The `isbot`
+ * library would flag such labels, so they are checked against a few keywords instead.
  */
 function isBot(agent: string): boolean {
   return /^[a-z -]*$/i.test(agent) ? /bot|crawl|spider|curl|wget/i.test(agent) : isbot(agent)

@@ -1,6 +1,6 @@
 import { Campaign, CELLS, FIRST_RESERVE_CELL, type SharedMemory } from '../table/shared-memory.ts'
 
-/** A budget lease's balance and expiry, as the main thread has recorded them. */
+/** The main thread's record of a lease: a part of a campaign's budget that this node may spend. */
 export interface OpenLease {
   readonly leftMicros: number
   readonly expiresAt: number
@@ -15,8 +15,9 @@ export interface CellParts {
 }
 
 /**
- * Puts budget leases into shared memory cells, from which the main and serving threads pay for ads. A payment names
- * only the cell that it was paid from, so a withdrawn lease keeps its cell until all its payments are recorded.
+ * Puts each budget lease into a cell: a balance and an expiry time in shared memory. The main and serving threads pay
+ * for ads from these cells. A payment identifies its lease only by the cell's index, so a cell is not reused until all
+ * its payments are recorded.
  */
 export class LeaseCells<Lease extends OpenLease> {
   readonly #parts: CellParts

@@ -3,7 +3,7 @@ import type { LeaseCells } from './lease-cells.ts'
 import { OUTAGE_MS, Reserve } from './reserve.ts'
 
 /**
- * Manages a serving node's leases (blocks) of each campaign's budget.
+ * Manages this node's budget leases. A lease (`Block`) is a part of a campaign's budget that this node may spend.
  *
  * Ads are paid from open leases in shared memory, and then recorded here. The next lease is requested when the current
  * one is half spent or about to expire. Unspent money goes back to the campaign on expiry, idleness, `recall` and
@@ -36,8 +36,8 @@ export class Leases {
   book(block: Block, amountMicros: number, now: number, creativeId: string, siteId: string): void {
     block.leftMicros -= amountMicros
     addLine(block, creativeId, siteId, amountMicros)
-    // `recall` sets `lastUsedAt` to -Infinity to stop lease requests. Keep that value, or an ad that is recorded after
-    // the recall would trigger another request.
+    // After `recall`, `lastUsedAt` is -Infinity, which stops lease requests. An ad that is recorded late must not
+    // overwrite that value and restart the requests.
     if (block.purse.lastUsedAt > -Infinity) block.purse.lastUsedAt = now
     block.purse.reserve.spent(amountMicros, now)
   }
@@ -118,8 +118,8 @@ export class Leases {
   }
 
   /**
-   * Handles a granted lease. Ignores a duplicate grant. If a new lease matches no pending request, gives it back
-   * immediately.
+   * Accepts a lease from a campaign entity, ignoring duplicates. If this node has no pending request for the lease, it
+   * gives the lease back immediately.
    */
   granted(campaignId: string, grant: Grant, now: number): LeaseEffect[] {
     const purse = this.#purseOf(campaignId, 1)
@@ -146,8 +146,8 @@ export class Leases {
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
     if (request === purse.reserveRequest) {
-      // If a reserve expires too soon to cover a store outage, treat it as only partly granted, so that the next
-      // reserve request waits longer. Campaign entities on release 0.2.0 grant such reserves.
+      // Campaign entities on release 0.2.0 grant reserves that expire too soon to cover a store outage. `isWhole` is
+      // false for these reserves too, which delays the next request.
       const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
       replaceReserve(purse, block, isWhole, now)
     } else {
@@ -194,7 +194,6 @@ export class Leases {
     return effects
   }
 
-  /** Gives back all leases before the node leaves, and stops requesting more. */
   returnAll(now: number): LeaseEffect[] {
     this.#isLeaving = true
     return [...this.#purses.keys()].flatMap((campaignId) => this.recall(campaignId, now))
@@ -299,7 +298,8 @@ export class Leases {
   }
 
   /**
-   * Sizes the next lease to outlast a campaign entity's failover (about five seconds), without tying up money for long.
+   * Adjusts the size of the next lease request. A lease should last through a failover of the campaign entity (about
+   * five seconds), but should not tie up money for long.
    */
   #adapt(purse: Purse, now: number): void {
     // The lease size adapts to the time since the previous grant, so the first grant leaves the size unchanged.
@@ -363,8 +363,8 @@ export interface LeaseSettings {
   /** A campaign's leases are returned after this long without an ad, a failed payment or a `prepare` call. */
   readonly idleMs: number
   /**
-   * Whether to hold reserve leases. True only when simulated time runs at real speed, because at high speeds a reserve
-   * would tie up hours of budget.
+   * Whether to hold reserve leases. They are disabled unless the clock runs at real speed: in a sped-up demo, a reserve
+   * would tie up the budget of several simulated hours.
    */
   readonly hasReserves: boolean
 }
@@ -451,8 +451,8 @@ function openOf({ blocks, reserveBlock }: Purse): readonly Block[] {
 }
 
 /**
- * Adds an impression to a lease's spend lines. Once the lines are close to the message size limit, all new (creative,
- * site) pairs share one line with empty ids.
+ * Adds an impression to a lease's `lines`, which hold one total per creative and site. The lines must fit in one
+ * message, so beyond `LINE_BYTES_MAX`, all new combinations share one line with empty ids.
  */
 function addLine(block: Block, creativeId: string, siteId: string, amountMicros: number): void {
   const key = `${creativeId}|${siteId}`

@@ -79,8 +79,8 @@ class ServingDriver {
     switch (message.type) {
       case 'Spent':
       case 'Tick': {
-        // While ad requests keep arriving, handle them together on a timer. Otherwise each ad would wake the actor and
-        // cause a journal write.
+        // While ad requests keep arriving, record their spend in batches, on a timer. Otherwise each ad would wake the
+        // actor and cause a journal write.
         const isBusy = this.#parts.takeActivity()
         if (isBusy) this.#context.timers.startSingleTimer('tick', { type: 'Tick' }, TICK_MS)
         journal.write('memory', leases.spentByLease())
@@ -117,8 +117,9 @@ class ServingDriver {
     const { leases, journal, clock } = this.#parts
     const spends = leases.spentByLease()
     const wallMs = this.#context.system.platform.clock.wallMs()
-    // Near midnight, journal every lease's spend per creative and site. If the journal held only totals, a restarted
-    // campaign entity would wait for lease reports, and might then charge the spend to the next day.
+    // Near midnight, write each lease's breakdown by creative and site to the spend journal. A campaign entity does not
+    // charge a running node's spend from a total alone. After a restart, the entity would wait for this node's report,
+    // and might charge the spend to the next day.
     const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
     journal.write('memory', spends)
     journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))

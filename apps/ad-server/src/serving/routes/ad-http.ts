@@ -68,7 +68,7 @@ export class AdHttp {
     const fault =
       parameterFault('site', sites, 1) ?? parameterFault('slot', request.slots, SLOTS_MAX)
     if (fault !== undefined) return this.#refuse(400, fault)
-    // Once the cache is full, add no entries, and clear it only after many misses. Evicting on each miss would fill
+    // A full cache stays unchanged until it is cleared after many misses. Replacing an entry on each miss would fill
     // V8's old generation with garbage.
     if (this.#parsed.size < PARSED_MAX) this.#parsed.set(target, request)
     else if (++this.#misses % (100 * PARSED_MAX) === 0) this.#parsed.clear()

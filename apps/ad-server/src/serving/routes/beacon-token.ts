@@ -21,9 +21,9 @@ export interface Beacon {
 /**
  * Signs impression and click URLs, so that any node can verify them.
  *
- * A token is `issued.responseId.digests.mac.ad`. One HMAC-SHA256 covers the digests of all ads in a response.
- * Impression tokens carry the first half of the HMAC, and click tokens the second half. `ad` identifies one ad: by its
- * digest in an impression token, and by its payload in a click token.
+ * A token is `issued.responseId.digests.mac.ad`. Each ad has a payload (its encoded `ClickTarget`) and a digest (the
+ * payload's hash). One HMAC-SHA256 covers the digests of all ads in a response. An impression token ends with the
+ * HMAC's first half and the ad's digest. A click token ends with the second half and the ad's payload.
  */
 export class BeaconTokens {
   readonly #mac: (text: string) => string
@@ -35,8 +35,8 @@ export class BeaconTokens {
   }
 
   /**
-   * Returns the prefixes of a response's impression and click tokens. To complete a token, append the ad's digest
-   * (impression) or payload (click). `digests` concatenates the ads' digests from `describeAd`.
+   * Returns the prefixes of a response's impression and click tokens. The caller appends an ad's digest to the
+   * impression prefix, and its payload to the click prefix. `digests` concatenates the ads' digests from `describeAd`.
    */
   sign(responseId: string, digests: string, now: number): Record<BeaconEvent, string> {
     const signed = `${Math.floor(now / 1_000)}.${responseId}.${digests}`

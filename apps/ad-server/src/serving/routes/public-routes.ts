@@ -73,6 +73,5 @@ export function adListener(ads: AdHttp, routes: Hono): HttpListener {
 }
 
 const NOT_UP = 'the node is joining or leaving its cluster'
-/** Above this many requests per event loop turn, responses are batched. */
 const UNBATCHED_MAX = 4
 const BATCH_MAX = 64

@@ -11,8 +11,8 @@ const POSITIONS = new Map(NAMES.map((name, i) => [name, i]))
 export type CounterName = (typeof NAMES)[number]
 
 /**
- * One thread's serving counters. They are in shared memory, so that the main thread can read them even after the thread
- * exits.
+ * One thread's serving counters. They are in shared memory, so that the main thread can read them even after the
+ * serving thread exits.
  */
 export class ServeCounters {
   readonly memory: Float64Array

@@ -3,8 +3,8 @@ import { shared } from '../table/shared-memory.ts'
 import type { BeaconEvent } from './beacon-token.ts'
 
 /**
- * The fingerprints of roughly the last 500,000 beacons of each kind, shared by the main and serving threads to detect
- * replays.
+ * Hashes of roughly the last 500,000 impression beacons, and as many click beacons. The main and serving threads share
+ * them to detect a beacon that is sent twice.
  */
 export type UsedBeacons = Readonly<Record<BeaconEvent, Int32Array>>
 

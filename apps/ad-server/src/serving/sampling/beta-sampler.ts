@@ -4,13 +4,17 @@ import type { Random } from './random.ts'
  * Samples Beta distributions exactly.
  *
  * A Beta sample is X / (X + Y) for two Gamma samples X and Y. Gamma samples come from normal samples by rejection
- * (Marsaglia and Tsang 2000, "A simple method for generating gamma variables"). Normal samples use a ziggurat of 128
- * equal-area layers (Marsaglia and Tsang 2000), which rarely needs to evaluate the density. A normal sample's layer,
- * sign and position within the layer come from different bits of one random number.
+ * (Marsaglia and Tsang 2000, "A simple method for generating gamma variables"). Normal samples use the ziggurat method
+ * (Marsaglia and Tsang 2000). It covers the bell curve with 128 horizontal layers of equal area, and rarely needs to
+ * evaluate the curve. A normal sample's layer, sign and position within the layer come from different bits of one
+ * random number.
  */
 export class BetaSampler {
   readonly #random: Random
-  /** Each ziggurat layer's right edge. The first is widened to include the tail's area, and the last is 0. */
+  /**
+   * The x coordinate of each layer's right edge, from the bottom up, followed by 0. The bottom layer is widened to
+   * include the area of the curve's tail.
+   */
   readonly #ends = new Float64Array(LAYERS + 1)
   readonly #heights = new Float64Array(LAYERS + 1)
   readonly #pair = new Float64Array(2)

@@ -128,7 +128,7 @@ class Window implements CreativeCounts {
     while (this.#newest < minute) this.#empty(++this.#newest)
   }
 
-  /** Index of the minute's first cell, or -1 when the minute lies outside the window. */
+  /** Returns the index in `#cells` at which the minute's counts begin, or -1 if the minute is outside the window. */
   placeOf(minute: number): number {
     const isInside = minute <= this.#newest && minute > this.#newest - MINUTES
     return isInside ? (minute % MINUTES) * CELLS : -1

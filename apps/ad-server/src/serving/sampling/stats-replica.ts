@@ -39,7 +39,6 @@ export class StatsReplica {
     })
   }
 
-  /** Feeds other nodes' counts into the local statistics. Returns a function that unsubscribes. */
   follow(wallMs: () => number): () => void {
     return this.#data.subscribePrefix<ReadonlyLWWMap<string, MinuteCounts>>(
       PREFIX,

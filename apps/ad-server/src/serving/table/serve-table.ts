@@ -1,7 +1,10 @@
 import type { CampaignData, CreativeData, SiteData } from '../../catalog/catalog-data.ts'
 import { admits, type Place, placesOf } from '../../catalog/place.ts'
 
-/** The field offsets within a candidate's row. A slot's rows form one flat array. */
+/**
+ * An ad slot's candidate ads are stored in one flat array, as one row of numbers per ad. These are the field offsets
+ * within a row.
+ */
 export const Row = {
   campaign: 0,
   creative: 1,
@@ -13,7 +16,7 @@ export const Row = {
   epoch: 6,
   expiresAtMs: 7,
   version: 8,
-  /** The creative's impressions and clicks when the auction ran. */
+  /** The creative's impressions and clicks when an auction last wrote its index entry. */
   impressions: 9,
   clicks: 10,
   fields: 11,
@@ -56,7 +59,7 @@ export interface TableSlot {
   readonly site: number
   readonly place: Place
   candidates: Candidates
-  /** The table's `revision` when the candidates were last checked against the catalog. */
+  /** The value of `ServeTable.revision` when `candidates` was last checked against the catalog. */
   checkedAt: number
 }
 

@@ -10,11 +10,14 @@ export interface SharedMemory {
   /** Each campaign's fields, at the offsets in `Campaign`. Both threads write `unpublishedMicros`. */
   readonly campaigns: Float64Array
   /**
-   * For each campaign, the highest impression cost that its ordinary leases could not pay since the main thread last
-   * reset the value. Both threads raise it.
+   * For each campaign, the highest impression cost that no ordinary (non-reserve) budget lease could pay. Both threads
+   * raise the value, and the main thread resets it.
    */
   readonly missedMicros: Int32Array
-  /** The money left in each lease cell. A campaign has `CELLS` cells. Both threads subtract. */
+  /**
+   * The money left in each cell's budget lease, or -1 once the lease is withdrawn. A campaign has `CELLS` cells. Both
+   * threads subtract.
+   */
   readonly leftMicros: BigInt64Array
   /** Each lease cell's monotonic expiry time; 0 if empty. */
   readonly expiresAt: Float64Array
@@ -55,14 +58,14 @@ export const Campaign = {
 export const Status = { stopped: 0, exhausted: 1, active: 2 } as const
 
 /**
- * How many campaigns and creatives fit in shared memory. Both capacities exceed the catalog's limits, since a replaced
- * item keeps its index while ad decisions may still use the item.
+ * How many campaigns and creatives fit in shared memory. Both capacities exceed the catalog's limits, because a removed
+ * item's index cannot be reused until the ad requests in progress have finished.
  */
 export const CAMPAIGNS_MAX = 8_192
 export const CREATIVES_MAX = 524_288
 /**
- * The lease cells per campaign: three for ordinary leases and two for reserve leases. Each group includes one cell for
- * a lease that is being closed.
+ * The number of cells per campaign. A cell holds one budget lease. Three cells are for ordinary leases, and two for
+ * reserves, which cover store outages. Both numbers include a cell for a lease that is being closed.
  */
 export const CELLS = 5
 export const FIRST_RESERVE_CELL = 3

@@ -6,14 +6,15 @@ export type Book = (cell: number, creative: number, site: number, micros: number
  * A lock-free ring buffer that carries served ads from the serving thread to the main thread. An ad is added before its
  * response is written, so a thread crash loses no charge.
  *
- * The serving thread increments the counter `STEP` before and after each ad decision, so `STEP` is odd during a
- * decision. After the main thread changes shared state, an even `STEP` shows that no decision still uses the old state.
+ * A decision is the choice of ads for one request. The serving thread increments the counter `STEP` before and after
+ * each decision, so `STEP` is odd during a decision. If the main thread changes shared state and then reads an even
+ * `STEP`, no decision still uses the old state.
  */
 export class AdRing {
   readonly memory: Int32Array
   readonly #capacity: number
   /**
-   * The `STEP` value when the last `drain` began. The ads of all decisions that had finished by then have been drained.
+   * The `STEP` value when the last `drain` began. That call read the ads of every decision that had already finished.
    */
   #bookedStep = 0
   readonly #waiting: { readonly step: number; readonly action: () => void }[] = []
@@ -77,8 +78,8 @@ export class AdRing {
   }
 
   /**
-   * Returns whether the ads of all decisions up to `step` have been drained. It subtracts the steps to compare them,
-   * since the `STEP` counter wraps.
+   * Returns whether `drain` has read all ads that were added before `STEP` reached `step`. The comparison uses a
+   * subtraction, because the counter wraps.
    */
   #isBooked(step: number): boolean {
     return ((this.#bookedStep - step) | 0) >= 0
