@@ -30,7 +30,7 @@ export function useCallHistory(cluster: ClusterReport | undefined): readonly Int
     })
     if (before === undefined) return
     const methods = Array.from(counts, ([key, now]) => {
-      // If the previous report includes this node but not this message type, the type's counts were zero then.
+      // A method or message missing from this node's previous report had no calls then.
       const old = before.counts.get(key) ?? (before.uids.has(key.split(' ')[0]) ? NONE : now)
       return {
         type: now.type,

@@ -90,7 +90,7 @@ export interface LeaseGranted {
   readonly requestId: string
   readonly leaseId: string
   readonly grantedMicros: number
-  /** The lease's lifetime, counted from when the node first requested it. */
+  /** The lease's lifetime. It starts when the node first sent its request. */
   readonly ttlMs: number
 }
 
@@ -129,7 +129,10 @@ export interface BudgetSettings {
    */
   readonly leaseTtlMs: number
   readonly reserveTtlMs: number
-  /** How long a departed node's lease stays open after expiry, so that its journaled spend can still arrive. */
+  /**
+   * How long an expired lease stays open if its node has left the cluster. Meanwhile, its spend can still arrive
+   * through `SpendJournal`.
+   */
   readonly recoveryDelayMs: number
 }
 

@@ -5,8 +5,8 @@ export interface CampaignRecord {
   readonly advertiserId: string
   readonly status: 'Active' | 'Paused' | 'Ended'
   /**
-   * A counter raised whenever the campaign stops being active. Nodes do not serve ads that were auctioned under a lower
-   * epoch.
+   * A counter raised whenever the campaign stops being active. Nodes do not serve ads auctioned before the latest
+   * increase.
    */
   readonly epoch: number
   readonly configHash: number

@@ -13,7 +13,7 @@ export interface ReportLine {
 /** Batches are numbered so that the report entity can ignore duplicates. */
 export interface Batch {
   readonly number: number
-  /** Total spend per day. If the report entity has recorded less for a day, it adds the difference. */
+  /** Total spend per day. The report entity raises its own daily totals to at least these amounts. */
   readonly totals?: readonly DaySpend[]
   readonly lines: readonly ReportLine[]
 }
@@ -47,9 +47,9 @@ export class Ledger {
   }
 
   /**
-   * Returns the state to store. If no batch is pending, first moves waiting lines into a new batch, provided that
-   * `isDue` is true or the batch would be full. `number` must increase between batches. Store a batch before sending
-   * it.
+   * Returns the state to store. If no batch is pending, this may first move waiting lines into a new batch. That
+   * happens if `isDue` is true or the lines fill a batch. `number` must increase between batches. Store a batch before
+   * sending it.
    */
   state(number: number, isDue: boolean = true): LedgerState {
     if (this.batch === undefined && this.#lines.size >= (isDue ? 1 : BATCH_LINES_MAX)) {

@@ -32,10 +32,7 @@ export interface ServeView extends Candidate {
    * When the ad stops being served, even if it is still in the index. Uses the ad server's clock, which demos speed up.
    */
   readonly expiresAtMs: number
-  /**
-   * Rises when an auction rewrites this index entry, so that a retried removal does not delete an entry that was
-   * rewritten meanwhile.
-   */
+  /** Rises when an auction rewrites this index entry. A retried removal skips the entry if its version has risen. */
   readonly version: number
 }
 

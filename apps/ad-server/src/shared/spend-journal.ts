@@ -2,13 +2,15 @@ import { type DistributedData, LWWMapKey } from 'troupe/replicator'
 import type { Line, Spend } from './budget-protocol.ts'
 
 /**
- * Replicates each open lease's spend to all nodes. Campaigns charge from this journal, so spend survives even if the
- * serving node and the campaign's node crash together.
+ * Replicates the spend of each open lease (a node's share of a campaign's budget) to all nodes. Campaigns charge from
+ * this journal, so spend survives even if the serving node and the campaign's node crash together.
  *
  * An in-memory map gets each lease's total every 50 ms. A durable map gets the totals once a second, to cover a crash
- * of all nodes, or a node downed during a partition. Lines (the spend per creative and site) normally travel in lease
- * reports, and are journaled mainly when reports may not arrive. A total without lines is charged only when the lease's
- * node is lost.
+ * of all nodes, or a node downed during a partition.
+ *
+ * A line is a lease's spend for one creative and site. Nodes report lines directly to the campaign, and journal them
+ * mainly when those reports may not arrive. A total without lines is charged only when the lease's node has left the
+ * cluster.
  *
  * | Map key | Value |
  * |---|---|
@@ -24,8 +26,8 @@ export class SpendJournal {
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
   /**
-   * The number of durable `write` calls (one per second) since the replicator was given an update that it has not
-   * confirmed. A successful update resets it to undefined, and a failed one sets it to Infinity.
+   * How long a durable update has been unconfirmed, counted in durable `write` calls (one per second). Undefined after
+   * a successful update, and Infinity after a failed one.
    */
   #unconfirmedCalls: number | undefined
   #forgotAt = 0
@@ -36,8 +38,8 @@ export class SpendJournal {
   }
 
   /**
-   * Returns a lease's journaled spend if it exceeds `knownMicros`. A total without spend lines counts only if the
-   * lease's node is lost (`isLost`).
+   * Returns a lease's journaled spend if it exceeds `knownMicros`. Ignores a total without lines, unless the lease's
+   * node has left the cluster (`isLost`).
    */
   spendOf(leaseId: string, knownMicros: number, isLost: boolean = false): Spend | undefined {
     let spend: Spend | undefined
@@ -119,8 +121,8 @@ export class SpendJournal {
     // back.
     if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
-    // Dropping tombstones needs a full scan, so do it only in the first seconds of each minute. One scan is not enough,
-    // because a slower node may resend tombstones, or the replicator may overwrite the `compareRemovalsSince` cutoff.
+    // Dropping tombstones needs a full scan, so do it only in the first seconds of each minute. Repeat it during those
+    // seconds, because a slower node may resend tombstones, or the replicator may overwrite the cutoff set below.
     if (minuteAt === this.#forgotAt && wallMs - minuteAt > REPEAT_MS) return
     this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
@@ -156,8 +158,8 @@ export class SpendJournal {
     // Release 0.3.0 ignores an in-memory total that lacks spend lines, so omit the lines only once all nodes run 0.4 or
     // later.
     if (to === 'memory') return members.allReadClientSessions
-    // Include spend lines after a write fails or stays unconfirmed for several seconds. The lines add load, so they are
-    // not included after a brief delay.
+    // Include spend lines after a write fails or stays unconfirmed for several seconds. Tolerate shorter delays,
+    // because writing lines adds load.
     if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
     // Omit spend lines only if all nodes are reachable and run release 0.7 or later. Older releases charge a total at
     // once, without its breakdown by creative and site.

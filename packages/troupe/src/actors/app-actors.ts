@@ -18,9 +18,9 @@ import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
 /**
- * The supervision strategy of app actors. `isDefault` marks it as not chosen by the user, so tests report each failure.
- * The flag also changes the backoff. With `defaults: '0.10'` or later, `RestartPace` decides whether to delay a
- * restart. With older defaults, the backoff resets once the actor handles a message.
+ * The supervision strategy of app actors. `isDefault` means that the user did not choose it, which has two effects.
+ * First, tests report each failure. Second, the backoff resets once the actor handles a message; with `defaults:
+ * '0.10'` or later, `RestartPace` controls the backoff instead.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
@@ -31,7 +31,7 @@ const RESTART = {
  * their descendants can double this.
  */
 const DRAIN_MS = 5_000
-/** The extra time that each actor gets to empty its mailbox after the shared `DRAIN_MS` wait. */
+/** The time that each actor gets to empty its mailbox, in addition to `DRAIN_MS`. */
 const MAILBOX_MS = 1_000
 /** The part of `MAILBOX_MS` that an actor may spend waiting for its descendants. */
 const CHILDREN_MS = 900
@@ -96,8 +96,8 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
-    // Only descendants are busy. Extend the top-level actors' deadline, so that waiting for a child that keeps polling
-    // does not use up their time to finish their own work.
+    // Only descendants are busy, so extend the top-level actors' deadline. Otherwise, a child that never goes idle
+    // would use up their time.
     drainedAt += POLL_MS
     return false
   }

@@ -54,8 +54,7 @@ export function refOf<Methods, Deps, S extends Shape>(
   id: string,
   options?: CallOptions<S['caller']>,
 ): Handle<Methods>
-// The next overload's result must not be callable, or TypeScript cannot infer the message type of `request(refOf(…),
-// …)`.
+// The next overload omits `EntityClient`'s call signature, which would break type inference in `request(refOf(…), …)`.
 /**
  * Lists, finds and watches the entities of an {@link entity} type.
  *

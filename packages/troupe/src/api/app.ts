@@ -44,7 +44,7 @@ export interface EntityWithRole<Type extends Entity = Entity> {
 }
 
 /**
- * The type of `defineApp`'s `entities` option: `Entities`, plus `EntityWithRole` entries. Any app is an
+ * Like `Entities`, but also allows `EntityWithRole` entries, as `defineApp` does. Every app is assignable to
  * `App<ListedEntities>`.
  */
 export type ListedEntities = Readonly<Record<string, Entities[string] | EntityWithRole>>
@@ -193,12 +193,11 @@ export function defineApp<
   // oxlint-disable-next-line typescript/no-explicit-any
   E extends Readonly<Record<string, any>> = Entities,
   Deps extends RequiredDeps<E> = RequiredDeps<E>,
-  // The names of the options passed. If `Given` is not inferred, as in `Parameters<typeof defineApp>`, `entities` is
-  // required.
+  // The names of the options passed. The default, which `Parameters<typeof defineApp>` uses, makes `entities` required.
   Given extends keyof App = keyof App,
 >(
   app: Omit<App<E, Deps>, 'entities'> &
-    // This type is always `unknown`. It lets TypeScript infer `Deps` exactly from an `App` argument, despite `Omit`.
+    // This type is always `unknown`. It mentions `App` because TypeScript cannot infer `Deps` exactly through `Omit`.
     (Given extends never ? App<E, Deps> : unknown) & {
       readonly [K in Given]?: unknown
     } & ('entities' extends Given ? { readonly entities: E } : unknown) & {
@@ -304,8 +303,8 @@ export function rolesOf(app: App): ReadonlyMap<string, readonly string[]> {
 }
 
 /**
- * Returns a node's roles in tests and `troupe dev`: `own`, from the node's settings, plus the `given` roles. If neither
- * is set, returns all roles that the app requires, so that the app runs without role configuration.
+ * Returns a node's roles in tests and `troupe dev`: those in its settings (`own`), plus those assigned by the test or
+ * `--role` (`given`). With neither, the node gets every role that the app requires.
  */
 export function localRoles(
   app: App,

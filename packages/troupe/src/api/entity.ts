@@ -286,8 +286,8 @@ export interface EntityOptions<
   /** The version of the state's shape. Stored state with a higher version is refused. Default 1. */
   readonly version?: number
   /**
-   * The last `version` whose `migrate` changed an index entry. Indexes are not rebuilt while `indexVersion` stays the
-   * same, so `find` works during a deploy. Default: `version`.
+   * Indexes are rebuilt when this number changes. Set it to the last `version` whose `migrate` changed an index entry,
+   * so that `find` keeps working during other deploys. Default: `version`.
    */
   readonly indexVersion?: number
   /** Converts stored state of an earlier version. Required when `version` is above 1. */
@@ -309,10 +309,11 @@ export interface EntityOptions<
    */
   readonly keepsFailures?: boolean
   /**
-   * Whether an overloaded entity of this type rejects a `self.call` from another entity's method, if the reply would
-   * arrive after the call to that method has timed out. The calling method then ends without a commit, and the call to
-   * it is retried or fails with `OVERLOADED`. A `self.call` is not rejected if the calling method has changed another
-   * entity or read `self.callId`. Default: `false`, with a warning when nested calls pile up.
+   * Whether an overloaded entity of this type rejects nested calls that would finish too late. Suppose that a client
+   * calls method A, which reaches this entity with `self.call`. If the client would time out first, A ends without a
+   * commit. The client's call is then retried, or fails with `OVERLOADED`. Nothing is rejected if A may have run
+   * before, has changed another entity, or has read `self.callId`. Default: `false`, with a warning when nested calls
+   * pile up.
    */
   readonly shedsNestedCalls?: boolean
 }

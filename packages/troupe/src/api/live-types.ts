@@ -32,8 +32,8 @@ export interface QueryTable<State, Caller> {
 /** Options of `watch`. */
 export interface WatchOptions<Caller = User> {
   /**
-   * Aborting ends the iteration without an error. As an exception, if an `AbortSignal.timeout` fires while `stream`
-   * without `follow` is retrying a failed read, `stream` throws that read's error.
+   * Aborting ends the iteration without an error. There is one exception, for `stream` without `follow`: if an
+   * `AbortSignal.timeout` fires while a failed read is being retried, that read's error is thrown.
    */
   readonly signal?: AbortSignal | undefined
   /** Reads as this user, so the access rules apply. */

@@ -99,7 +99,7 @@ type WithInput<Method, Schemas> =
       : never
     : Method
 
-/** Carries the positions of the arguments that an entry of `schemas` checks. Undefined at run time. */
+/** Records which argument positions of a method have a schema. Undefined at run time. */
 type Checked<Entry> = {
   readonly '~checked'?: Entry extends readonly [unknown, ...unknown[]]
     ? keyof Entry & `${number}`
@@ -200,9 +200,9 @@ type Extra<Entry, Index> = Index extends unknown
 type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceType(): unknown }
 
 /**
- * The input type of a schema that converts its value, else `never`. Every `ZodType<T>` has the input type `unknown`,
- * even if it converts nothing. So a schema with that input type counts as converting only if it outputs a primitive or
- * a `Date`, or comes from `z.preprocess`.
+ * The input type of a schema that converts its value, else `never`. An `unknown` input proves nothing, because every
+ * `ZodType<T>` declares it. In that case, conversion is assumed only for `z.preprocess`, or if the output is a
+ * primitive or a `Date`.
  */
 type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never

@@ -58,7 +58,7 @@ export function checkSettings(settings: AppSettings): void {
   checkReplicator(settings.replicator ?? {})
 }
 
-/** `durable` is undefined if the app has no durable keys. */
+/** Builds the replicator's settings. Pass `durable` only if the app has durable keys. */
 export function replicatorSettingsOf(
   settings: AppSettings | undefined,
   durable: DurableSettings | undefined,

@@ -58,8 +58,8 @@ export async function inspectAny(
     report = await clientOf(options)
       .request<ActorsReport>(withQuery('actors', { name, id }))
       .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
-    // During a deploy, an entity() type may be known only to other nodes. Rethrow in that case, because `report` lists
-    // only running entities and would be incomplete.
+    // During a deploy, only other nodes may know this entity() type. Fail in that case, because `report` omits stored
+    // entities that are not running.
     if (report.groups.some(({ kind }) => kind === 'entity')) throw error
   }
   const result = inspected(report, name, id)

@@ -22,8 +22,8 @@ export class BackfillRun {
   /** The visits that come after the resume point, in id order. */
   readonly #window: { readonly id: string; isDone: boolean }[] = []
   /**
-   * Set while a timed-out visit might indicate an outage. It reports that visit as failed. It is called once another
-   * visit gets a reply, which rules out an outage, or once no other visit can run.
+   * Reports a timed-out visit as failed. Since a timeout might mean an outage, this is called only once another visit
+   * gets a reply, or no other visit can run.
    */
   #reportTimeout: (() => void) | undefined
   readonly #steps: BackfillSteps

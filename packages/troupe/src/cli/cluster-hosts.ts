@@ -25,14 +25,14 @@ export function clusterHosts(
     host === '0.0.0.0' ? addresses.filter((each) => !isIPv6(each.address)) : addresses,
   )
   const advertised = advertisedHost ?? own
-  // If this machine has no IPv4 address, assume that an advertised hostname resolves to IPv6.
+  // If this machine's own address is IPv6, assume that an advertised hostname resolves to IPv6.
   const needsIPv6 = isIPv6(advertised) || (isIPv6(own) && !isIPv4(advertised))
   return { host: host ?? (needsIPv6 ? '::' : '0.0.0.0'), advertisedHost: advertised }
 }
 
 /**
- * Picks this machine's address, preferring IPv4. Skips link-local IPv6 addresses, which need a zone. A link-local IPv4
- * address is a last resort, because IPv6-only hosts often have one.
+ * Picks this machine's address, preferring IPv4. Skips link-local IPv6 addresses, which need an interface suffix. A
+ * link-local IPv4 address comes last, because even hosts on IPv6-only networks often have one.
  */
 function ownAddress(addresses: readonly Address[]): string {
   const external = addresses.filter(({ internal }) => !internal).map(({ address }) => address)

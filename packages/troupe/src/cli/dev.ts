@@ -77,7 +77,7 @@ function holdersOf(texts: readonly string[]): Record<string, number[]> {
 function defaultInspectPort(inspect = false): number | undefined {
   const own = inspectorPort()
   if (own === undefined && !hasInspectFlag()) return inspect ? INSPECT_PORT : undefined
-  // If an inspect flag is set but this process has no debugger port, npm's own debugger probably holds port 9229.
+  // If `own` is undefined despite an inspect flag, npm's process probably took port 9229.
   return (own ?? INSPECT_PORT) === INSPECT_PORT ? INSPECT_PORT + 1 : 0
 }
 

@@ -1,4 +1,3 @@
-/** Shows progress on stderr: redrawn in place on a terminal, otherwise a new line every few seconds. */
 export class ProgressLine {
   readonly #isTerminal = process.stderr.isTTY && process.env['TERM'] !== 'dumb'
   #shownAt = performance.now()

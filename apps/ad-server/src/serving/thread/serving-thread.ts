@@ -81,8 +81,7 @@ export class ServingThread {
       this.#node.serving.memory.control[Control.isReady] = 0
       this.#tell('Drain')
     })
-    // Stop the thread in this shutdown phase, so that all its spend is recorded before the next phase returns the
-    // leases.
+    // Stop the thread before the next phase returns this node's unspent budget, so that all spend is recorded first.
     shutdown.addTask('service-requests-done', 'stop the serving thread', () => this.#stop())
     await this.#spawn().catch((error: unknown) => {
       if (!this.#skipsPreloads || this.#stage !== 'Starting') throw error

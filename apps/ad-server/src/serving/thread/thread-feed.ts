@@ -75,8 +75,8 @@ export class ThreadFeed {
 }
 
 /**
- * How long the serving thread keeps serving ads while the main thread is stalled. The time is limited because a stalled
- * main thread applies no pauses or removals and journals no spend.
+ * How long the serving thread keeps serving ads while the main thread is stalled. The time is limited because only the
+ * main thread records spend and learns of paused or removed campaigns.
  */
 export const STALL_MS = 3_000
 const BATCH_SLOTS = 100

@@ -85,8 +85,7 @@ main.on('message', (message: ToThread) => {
   isDraining = true
   if (message === 'Stop') server.close(() => process.exit())
 })
-// Send a heartbeat: beginning and ending a decision advances the ring's step counter, which shows the main thread that
-// this thread is alive.
+// An empty ad decision serves as a heartbeat: it advances `ring.step`, which the main thread watches.
 setInterval(() => {
   ring.beginDecision()
   ring.endDecision()
