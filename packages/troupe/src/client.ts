@@ -69,8 +69,9 @@ export type UserClient<E> = {
 }
 
 /**
- * A user's client for one entity type, without `list` and `find`. @typeParam Full - The type's client, limited to the
- * names listed under `access`.
+ * A user's client for one entity type, without `list` and `find`.
+ *
+ * @typeParam Full - The type's client, limited to the names listed under `access`.
  */
 export type UserEntityClient<
   Full extends ((...args: never) => unknown) & Record<'watch' | 'stream', unknown>,

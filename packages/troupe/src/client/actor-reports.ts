@@ -50,7 +50,7 @@ export interface InspectedTimer {
   readonly dueInMs: number
 }
 
-/** One node's running actors of one entity type or top-level actor name. */
+/** The running actors on one node that share an entity type or a top-level name. */
 export interface ActorGroup {
   readonly name: string
   readonly node: string

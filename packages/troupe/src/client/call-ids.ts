@@ -5,8 +5,8 @@ export interface CallNumber {
   readonly session: string
   readonly sequence: number
   /**
-   * Acknowledges replies: the session has received a reply to each of its calls to this entity with a sequence number
-   * below `floor`.
+   * The client has received replies to all calls in this `session` to this entity whose `sequence` is below this
+   * number.
    */
   readonly floor: number
 }
@@ -48,8 +48,8 @@ export class CallIds {
     try {
       return await attempts(formatCallId({ session: session.id, sequence, floor }))
     } catch (error) {
-      // Start a new session, because the failed call may still be in flight. A later call in the old session would
-      // acknowledge the failed call, and the entity would then refuse to run it.
+      // The failed call may still be in flight, so number later calls under a new session id. Otherwise they would
+      // acknowledge the failed call, and the entity would refuse to run it.
       if (!isReply(error) && this.#session === session) this.#session = undefined
       throw error
     } finally {

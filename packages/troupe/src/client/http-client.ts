@@ -33,8 +33,9 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   /** The gateway's clock minus the local clock, as of the latest reply. */
   #clockOffsetMs = 0
   /**
-   * Whether the `Troupe-Time` header reaches this client. A proxy configured for release 0.2.0 may hide it. If a call
-   * expires before the header was ever seen, this becomes `'hidden'`, and later attempts omit `Troupe-Deadline`.
+   * Whether this client sees the `Troupe-Time` header, which it needs to correct its deadlines. A proxy configured for
+   * release 0.2.0 may hide it. If a call expires before any reply had the header, the client assumes `'hidden'` and
+   * stops sending `Troupe-Deadline`.
    */
   #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
   #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
@@ -265,7 +266,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return this.#deadline === 'refused'
   }
 
-  /** `offsetMs` is the clock offset used for the failed attempt's deadline. */
+  /** Decides whether to retry. The failed attempt computed its deadline with clock offset `offsetMs`. */
   #mayRetry(error: unknown, offsetMs: number): error is TroupeError {
     if (!this.#wasReached || !(error instanceof TroupeError)) return false
     // The attempt may have expired early because of a wrong clock offset, so retry if the offset has since changed
@@ -294,8 +295,8 @@ function isExpired(error: unknown): error is TroupeError {
 }
 
 /**
- * An expired call is retried if the clock offset changed by more than this. It is half the clock skew that gateways
- * tolerate.
+ * An expired call is retried if `#clockOffsetMs` changed by more than this limit. Gateways tolerate twice as much clock
+ * skew.
  */
 const CLOCK_ERROR_MS_MAX = 15_000
 

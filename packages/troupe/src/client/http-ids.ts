@@ -8,8 +8,8 @@ const PLACEHOLDER = '@id'
 /** The id placeholder of release 0.2.0 clients. Without `?id=`, it is an ordinary id. */
 const OLD_PLACEHOLDER = '-'
 /**
- * A client that cannot send `Troupe-Deadline` sends this `Accept` value instead, to show that it uses the `@id`
- * placeholder (release 0.3 or later). CORS always allows `Accept`.
+ * Gateways treat `@id` as a placeholder in calls that carry `Troupe-Deadline` (release 0.3 or later). A client that
+ * omits that header sends this `Accept` value instead, which CORS always allows.
  */
 export const ACCEPT_WITH_PLACEHOLDER = 'application/json; troupe=0.3, */*'
 const PLAIN_ID = /^(?!\.+$|@id$)[\w.:@-]+$/

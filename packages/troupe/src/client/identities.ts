@@ -1,6 +1,5 @@
 /**
- * One of a client's successive auth tokens, and its user. A call or subscription keeps the identity under which it
- * began.
+ * An auth token and its user. If the client's token changes, open calls and subscriptions keep their original identity.
  */
 export interface Identity {
   readonly order: number
@@ -77,8 +76,8 @@ export class Identities {
   }
 
   /**
-   * Checks whether the identity's token was replaced before a node accepted any token, as when a stale token is
-   * refreshed at page load. False after a sign-out or user change.
+   * Checks whether this token is older than the first token that a node accepted. That happens when a page loads with a
+   * stale token. False after a sign-out or user change.
    */
   wasRefreshedAtLoad({ order }: Identity): boolean {
     return order < (this.#first?.order ?? 0)

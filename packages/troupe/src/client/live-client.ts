@@ -13,7 +13,7 @@ interface Target {
   readonly as?: User | undefined
   /** Whether this request resumes a lost subscription. If so, it waits for the entity without a timeout. */
   readonly isRetry?: boolean | undefined
-  /** When resuming: the token identity under which the lost subscription began. */
+  /** When resuming: the token and user that began the lost subscription. */
   readonly identity?: Identity | undefined
 }
 
@@ -35,8 +35,8 @@ export type SubscribeRequest = WatchRequest | FollowRequest
 export type LiveEvent =
   | { readonly type: 'Value'; readonly value: string }
   /**
-   * Holds the encoded `[at, entry]` pairs that follow sequence number `after`. An empty list only reports where to
-   * resume.
+   * Holds the stream entries after sequence number `after`, each encoded as `[timestamp, entry]`. An empty list only
+   * reports where to resume.
    */
   | {
       readonly type: 'Entries'
@@ -49,7 +49,7 @@ export type LiveEvent =
 
 /** A pull-based subscription, so events do not pile up for a slow reader. */
 export interface Subscription {
-  /** The remote client's token identity when the subscription began. */
+  /** The token and user that began this remote subscription. */
   readonly identity?: Identity
   /**
    * Checks whether buffered events may still be delivered. False if the client closed; throws after a sign-out or user

@@ -49,9 +49,8 @@ export type ToNode =
   /** Acknowledges received frames of this total length. */
   | { readonly t: 'got'; readonly length: number }
   /**
-   * Asks the node which user a token belongs to. If it belongs to the connection's user and `isNewer` is set, the node
-   * uses this token for `self.caller` in later requests, unless it already uses a token from a check with a higher
-   * `ref`.
+   * Asks the node which user a token belongs to. If that is the connection's user and `isNewer` is set, the token also
+   * determines `self.caller` for later requests. Among several such checks, the highest `ref` wins.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }

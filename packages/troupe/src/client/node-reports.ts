@@ -17,8 +17,8 @@ export interface Replica {
   readonly json: string | undefined
   readonly digest: string
   /**
-   * A content hash that, unlike `digest`, reflects in-place mutations. This field and `changedInPlace` are absent up to
-   * release 0.7.0.
+   * A hash of the value. Unlike `digest`, it changes when the value is mutated in place. This field and
+   * `changedInPlace` are absent up to release 0.7.0.
    */
   readonly content?: number
   /** Set if a value was mutated in place. `entry` names the first such map entry. */

@@ -81,10 +81,7 @@ export class RepairClient {
   }
 }
 
-/**
- * Turns a missing-route error into REPAIR_REFUSED. `release` is the error message's description of the node's outdated
- * release.
- */
+/** Turns a missing-route error into REPAIR_REFUSED. `release` completes the message "this node runs …". */
 async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
   try {
     return await request

@@ -45,8 +45,8 @@ export interface WorkItem {
   /** When the next attempt is due, or when the running attempt started, in epoch milliseconds. */
   readonly dueAt: number
   /**
-   * For a reminder, when it first fell due. For a send, when it first failed. For a send that has not failed, its
-   * entity's due time, or the current time if that is earlier. For a task, when it began waiting or failing.
+   * When the work began waiting: when a reminder first fell due, a send first failed, or a task began waiting or
+   * failing. A send that has not failed uses its entity's due time, capped at the current time.
    */
   readonly since: number
   readonly lastError: string | null

@@ -164,8 +164,8 @@ export class SocketClient {
       timeoutMs,
       signal,
       (call, ref, leftMs, nodeNow) => {
-        // Keep each retry's deadline close to the first attempt's deadline. The monotonic clock may stop while a device
-        // sleeps, so a retry could otherwise arrive after the result stored for deduplication has expired.
+        // The monotonic clock may stop while a device sleeps, which would extend the deadline. Cap the deadline, or a
+        // retry could arrive after the result stored for deduplication has expired.
         latestDeadline ??= nodeNow + leftMs + SKEW_MS_MAX
         const deadline = Math.floor(Math.min(nodeNow + leftMs, latestDeadline))
         if (deadline - nodeNow < 1) return undefined
@@ -322,8 +322,8 @@ export class SocketClient {
   }
 
   /**
-   * Polls for token changes while subscriptions are open. If the token keeps changing, fewer polls look for a new
-   * token. The other polls detect only sign-outs.
+   * Polls for sign-outs and new tokens while subscriptions are open. If the token keeps changing, the check for new
+   * tokens backs off.
    */
   #poll(): void {
     this.#cancelPoll = this.#platform.after(POLL_MS, () => {
@@ -484,8 +484,8 @@ export class SocketClient {
     this.#clock.heard(welcome.time)
     this.#report('online')
     if (this.#identities.isWatched) this.#poll()
-    // A node on release 0.3.0 cannot check tokens. So trust pending requests made with earlier tokens only if this
-    // connection has the same user as the previous one.
+    // A node on release 0.3.0 cannot check the older tokens of pending requests. Assume that they are this user's,
+    // unless the previous connection had another user.
     if (!welcome.checksTokens)
       for (const { identity } of [...this.#calls, ...this.#subscriptions.values()])
         if (identity.order < greeted.order) identity.user ??= isSameUser ? user : ''
@@ -503,8 +503,7 @@ export class SocketClient {
     for (identity of this.#checks.keys()) if (identity.order === order) break
     if (identity?.order !== order) throw new Error('no such check is open')
     this.#checks.delete(identity)
-    // If the rejected token was replaced before a node accepted any token, as at page load, attribute the rejected
-    // token's requests to the current user.
+    // If the page loaded with a stale token and then refreshed it, run the stale token's requests as the current user.
     const user = named ?? (this.#identities.wasRefreshedAtLoad(identity) ? this.#user : undefined)
     identity.user = user
     const isLatest = identity === this.#identities.latest

@@ -2,15 +2,15 @@ import { type AsyncHook, createHook, executionAsyncResource } from 'node:async_h
 import { keyOf } from './culprit-list.ts'
 import type { Execution } from './guard.ts'
 
-/** The execution (one attempt of a call, reminder, send or task) to which running code is attributed. */
+/** The `Execution` (one attempt to run application code) to which running code is attributed. */
 export interface Owner {
   readonly token: number
   /** The node's number in this process. */
   readonly node: number
   readonly label: string
   /**
-   * The monotonic time until which async callbacks are attributed to this execution. It is 0 unless the execution is a
-   * retry whose callbacks are still tracked.
+   * For a retry, the monotonic time until which its async callbacks are tracked. It is 0 for first attempts, and after
+   * tracking ends.
    */
   followedUntil: number
 }
@@ -27,7 +27,7 @@ export const CELL = {
 } as const
 
 /**
- * Tracks which entity call, reminder or task is running, in shared memory that the watchdog thread reads.
+ * Tracks which execution is running, in shared memory that the watchdog thread reads.
  *
  * For a first attempt, only synchronous code is tracked. For a retry, an async hook also tracks its promises and
  * callbacks. The hook slows every promise, so it is enabled only for retries.
@@ -73,7 +73,10 @@ export class Attribution {
     return this.#current ?? this.#ownerOfResource()
   }
 
-  /** The execution that threw an uncaught exception. Unlike `owner`, it also covers a microtask that has just ended. */
+  /**
+   * The execution that threw an uncaught exception. Falls back to the last microtask, which ends before its exception
+   * is reported.
+   */
   get thrower(): Owner | undefined {
     return this.owner ?? this.#lastMicrotask
   }
@@ -132,8 +135,8 @@ export class Attribution {
   }
 
   /**
-   * Publishes `owner` to the watchdog thread. First clears the token and increments `writes`, so that the watchdog
-   * ignores a half-written label.
+   * Publishes `owner` to the watchdog thread. Before changing the label, clears `CELL.token` and increments
+   * `CELL.writes`, so that the watchdog ignores a half-written label.
    */
   #show(owner: Owner | undefined): void {
     if (owner === this.#current) return

@@ -20,10 +20,10 @@ export type Verdict = 'Slow' | 'Blocked' | 'Stuck'
 /**
  * Creates a detector that decides, from a sample every `intervalMs`, whether one execution blocks the event loop. Pure.
  *
- * Each verdict requires two minimum times. The first is how long the event loop has been blocked; a process pause
- * counts as at most two intervals. The second is the execution's own time: time spent computing or in a blocking call,
- * but not waiting for a CPU. The second minimum is low enough to detect an endless loop before the node is evicted,
- * even if the process gets only an eighth of a CPU.
+ * Each verdict has two thresholds. `blockedMs` is how long the event loop has been blocked; a process pause counts as
+ * at most two intervals. `ownMs` is how long the execution has spent computing or in a blocking call, but not waiting
+ * for a CPU. The `ownMs` threshold is low enough to detect an endless loop before the node is evicted, even if the
+ * process gets only an eighth of a CPU.
  *
  * The watchdog evaluates this function's source text, so the function must not reference this module.
  */

@@ -8,7 +8,7 @@ import {
   withoutCulprit,
 } from './culprits.ts'
 
-/** The list of calls, reminders and tasks that blocked or crashed a node, shared through one record in the store. */
+/** The incidents in which application code blocked or crashed a node, shared through one record in the store. */
 export class CulpritList {
   readonly #records: Pick<Records, 'read' | 'swap'>
 

@@ -1,6 +1,6 @@
 import type { Blame } from './guard.ts'
 
-/** One incident in which a call, reminder or task blocked or crashed a node. */
+/** One incident in which application code blocked or crashed a node. */
 export interface Culprit extends Blame {
   /** A hash of the entity, the method and the attempt id. */
   readonly key: string
@@ -37,7 +37,7 @@ export function withoutCulprit(
   return culprits.filter((each) => each.key !== key || each.at !== at)
 }
 
-/** Returns the unexpired incidents by key, except those of node `self`, which evidently survived them. */
+/** Returns the unexpired incidents by key. Omits those of this node (`self`), since it is still running. */
 export function blamesFor(
   culprits: readonly Culprit[],
   self: string,

@@ -4,7 +4,7 @@ export interface Written {
   readonly label: string
   readonly cause: Cause
   readonly at: number
-  /** The monotonic time when the node learned that the incident's store write had finished. */
+  /** When `written` was called for this incident, on the monotonic clock. */
   readonly since: number
 }
 

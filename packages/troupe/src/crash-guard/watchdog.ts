@@ -109,7 +109,7 @@ export class Watchdog {
       'Exited',
       (node) => `called process.exit() on node ${node}`,
     )
-    // Clear the token, so that the watchdog does not blame the running execution for the blocking wait below.
+    // `#finishWrites` blocks the event loop. Mark no execution as running, so that the watchdog blames none.
     Atomics.store(this.attribution.cells, CELL.token, 0)
     this.#finishWrites()
   }

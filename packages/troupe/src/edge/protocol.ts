@@ -37,7 +37,10 @@ export { Close } from '../sockets/platform.ts'
 
 /** The sync position of a client's copy of a key. */
 export interface Cursor {
-  /** Identifies one node's in-memory instance of the value. `changes` is comparable only within one epoch. */
+  /**
+   * Identifies one node's in-memory instance of the value. Two cursors' `changes` are comparable only if this field
+   * matches.
+   */
   readonly epoch: string
   readonly changes: number
   /** The state's hash, comparable across nodes. Empty for derived values and partial downloads. */

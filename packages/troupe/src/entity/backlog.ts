@@ -3,11 +3,11 @@
  * pass in monotonic times.
  *
  * The backlog is *standing* when calls have had to wait for the last two seconds, and new calls arrived in that time.
- * Without new calls, dropping late calls would not help.
+ * Arrivals matter because dropping late calls only helps newer ones.
  *
- * A standing backlog is *shedding* from the first dropped call until two seconds pass without a drop or refusal. Only a
- * shedding backlog refuses calls that would wait too long. While shedding, it remains standing even if the queue
- * empties.
+ * A standing backlog starts *shedding* when it drops a queued call, and stops after two seconds without a drop or
+ * refusal. Only a shedding backlog refuses new calls that would wait too long. While shedding, it remains standing even
+ * if the queue empties.
  *
  * The backlog is *growing* when clearly more calls arrive than run, in three periods of at least a second each. A
  * single burst, or a fixed number of callers awaiting replies, does not cause growth.
@@ -80,8 +80,8 @@ export class Backlog {
   }
 
   /**
-   * Refuses a new call if the backlog is shedding and running the waiting `calls` would take most of `leftMs`, the new
-   * call's remaining time.
+   * Returns whether to refuse a new call with `leftMs` remaining. True if the backlog is shedding and the queued
+   * `calls` would use most of that time.
    */
   refuses(calls: number, leftMs: number, now: number): boolean {
     if (calls === 0 || !this.isShedding(now)) return false

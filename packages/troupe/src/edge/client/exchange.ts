@@ -4,7 +4,7 @@ import { exceeds, type Refusal, type ToClient, type ToNode, WRITES_MAX, ZERO } f
 import { type Slot, slotId } from './ledger.ts'
 import type { Mirror } from './mirror.ts'
 
-/** A channel's subject: the `Mirror` of a subscribed key, or the id of a counter `Slot` to upload. */
+/** What a channel syncs: a subscribed key's local copy, or the id of a `Slot` (this client's counts for one key). */
 type Subject = Mirror | string
 
 interface Channel {
@@ -18,8 +18,8 @@ interface Channel {
 export type Outcome =
   | { readonly type: 'Received'; readonly mirror: Mirror }
   /**
-   * A write's result. Store it locally, then call `Exchange.recorded`. `held` is the cluster's count for the slot, or
-   * undefined if the cluster dropped the slot.
+   * A write's result. Store it locally, then call `Exchange.recorded`. `held` is the cluster's copy of the uploaded
+   * counts, or undefined if the cluster has dropped them.
    */
   | { readonly type: 'Written'; readonly slot: Slot; readonly held: Counts | undefined }
   | { readonly type: 'Refused'; readonly error: EdgeError }
@@ -78,8 +78,7 @@ export class Exchange {
       this.close(subject)
       const [access, name] =
         typeof subject === 'string' ? ['write', sent?.name] : ['read', subject.key.name]
-      // The error needs the key's name, which is known only while a write is in flight. The next upload will report the
-      // refusal.
+      // Without a write in flight, the key's name is unknown, so let the next upload report the refusal.
       if (name === undefined) return undefined
       const error = new EdgeError(
         message.code,

@@ -40,10 +40,9 @@ export const ledgerCodec: Codec<LedgerRecord> = record({
 /**
  * An edge client's own counter totals, during one storage transaction.
  *
- * A secret determines the client's replica id, and updates go to the current secret's slots. Totals are stored locally
- * before they are sent, so the cluster should never hold a higher count. If the storage may have been copied or rolled
- * back, the secret is replaced. Slots of older secrets are still sent, which is safe because the cluster keeps the
- * maximum.
+ * The client counts under a replica id, which is the hash of a secret. Totals are stored locally before they are sent,
+ * so the cluster should never hold a higher count. If the storage may have been copied or rolled back, the secret is
+ * replaced. Totals under older secrets are still sent, which is safe because the cluster keeps the maximum.
  */
 export class Ledger {
   readonly #stored: LedgerRecord
@@ -72,8 +71,8 @@ export class Ledger {
   }
 
   /**
-   * `last` is the latest record that this client saw. If the storage has since been cleared or rolled back, restores
-   * the counts of `last` and replaces the secret.
+   * If the storage was cleared or rolled back since this client saw `last`, restores the counts of `last` and replaces
+   * the secret.
    */
   recover(last: LedgerRecord): void {
     if (last.id === this.#stored.id && last.revision <= this.#stored.revision) return

@@ -62,8 +62,8 @@ export class Mirror {
   #snapshot: Crdt | undefined
   #own: readonly (Slot & { readonly replica: string })[] = []
   /**
-   * This client's replica ids whose counts have reached the cluster. If `#copy` lacks such an id, the cluster has
-   * dropped its counts.
+   * The replica ids under which this client's counts have reached the cluster. If `#copy` lacks one, the cluster has
+   * dropped those counts.
    */
   #covered: readonly string[] = []
   #confirmedAtOpen: readonly string[] = []
@@ -106,8 +106,8 @@ export class Mirror {
   }
 
   /**
-   * Prepares a subscription by recording this client's replica ids that have confirmed counts. If the node's majority
-   * read lacks one of these ids, the cluster has dropped its counts.
+   * Before subscribing, notes the replica ids under which the cluster has confirmed this client's counts. The node then
+   * reads from a majority, so an id missing from its reply was dropped.
    */
   open(): void {
     this.#snapshot = undefined
@@ -138,8 +138,8 @@ export class Mirror {
   }
 
   /**
-   * Merges `bytes`, an encoded CRDT state followed by its layout section. A first decoding pass finds where the state
-   * ends.
+   * Merges `bytes`: an encoded CRDT state, followed by layout details such as property order. A first decoding pass
+   * finds where the state ends.
    */
   #merge(target: Crdt, bytes: Uint8Array): boolean {
     const reader = new ByteReader(bytes)

@@ -11,10 +11,7 @@ import type { EdgePlatform } from './platform.ts'
 import type { SavedState } from './saved-state.ts'
 import type { Edge, EdgeStatus, EdgeWaitOptions, OpenEdgeOptions } from './types.ts'
 
-/**
- * The key of a throttle timer. Each status listener has its own timer, keyed by the function that notifies the
- * listener.
- */
+/** The key of a throttle timer. Function keys give each `onStatus` listener its own timer. */
 type Pause = 'frames' | 'upload' | 'cache' | (() => unknown)
 
 export class EdgeReplica implements Edge {
@@ -191,8 +188,7 @@ export class EdgeReplica implements Edge {
     void this.#lastUpdate.then(() => {
       const { secret } = this.#ledger
       const awaited = this.#pending
-      // If the client's secret has changed, wait for all pending slots, because earlier updates may have moved to a new
-      // slot.
+      // If the replica id has changed, earlier updates may have moved to the new id. So wait for all unsynced counts.
       isAwaited = ([id, slot]) =>
         secret !== this.#ledger.secret ||
         exceeds(awaited.get(id)?.total ?? slot.confirmed, slot.confirmed)
