@@ -75,8 +75,8 @@ export { serveLive } from './server/live/websocket-server.ts'
 export { start, type StartOptions } from './node/start.ts'
 export type { UpgradeOptions } from './server/upgrade-options.ts'
 
-// Re-exports from the underlying packages, so that one import suffices. Classes are exported as values, because a
-// type-only export would hide them in a module that re-exports both `troupe` and an underlying package.
+// Re-exports from the underlying packages, so that one import suffices. Classes are exported as values. Otherwise, a
+// module that re-exports both `troupe` and an underlying package would expose only their types.
 export {
   type ActorContext,
   type ActorRef,

@@ -46,8 +46,8 @@ export class Transaction implements Self<unknown> {
   readonly #cause: Cause
   readonly #chain: readonly string[] | undefined
   /**
-   * Whether this work may have run before. If so, nested calls are marked as retries, so that each called entity checks
-   * whether the call has crashed a node.
+   * Whether this work may have run before. If so, nested calls are marked as retries. An entity that receives a retry
+   * checks whether an earlier attempt crashed a node.
    */
   readonly #isRerun: boolean
   readonly #recording: Recording | undefined
@@ -63,7 +63,7 @@ export class Transaction implements Self<unknown> {
   #sendCharacters = 0
   #rows: DataDraft | undefined
   #tasks: TaskDraft | undefined
-  /** An error, such as an exceeded limit, that prevents the commit even if the method catches it. */
+  /** An error that prevents the commit even if the method catches the error. Usually a limit was exceeded. */
   #excess: Error | undefined
   #abort: AbortController | undefined
   #abortReason: string | undefined
@@ -99,8 +99,8 @@ export class Transaction implements Self<unknown> {
     // that the commit returned.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
-    // Store the migrated state if the method assigns a field that was filled from defaults. A read-only method leaves
-    // the unmigrated state in the store, so that the previous release can read it.
+    // After a migration, the store keeps the old state until a method changes it, so that the previous release can
+    // still read it. Assigning a field that came from the defaults counts as a change, even if the value is equal.
     const filled = this.#isDeleted ? undefined : this.#entity.record.unmigrated?.filled
     if (filled) watchAssignments(this.#draft, filled, () => (this.#isAssigned = true))
     return this.#draft

@@ -1,8 +1,9 @@
 /**
- * Tracks entities that stopped on this node with a write still in flight, so that their next load fences that write.
- * Pure.
+ * Tracks this node's entities that have a write with an unknown outcome. When such an entity next loads, it fences that
+ * write: it writes again, so that the store rejects the old write if it arrives late. Pure.
  *
- * The shard's epoch cannot fence the write, because passivating an entity does not change the epoch.
+ * The store's check of the shard's ownership epoch would not reject the old write, because passivating an entity does
+ * not change the epoch.
  */
 export class UnconfirmedWrites {
   readonly #ids = new Set<string>()
@@ -20,7 +21,7 @@ export class UnconfirmedWrites {
     this.#overflowEndsAt = now + OVERFLOW_MS
   }
 
-  /** Returns whether the caller must fence the entity's earlier write. */
+  /** Returns whether the entity may have an unconfirmed write, and stops tracking the entity. */
   take(id: string, now: number): boolean {
     if (!this.#ids.delete(id)) return now < this.#overflowEndsAt
     this.#characters -= id.length

@@ -15,7 +15,7 @@ import type { TimelineReport } from './timeline-reporter.ts'
 export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
   readonly call: RunningNode['callEncoded']
   load(file: string, source: string): Promise<void>
-  /** Starts the node. Resolves with its HTTP port once it serves calls. */
+  /** Resolves with the node's HTTP port once it serves calls. */
   start(config: NodeConfig): Promise<number>
   metrics(): Promise<string>
   /** Returns the actor messages and replicated writes recorded for the timeline since the previous `collect`. */
@@ -36,7 +36,10 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
    * clock, which stops at breakpoints.
    */
   openInspector(port: number): number
-  /** Sets how far the shared clock may advance on this node. Returns true if all calls from this node have finished. */
+  /**
+   * Sets how far this node's clock may advance under a debugger. Returns true if all calls from this node have
+   * finished.
+   */
   grant(grant: Grant): boolean
   pause(): void
   stop(): void

@@ -1,6 +1,5 @@
 import Module from 'node:module'
 
-/** Caches the compiled code of modules loaded after this call, if Node.js supports that. */
 export function useCompileCache(): void {
   // Skip the cache when measuring coverage, because cached code makes coverage less precise.
   if (process.env['NODE_V8_COVERAGE']) return

@@ -42,13 +42,13 @@ export class CuttableNetwork implements Network {
     return link
   }
 
-  /** Blocks links to matching ports, replacing the previous cut. `cut(() => false)` unblocks all links. */
+  /** Blocks links to matching ports, replacing the previous cut. */
   cut(isCut: (port: number) => boolean): void {
     this.#isCut = isCut
     for (const [link, port] of this.#dialled) if (isCut(port)) link.abort(GOING_AWAY, 'partition')
   }
 
-  /** Delays dialed links in each direction, replacing the previous delay. `delay(() => 0)` removes the delay. */
+  /** Delays dialed links in each direction, replacing the previous delay. */
   delay(delayMsTo: (port: number) => number): void {
     this.#delayMsTo = delayMsTo
     for (const [link, port] of this.#dialled) link.delay(delayMsTo(port))

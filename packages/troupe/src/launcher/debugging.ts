@@ -2,7 +2,9 @@ import type { Child } from './child.ts'
 import { firstGrant, type Heartbeat, nextGrant, SLICE_MS, timeOf } from './shared-clock.ts'
 
 interface Follower {
-  /** The node's latest reply to a clock update. The shared clock ignores the node until its first reply. */
+  /**
+   * The node's latest reply to a clock update. Until its first reply, a blocked node does not stop the cluster's clock.
+   */
   heartbeat: Heartbeat | undefined
   /** When the unanswered clock update was sent, in `hostMs` time. */
   waitingSince: number | undefined
@@ -16,8 +18,8 @@ export class Debugging {
   readonly #report: (child: Child, message: string) => void
   #grant = firstGrant(hostMs())
   /**
-   * After a breakpoint, nodes count as busy until this time. This lets delayed calls start before the nodes' wall clock
-   * jumps to real time.
+   * After a breakpoint, the nodes' wall clock jumps to real time once all nodes are idle. No node counts as idle before
+   * this time, so that delayed calls can start first.
    */
   #busyUntil = -Infinity
   #ticking: NodeJS.Timeout | undefined

@@ -5,10 +5,11 @@ import { decodeText } from './text-encoding.ts'
 import { CONTESTED } from './env-yield.ts'
 
 /**
- * Reads a `.env` file. A file such as `.env.local` may override some variables, but env loaders never replace a
- * variable that is already set. So if the app might load env files itself, the result omits the overridden variables.
- * Otherwise the result keeps the `.env` values, and has an extra `CONTESTED` variable. That variable lists the
- * overridden variables, except those that are set in the `given` environment.
+ * Reads a `.env` file. A file such as `.env.local` may override some of its variables.
+ *
+ * If the app might load env files itself, the result omits those variables, because env loaders by default keep a
+ * variable that is already set. Otherwise the result keeps their `.env` values. It then lists their names in the
+ * variable `CONTESTED`, except for names that `given` sets.
  */
 export function readEnvFile(
   path: string | undefined,

@@ -23,10 +23,7 @@ function packageMayLoad(entry: string): boolean {
   }
 }
 
-/**
- * Returns the name of the package that contains `path`, and the names of its dependencies. Skips nameless package.json
- * files, which usually only set the module format.
- */
+/** Skips nameless package.json files, which usually only set the module format. */
 function namesAt(path: string): string[] {
   const folder = packageOf(dirname(path))
   const text = readFileSync(join(folder, 'package.json'), 'utf8')

@@ -11,10 +11,9 @@ import { fileURLToPath } from 'node:url'
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
- * Env loaders never replace a variable that is already set. So when this process synchronously reads an env file, a
- * hook unsets the variables that `CONTESTED` lists for that file. A microtask then restores each variable that no
- * loader has set. Until then, the old value is on the prototype of `process.env`, where ordinary reads see it but
- * loaders do not.
+ * By default, env loaders keep a variable that is already set. So when this process synchronously reads an env file, a
+ * hook unsets the variables that `CONTESTED` lists for that file. Their values move to the prototype of `process.env`,
+ * where ordinary reads see them but loaders do not. A microtask then restores each variable that no loader has set.
  */
 export function yieldToEnvLoaders(): void {
   const { env } = process

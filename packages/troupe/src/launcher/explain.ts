@@ -5,9 +5,6 @@ export function explain(error: unknown): string {
   return appStack(error.stack ?? error.message)
 }
 
-/**
- * Removes the stack frames of Node.js, the module loader, and the `troupe`, `actor`, `cluster` and `sharding` packages.
- */
 export function appStack(stack: string): string {
   return stack
     .split('\n')

@@ -56,7 +56,7 @@ const FAULT_EVENTS: Readonly<Record<Fault, string>> = {
 export class Fleet {
   readonly slots: Slot[] = []
   readonly timeline: Timeline = new Timeline()
-  /** While true, the proxy makes calls and app requests wait, so that no shard is allocated before all nodes are up. */
+  /** While true, `frontServer` delays calls and app requests, so that no shard is allocated before all nodes are up. */
   isDeploying = true
   readonly debugging: Debugging | undefined
   readonly #source: string
@@ -231,7 +231,8 @@ export class Fleet {
       case 'add':
       case 'restart':
         await this.#kill(slot)
-        // Limit the wait, because another injected fault can block the join until a later command heals it.
+        // Limit the wait: another fault may keep the node from joining, and `heal` cannot run until this command
+        // returns.
         return Promise.race([
           this.#start(slot),
           sleep(slot.isIsolated ? 0 : 15_000, undefined, { ref: false }),

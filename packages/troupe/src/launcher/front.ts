@@ -14,8 +14,8 @@ import type { Fleet, Slot } from './fleet.ts'
 import type { LaunchedCluster } from './types.ts'
 
 /**
- * Creates the HTTP proxy in front of a local cluster. Requests wait during a reload. Entity calls are retried if their
- * node stops.
+ * Creates the HTTP proxy in front of a local cluster. Calls and app requests wait while a reload restarts the nodes.
+ * Entity calls are retried if their node stops.
  */
 export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Server {
   let turn = 0
@@ -110,7 +110,8 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
     async send(message, node) {
       const named = node === undefined ? undefined : fleet.named(node)
       await pick()
-      // Default to the first usable node, so that a tell and the next ask reach the same local actor.
+      // Each node has its own top-level actors. Default to the first usable node, so that consecutive messages reach
+      // the same actor.
       const { name, state, child } = named ?? (usable()[0] as Slot)
       if (state !== 'up' || child === undefined)
         throw new TroupeError('NODE_STOPPED', `${name} is ${state}; choose another node`)

@@ -5,8 +5,7 @@ import { TroupeError } from '../errors.ts'
 import type { LaunchOptions } from './types.ts'
 
 /**
- * Returns a local cluster's store as an absolute folder or complete URL, so that environment variables cannot change
- * its location.
+ * Returns the location of a local cluster's store: an absolute path, or a PostgreSQL URL with host, port and database.
  */
 export function storeOf({ store, data }: LaunchOptions): string {
   if (store !== undefined && data !== undefined) throw invalid('set either store or data, not both')

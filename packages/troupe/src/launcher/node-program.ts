@@ -128,7 +128,9 @@ async function serve({ id, name, args }: ToNode): Promise<void> {
 }
 
 const RESUME_FD = 0
-/** After each `collect` request, the node keeps tracking the senders of messages across `await` for this long. */
+/**
+ * Tracking the senders of messages across `await` can be slow, so it stops this long after the last `collect` request.
+ */
 const TIMELINE_OPEN_MS = 15_000
 
 process.on('message', (message) => void serve(message as ToNode))

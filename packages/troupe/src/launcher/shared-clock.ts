@@ -1,7 +1,7 @@
 /**
- * Permission for a local cluster's shared clock to advance under a debugger. The launcher extends the permission only
- * while every node's event loop runs. A breakpoint therefore stops all clocks, and no timeout, lease or failure
- * detector sees a pause. This module is pure.
+ * Under a debugger, the nodes of a local cluster share one clock. A grant lets that clock advance up to a limit, which
+ * the launcher raises only while every node responds. A breakpoint therefore stops time on all nodes, and no timeout,
+ * lease or failure detector sees a pause. This module is pure.
  */
 export interface Grant {
   /** How far the shared clock is behind the host's monotonic time. */
@@ -27,8 +27,8 @@ export interface Heartbeat {
 }
 
 /**
- * Computes the next clock grant. The nodes' wall clock jumps to real time only while no call is running, because call
- * deadlines use that clock.
+ * After a breakpoint, the nodes' wall clock is behind real time. It catches up only while no call is running, because
+ * the jump could make call deadlines expire.
  */
 export function nextGrant(last: Grant, hostMs: number, nodes: readonly Heartbeat[]): Grant {
   const now = timeOf(last, hostMs)

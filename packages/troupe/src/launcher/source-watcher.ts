@@ -11,11 +11,14 @@ export class SourceWatcher {
   readonly #onPoll: () => void
   #stamps = new Map<string, string>()
   /**
-   * The file names in each source folder. They are watched after a failed reload, because a new file may fix the
-   * failure.
+   * The names of the script and JSON files in each source folder. They are watched after a failed reload, because a new
+   * file may fix the failure.
    */
   #listings = new Map<string, string>()
-  /** The changes seen by the previous poll. They are reported only if the next poll sees identical changes. */
+  /**
+   * The changes seen by the previous poll. A file may be half written, so changes are reported only once two
+   * consecutive polls agree.
+   */
   #pending = ''
   #timer: NodeJS.Timeout
 

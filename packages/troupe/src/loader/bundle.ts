@@ -84,8 +84,8 @@ async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
     }).catch((error: Partial<BuildFailure>) => error)
     return errors.some(({ text }) => text.startsWith('Top-level await'))
   }
-  // Only top-level awaits in statically imported modules count. `SKIP_DYNAMIC_IMPORTS` costs a round trip to esbuild
-  // per import, so use that plugin only after a build without it has found a top-level await.
+  // A top-level await in a dynamically imported module does not count. Skipping those modules costs a round trip to
+  // esbuild per import, so first check whether any module has a top-level await.
   return paths.length > 0 && (await isFound([])) && isFound([SKIP_DYNAMIC_IMPORTS])
 }
 
@@ -158,8 +158,7 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
 function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps): void {
   bundler.onLoad({ filter: /./, namespace: 'file' }, ({ path, with: { type } }) => {
     stamps[path] ??= stampOf(path)
-    // `scan` does not follow computed import paths, so `files` may lack this file. In that case, choose the loader by
-    // extension.
+    // `scan` does not follow computed import paths, so `files` may lack this file.
     const loader = files.get(path)?.loader ?? LOADERS[extname(path)]
     if (loader === undefined || type !== undefined) return undefined
     const text = files.get(path)?.contents ?? readFileSync(path, 'utf8')

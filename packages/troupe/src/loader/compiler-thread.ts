@@ -1,4 +1,3 @@
-/** The entry point of the compiler thread. The requesting thread blocks until each reply. */
 import { stop as stopEsbuild } from 'esbuild'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type MessagePort, workerData } from 'node:worker_threads'

@@ -25,8 +25,8 @@ export function cyclesOf(files: ReadonlyMap<string, Scanned>): Set<string>[] {
 }
 
 /**
- * Node.js needs the conversion to CommonJS if the cycle contains a `require`. A cycle that exports a mutable variable
- * is not converted, because importers would silently miss later assignments to that variable.
+ * Checks whether to convert a cycle's files to CommonJS, which Node.js needs if the cycle contains a `require`. Returns
+ * false if a file exports a mutable variable, because after conversion its importers would silently miss assignments.
  */
 export function needsCommonJs(cycle: Set<string>, files: ReadonlyMap<string, Scanned>): boolean {
   const members = Array.from(cycle, (path) => files.get(path) as Scanned)

@@ -40,9 +40,9 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
     // This hook skips JSON files, but still calls `sources.get` so that the launcher watches them.
     matcher: (path) => (sources.get(path, 'require')?.format ?? 'json') !== 'json',
   })
-  // With off-thread module hooks, `require` of an ES module bypasses the hooks for that module's imports. So import
-  // each required module now, to resolve its imports through the hooks. The generated code first imports a module that
-  // throws, so that the required module does not run yet.
+  // When `require` loads an ES module, that module's imports bypass the hooks of `register`. So import each such module
+  // now, which resolves its imports through the hooks. The module must not run yet, so the generated code first imports
+  // a module that throws.
   for (const url of sources.requiredModules) {
     const first = typeof version === 'string' ? writeStandIn(url, dirname(version)) : url
     const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(first)}`
@@ -119,10 +119,6 @@ function registerSyncHooks(sources: Sources): void {
   })
 }
 
-/**
- * Creates the `require` function for a compiled file. The function resolves specifiers as the compiler did, and loads
- * compiled code from `sources`.
- */
 function requireFor(sources: Sources, from: string, native: NodeJS.Require): NodeJS.Require {
   const parent = pathToFileURL(from).href
   sources.addRequirer(from)

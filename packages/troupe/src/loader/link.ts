@@ -22,7 +22,10 @@ interface Lexed {
 export class Linker {
   readonly #snapshot: Snapshot
   readonly #lexed = new Map<Source, Lexed>()
-  /** For each `export *` of a CommonJS file, the names that other files import through that statement. */
+  /**
+   * Maps each `export * from` statement whose target is not a compiled ES module to the names that are imported through
+   * it.
+   */
   readonly #starred = new Map<ImportStatement, Set<string>>()
 
   constructor(snapshot: Snapshot) {
@@ -109,8 +112,8 @@ export class Linker {
   }
 
   /**
-   * Picks the single `export *` statement that will export `name`, among those whose file defines it. A name that two
-   * such statements export would be ambiguous.
+   * Returns the first of the `export *` statements in `stars` whose target appears to export `name`. Only one may
+   * re-export the name, or it would be ambiguous.
    */
   #providerOf(
     name: string,

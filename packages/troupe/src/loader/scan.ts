@@ -29,9 +29,9 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
 }
 
 /**
- * Treats `statements` as a source file in `folder`, and follows its imports transitively. Reads and parses each file,
- * except JavaScript in installed packages. The result includes `statements` under the key `ROOT`. Fills `stamps` even
- * if the scan fails.
+ * Reads and parses the files that the code in `statements` imports, transitively, starting from `folder`. Skips Troupe
+ * itself, and JavaScript in installed packages. The result also has `statements`, under the key `ROOT`. Adds the files
+ * to `stamps` even if the scan fails.
  */
 export async function scan(
   statements: string,

@@ -6,9 +6,7 @@ export interface Source {
   readonly format: 'module' | 'commonjs' | 'json' | 'text'
   /** JavaScript with an inline source map, or the content of a data file. */
   readonly code: string
-  /** The URL for each specifier that the file imports. */
   readonly imports: Record<string, string>
-  /** The URL for each specifier that the file requires. */
   readonly requires: Record<string, string>
   /** The export names detected in a CommonJS file, or a JSON file's keys. Empty for an ES module. */
   readonly names: string[]
@@ -45,7 +43,6 @@ export interface Interop {
 
 export const INTEROP = '?troupe-interop='
 export const NAMESPACE = '__troupeNamespace'
-/** The symbol key of the global function that creates a compiled file's `require`. */
 export const REQUIRE_KEY = 'troupe.require'
 export const REQUIRE_FOR: string = `globalThis[Symbol.for('${REQUIRE_KEY}')]`
 

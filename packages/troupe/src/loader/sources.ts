@@ -31,7 +31,7 @@ export class Sources {
   readonly #convertsRequired: boolean
 
   /**
-   * If `convertsRequired` is set, an ES module becomes CommonJS when first loaded by `require` with a computed path.
+   * With `convertsRequired`, ES modules that are compiled at run time for a `require` call are converted to CommonJS.
    */
   constructor(version: Version, convertsRequired = false) {
     this.#convertsRequired = convertsRequired
@@ -89,7 +89,6 @@ export class Sources {
     try {
       this.#compile(path, dirname(path), kind)
     } catch (error) {
-      // If a JavaScript file fails to compile, let Node.js load it.
       if (isTypeScript(path)) throw error
     }
     return this.#files.get(path)
@@ -183,9 +182,9 @@ export function pathOf(url: string | undefined): string {
 }
 
 /**
- * `found` is the compiler's resolution of a specifier, and `url` is the resolution by other module hooks. Returns false
- * if `url` is a different file, such as a second copy of Troupe. The other hooks run first, because monitoring agents
- * recognize packages by name.
+ * Other module hooks resolve a package's name first, because monitoring agents recognize packages by name. This
+ * function compares their result, `url`, with the compiler's result, `found`. Returns false if `url` is a different
+ * file, such as a second copy of Troupe.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)

@@ -48,10 +48,6 @@ interface Target extends Pick<ActorGroup, 'name' | 'kind'> {
   ref(id: string): Pick<ActorRef<unknown>, 'tell' | 'ask'>
 }
 
-/**
- * Describes this node's actors that match `name`. If `name` is missing or unknown, lists the node's actors and entity
- * types instead.
- */
 export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorGroup[] {
   const targets = targetsOf(node)
   const groupOf = (each: Target): ActorGroup => ({

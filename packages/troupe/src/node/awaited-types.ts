@@ -10,9 +10,9 @@ interface Node {
 }
 
 /**
- * Explains why this node is not ready, if an entity type still has no coordinator and only other nodes have the role
- * that the coordinator needs. Returns undefined if the cause could be the network, the store, or a role that no node
- * has.
+ * Explains why this node is not ready, if a sharded type still has no coordinator and only other nodes have the role
+ * that the coordinator needs. Ignores `entity()` types. Returns undefined if the cause could be the network, the store,
+ * or a role that no node has.
  */
 export function awaitedTypesProblem({ app, cluster, shards }: Node): string | undefined {
   if (cluster.selfMember?.status !== 'Up' || cluster.isFenced) return undefined

@@ -22,16 +22,17 @@ export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
 }
 
 /**
- * Returns the hosts that run the app version being deployed. The newest version is the one whose oldest member joined
- * last, so restarting an old node does not make its version the newest. If a node of the newest version is stopping,
- * the deploy may be rolling back. The version of the host that joined last is then used instead.
+ * Returns the hosts that run the app version being deployed. Normally that is the version that appeared in the cluster
+ * last, judged by each version's oldest member. So restarting an old node has no effect. If a node of that version is
+ * stopping, the deploy may be rolling back, so the youngest host's version is used instead.
  */
 export function stayingHosts(
   hosts: readonly ShardHost[],
   members: readonly Member[],
 ): readonly ShardHost[] {
   const isHost = ({ node }: Member): boolean => hosts.some((host) => host.node.uid === node.uid)
-  // Ignore members that lack a role that all shard hosts have. Such members, for example API nodes, host no shards.
+  // Find the roles that all shard hosts share. Ignore members without those roles, such as API nodes, because they host
+  // no shards.
   const [first = [], ...others] = members.filter(isHost).map(({ roles }) => roles)
   const needed = first.filter((role) => others.every((roles) => roles.includes(role)))
   const oldestFirst = byAge(

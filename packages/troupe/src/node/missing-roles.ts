@@ -26,7 +26,7 @@ export class MissingRoles {
     )
   }
 
-  /** Without `name`, reports any missing role. */
+  /** Describes a missing role that the entity type or actor `name` needs, or any missing role if `name` is omitted. */
   problemOf(name?: string): string | undefined {
     const role = this.all.find(
       (each) => name === undefined || this.#needs.get(each)?.includes(name),

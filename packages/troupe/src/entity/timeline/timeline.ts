@@ -15,14 +15,14 @@ import type {
 export interface Selection {
   readonly type?: string | undefined
   readonly id?: string | undefined
-  /** Selects entries by method name, message name or consistency level. */
+  /** Matches an entry's name, such as a method, a message, or a replicated write's consistency level. */
   readonly name?: string | undefined
   /** Includes the messages of behaviors and the writes of replicated data. */
   readonly withActors?: boolean | undefined
   readonly onlyFailures?: boolean | undefined
   /**
-   * Starts at the entry with this `seq`, follows its causes back to the root cause, and selects all attempts of that
-   * root cause.
+   * An entry's `seq`. Selects the first entry in that entry's chain of causes, with all its attempts. Overrides `type`,
+   * `id` and `name`.
    */
   readonly rootOf?: number | undefined
   /** Adds the entries that the selected entries caused, and the node events since the first selected entry. */
@@ -48,7 +48,6 @@ interface Run {
 
 interface History {
   readonly runs: Set<Run>
-  /** The latest attempt of each call, send, reminder or task. */
   readonly latest: Map<string, Run>
 }
 
@@ -65,7 +64,8 @@ export class Timeline {
   #seq = 0
 
   add(event: TimelineEvent): void {
-    // Ignore duplicates: nodes resend the start event of a message or write with each update.
+    // Ignore duplicates: each time that a node reports progress of an actor message or replicated write, it resends the
+    // `Begun` event.
     if ('kind' in event && event.flow !== undefined && this.#runs.has(event.run)) return
     const run = 'kind' in event ? this.#begin(event) : this.#runs.get(event.run)
     if (run === undefined) return
@@ -250,8 +250,8 @@ function writeCounts(
 }
 
 /**
- * If `runs` includes actor messages, shortens the list to `last` entries. It groups similar entries, and drops the
- * oldest entries of the largest groups first.
+ * If `runs` includes actor messages or replicated writes, shortens the list to `last` entries. It groups similar
+ * entries, and drops the oldest entries of the largest groups first.
  */
 function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
   if (runs.length <= last || runs.every(({ begun }) => begun.flow === undefined)) return runs
@@ -334,12 +334,15 @@ export function sizeOf(value: unknown): number {
   return bytes
 }
 
-/** The prefix of keys in `#entities` that name a message flow. No entity type's name starts with this character. */
+/**
+ * `#entities` also groups actor messages and replicated writes, by `Begun.flow`. Those keys have this prefix, which no
+ * entity type's name has.
+ */
 const FLOW = '#'
 const FAILURES_KEPT = 100
 const BYTES_MAX = 32 * 1024 * 1024
 /**
- * The most entries per entity or message flow, so that a busy entity cannot displace all other entries. An entity's
+ * The most entries under one key of `#entities`, so that a busy entity cannot displace all other entries. An entity's
  * unfinished entries may exceed this limit.
  */
 const ENTITY_RUNS_MAX = 1_000

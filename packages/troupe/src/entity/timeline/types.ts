@@ -108,7 +108,10 @@ export interface Begun extends Pick<
   ActorEntry,
   'at' | 'node' | 'kind' | 'type' | 'id' | 'name' | 'from'
 > {
-  /** For a message or write, the kind of message that began its causal chain. */
+  /**
+   * Set only for actor messages and replicated writes. Names the kind of message, such as a tick, that started this
+   * entry's chain of causes.
+   */
   readonly flow?: string
   /** The entry's id, unique across nodes and restarts. */
   readonly run: string

@@ -3,9 +3,9 @@ import type { Batch } from '../../record/work/outbox.ts'
 /**
  * Bounds the memory of one node's in-flight batches of sends. Pure. Times are monotonic.
  *
- * A batch may start if the bytes in flight to its target entity, plus the bytes in flight to that entity's type, are
- * less than the unused part of the limit. So a stalled type can take about half the limit, and a stalled entity about a
- * third. A type with nothing in flight may always start a batch.
+ * For a new batch, `acquire` adds two amounts: the bytes in flight to the target entity, and those in flight to all
+ * entities of its type. The batch may start if the sum is zero, or less than the unused part of the limit. So a stalled
+ * type can take about half the limit, and a stalled entity about a third.
  */
 export class DeliveryLimit {
   bytes = 0

@@ -19,7 +19,8 @@ export class OutboxDriver {
   }
 
   /**
-   * Starts a batch. If memory is short, stores a later due time instead, so that the sending entity can be passivated.
+   * Starts a batch, or postpones it if memory is short. The new due time is stored, so that the sending entity need not
+   * stay loaded.
    */
   #start(entity: StoredEntity, batch: Batch): void {
     const { budget, system, timers } = entity.owner.environment

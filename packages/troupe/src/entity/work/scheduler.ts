@@ -14,15 +14,15 @@ import { DUE_TAG } from '../../record/tags.ts'
  * The cluster's leader polls. Other nodes occasionally look for long overdue entries, because the leader might be
  * unable to reach the store, or might not know a new entity type during a rolling deploy.
  *
- * During a long transaction, PostgreSQL keeps dead index entries, and a full scan reads them all. So most scans resume
- * at the due time where the previous scan ended. Such scans miss new entries with an earlier due time, but the entity
- * that wrote such an entry is loaded and runs that work itself. That entity's node may crash, so a full scan runs after
- * each membership change and every 30 seconds.
+ * Full scans can be slow, because PostgreSQL keeps dead index entries while any long transaction is open. So most scans
+ * resume at the due time where the previous scan ended. They miss a new entry with an earlier due time. The entity that
+ * wrote the entry is still loaded, and runs the work itself. In case its node crashes, a full scan runs after each
+ * membership change and every 30 seconds.
  */
 export class Scheduler {
   readonly #environment: Environment
   readonly #log: SparingLog
-  /** By entity type, the time until which wakes are paused after a busy reply. */
+  /** When an entity replies that it is busy, waking pauses for its whole type. Holds the end of each type's pause. */
   readonly #pausedTypes = new Map<string, number>()
   #waking = 0
 
@@ -150,7 +150,7 @@ export class Scheduler {
 interface Scan {
   /** The index entries whose entities this node has woken. The entries may still be in the index. */
   readonly entries: ReadonlyMap<string, Entry>
-  /** The due time at which the next scan starts, unless an earlier entry in `entries` needs another wake. */
+  /** The due time at which the next scan starts. `startOf` picks an earlier time if an entity must be woken again. */
   readonly resumeAt: number
 }
 

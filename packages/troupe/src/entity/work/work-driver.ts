@@ -34,8 +34,9 @@ export interface Worker extends Owner {
 /**
  * Runs one entity's stored work: reminders, incoming sends and receipt expiry.
  *
- * Work goes through the mailbox, one reminder or batch at a time, so it cannot starve calls. Reminders and sends need a
- * `WorkLimit` permit, except in `runBefore`. Calls usually proceed while work waits for a permit.
+ * Work goes through the mailbox, one reminder or batch at a time, so it cannot starve calls. The node limits concurrent
+ * work, so each reminder or batch needs a permit from a `WorkLimit`. Only the reminders that `runBefore` runs are
+ * exempt. Calls usually proceed while work waits for a permit.
  */
 export class WorkDriver {
   readonly #actor: Worker
@@ -46,8 +47,8 @@ export class WorkDriver {
   #granted: WorkLimit | undefined
   #cancelGrantTimer: (() => void) | undefined
   /**
-   * Whether a granted permit expired while the entity handled calls. If so, the entity's next permit request goes first
-   * in the queue for its type.
+   * Whether the entity lost a permit, because calls kept it busy for `GRANT_MS`. If so, it gets the next permit before
+   * other entities of its type.
    */
   #isOwed = false
   #onGrant: (() => void) | undefined
@@ -93,7 +94,7 @@ export class WorkDriver {
     })
   }
 
-  /** If the queue is full, the receipts are left to a later sweep. */
+  /** Queues receipts for `releaseReceipts`. If too many are queued, leaves them to a later `sweepReceipts`. */
   release(ids: readonly string[]): void {
     if (this.#releases.length < RELEASES_MAX) this.#releases = this.#releases.concat(ids)
     this.#askForTurn()
@@ -120,10 +121,13 @@ export class WorkDriver {
   }
 
   /**
-   * Before a call, runs the reminders that were due when the call arrived, except reminders that failed before. A
-   * periodic reminder that is past its first occurrence starts only within the first `BRIEF_MS` of this method, and
-   * only if the call has not already waited for a reminder. Returns false if the reminders took `BRIEF_MS` or more and
-   * the node is leaving. The call must then move to another node.
+   * Before a call, runs the reminders that were due when the call arrived, except reminders that failed before.
+   *
+   * Repeats of periodic reminders are skipped if the call has already waited for a reminder, or once this method has
+   * run for `BRIEF_MS`.
+   *
+   * Returns false if the reminders took `BRIEF_MS` or more and the node is leaving. The call must then move to another
+   * node.
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Waiting): Promise<boolean> {
     if (entity.record.freshAt > arrivedAt) return true
@@ -257,8 +261,8 @@ export class WorkDriver {
     this.#actor.keepAlive()
     if (!entity.record.reminders.isDurable(reminder)) await entity.durable()
     const isOverdue = reminder.dueAt < entity.record.loadedAt - OVERDUE_MS
-    // If the attempt might crash the node, store its start first, so that the next node to load the entity can count
-    // the crash.
+    // If this reminder may have crashed a node before, store the attempt before running it. After another crash, the
+    // entity's next node finds the unfinished attempt, and counts the crash.
     const storesAttempt = entity.record.attempts.mustStore(callId, isOverdue, !this.#hasRunOverdue)
     this.#hasRunOverdue ||= isOverdue
     const run = new MethodRun(
@@ -424,7 +428,10 @@ export class WorkDriver {
     granted?.release(this.#typeIn(granted))
   }
 
-  /** For `suspectLimit` the type is always empty, so that all work suspected of crashing nodes shares one permit. */
+  /**
+   * A `WorkLimit` allows at least one permit per type. Work that keeps crashing nodes must run one at a time, so it all
+   * uses the same type in `suspectLimit`.
+   */
   #typeIn(limit: WorkLimit): string {
     return limit === this.#actor.environment.workLimit ? this.#actor.definition.name : ''
   }
