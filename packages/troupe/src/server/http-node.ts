@@ -28,7 +28,6 @@ export interface HttpOptions extends Pick<NodeOptions, 'allocation'> {
    * After SIGTERM, this is also the longest wait for running tasks.
    */
   readonly drainMs: number
-  /** How long an idle connection stays open. */
   readonly keepAliveMs?: number
   readonly timeline?: TimelineSink
 }

@@ -23,8 +23,9 @@ export function closeIfUnanswered(request: IncomingMessage, socket: Duplex): voi
 }
 
 /**
- * After an HTTP response on an upgrade's connection, closes the socket unless the app starts reading it. The response
- * may belong to an earlier pipelined request, so it does not prove that the app handled the upgrade.
+ * Runs after each HTTP response. If the connection has an upgrade request, closes it unless the app reads from it
+ * within `READ_MS`. The response alone does not prove that the app handled the upgrade, because it may answer an
+ * earlier pipelined request.
  */
 function afterReply(message: unknown): void {
   const socket = upgraded.get((message as { socket: Socket }).socket)

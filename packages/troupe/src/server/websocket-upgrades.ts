@@ -49,10 +49,7 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   return true
 }
 
-/**
- * Marks `server` as created by the node. An upgrade outside Troupe's paths goes to `app` if `app.wants` returns true
- * and the requested protocol is not `h2c`. Otherwise the upgrade is served as a plain request.
- */
+/** Marks `server` as created by the node, and sets the handler for upgrades outside Troupe's paths. */
 export function markOwnServer(server: Server, app: OtherUpgrades): void {
   ownServers.set(server, app)
   if (!routesOf.has(server)) server.on('upgrade', routesOn(server).listener)
@@ -65,8 +62,8 @@ export function checkServer(server: Server, name: string): void {
 }
 
 /**
- * Applies the `exclusive` option. Ignores other properties and non-objects, because existing programs pass
- * `serveGateway`'s options, or pass an index by using `serveLive` or `serveEdge` as a `forEach` callback.
+ * Applies the `exclusive` option, and ignores anything else in `options`. Existing programs reuse `serveGateway`'s
+ * options for `serveLive` and `serveEdge`. Others pass those functions to `forEach`, so that `options` is an index.
  */
 export function applyUpgradeOptions(server: Server, options: UpgradeOptions | undefined): void {
   const exclusive = options?.exclusive ?? false
@@ -150,8 +147,8 @@ function hideHandshake(request: IncomingMessage, socket: Duplex): void {
 }
 
 /**
- * Makes Node.js serve unwanted upgrades as plain requests, if it supports `shouldUpgradeCallback`. On Node.js 26,
- * `serveWithoutUpgrade` would wait forever for the request's body, because Node.js has already consumed it.
+ * Makes Node.js serve unwanted upgrades as plain requests, if it supports `shouldUpgradeCallback`. The alternative,
+ * `serveWithoutUpgrade`, hangs on Node.js 26: it waits for a request body that Node.js has already consumed.
  */
 export function declineUpgrades(
   server: Server & { shouldUpgradeCallback?: (request: IncomingMessage) => boolean },

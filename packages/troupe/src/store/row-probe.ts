@@ -63,8 +63,8 @@ async function probe(
 }
 
 /**
- * Wraps `rows` to add the prefix and suffix that the custom store's `write` adds to ids. Finds them by comparing
- * `probeId` with the stored id that `rows.expiring` returns.
+ * Handles a custom store whose `write` adds a prefix or suffix to ids, while its `rows` does not. Returns a wrapper
+ * that adds them too. Finds them by comparing `probeId` with its stored form.
  */
 async function existingRows(rows: RowStore, probeId: string): Promise<RowStore> {
   const listed = await rows.expiring({ until: 1, limit: 1_000 })

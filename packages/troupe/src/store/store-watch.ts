@@ -8,8 +8,8 @@ import { type Records, ROSTER, type StoredRecord, TIMELINE } from './coordinatio
 
 interface Options {
   /**
-   * Whether the node's arbiter reads the roster through this `StoreWatch`. If so, the roster is the watched record.
-   * Otherwise, the watch polls the `TIMELINE` record.
+   * Whether the store is the cluster's arbiter, which decides membership. If so, the node reads the member list
+   * (`ROSTER`) through this `StoreWatch`, which watches that record. Otherwise it polls `TIMELINE`.
    */
   readonly isArbiter: boolean
   readonly isFolder: boolean
@@ -30,8 +30,8 @@ export class StoreWatch {
   #version = 0
   #trustedUntil = -Infinity
   /**
-   * Counts signs of a restore: failed store calls and unexpectedly low revisions. `read` checks whether the count rose
-   * while it waited.
+   * Counts signs of a restore: failed store calls and unexpectedly low revisions. If the count rises during a `read`,
+   * that read cannot rule out a restore.
    */
   #failures = 0
   /** The pending restore check, which loads and writes wait for. */
@@ -147,8 +147,8 @@ export class StoreWatch {
     if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
     this.#distrust()
     const { id, after, fence } = write
-    // The stored revision is lower than the write expected. This suggests a restore only if the write has a `fence`,
-    // because such a write expects a revision that the store has already confirmed. Revision 0 may just mean that the
+    // The stored revision is lower than the write expected, which suggests a restore, with two exceptions. A write
+    // without a `fence` may expect a revision that the store never confirmed. And revision 0 may just mean that the
     // entity was removed.
     if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
     const examined = store.peek(id).then(({ revision, generation }) => {

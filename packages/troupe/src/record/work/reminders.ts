@@ -18,11 +18,11 @@ export type ReminderChanges = ReadonlyMap<string, Reminder | undefined>
 /**
  * One entity's reminders, in the order in which they run. Pure.
  *
- * While there are few reminders, they are stored in the entity's record. Larger numbers are stored as rows, indexed by
- * queue and due time, and read in pages as they fall due. Replacing an unread reminder leaves a stale index entry,
- * which is deleted when its page is read.
+ * A few reminders are stored in the entity's record. If there are many, each gets its own row, and an entry in an index
+ * by due time. The index is read in pages as reminders fall due. Replacing a reminder that is not yet loaded leaves a
+ * stale index entry, which is deleted when its page is read.
  *
- * With another `Layout`, this class holds one task's runs instead.
+ * `Tasks` also uses this class, to hold the runs of one task.
  */
 export class Reminders {
   readonly #layout: Layout
@@ -35,7 +35,10 @@ export class Reminders {
   #dirty: Set<string> | undefined
   #stale: string[] = []
   #erasesRows = false
-  /** Stored index entries with at least this `order` were created since the entity was loaded. */
+  /**
+   * The first `order` assigned since the entity was loaded. `read` skips index entries from this `order` on, because
+   * memory already reflects them.
+   */
   readonly #ownOrder: number = 0
   #nextOrder = 0
   #writes = 0
@@ -93,7 +96,7 @@ export class Reminders {
     return this.#entries.has(id) || (!this.isRead && !this.#changed.has(id))
   }
 
-  /** Whether all rows must be read to check `changes` against `REMINDERS_MAX`. */
+  /** Whether `changes` might exceed `REMINDERS_MAX`, so that the unread rows must be loaded for an exact count. */
   mustRead(changes: ReminderChanges): boolean {
     if (this.isRead) return false
     let { count } = this
@@ -101,7 +104,6 @@ export class Reminders {
     return Math.max(count, this.#changed.size) > REMINDERS_MAX
   }
 
-  /** Returns the count after `changes`, or undefined while rows are unread (see `mustRead`). */
   countAfter(changes: ReminderChanges): number | undefined {
     if (!this.isRead) return undefined
     let { count } = this
@@ -110,7 +112,7 @@ export class Reminders {
     return count
   }
 
-  /** Returns the next due reminder, if any. First load the page that `pageFor(now, 'All')` returns. */
+  /** Returns the next due reminder, if any. First load pages until `pageFor(now, 'All')` returns undefined. */
   next(now: number): Reminder | undefined {
     const dueAt = this.dueAt
     return dueAt > now ? undefined : this.#queues.find((queue) => queue.dueAt === dueAt)?.first
@@ -123,7 +125,6 @@ export class Reminders {
     return queue.dueAt <= arrivedAt ? queue.first : undefined
   }
 
-  /** Returns the index page, if any, needed to find the next reminder due by `time`. */
   pageFor(time: number, kinds: Kinds): Page | undefined {
     const queue = this.#queues.find(
       (each) => each.number <= LAST_QUEUE[kinds] && each.unreadAt <= time && !each.first,
@@ -167,8 +168,8 @@ export class Reminders {
   }
 
   /**
-   * Loads one index page. `values` are the reminder rows that the page's entries point to. The rows may have been read
-   * at any time since the entity was loaded.
+   * Loads one index page. `values` are the reminder rows that the page's entries point to. A row may be outdated,
+   * provided that it was read after the entity was loaded.
    */
   read(page: Page, index: readonly Row[], values: readonly (Uint8Array | undefined)[]): void {
     const queue = this.#queues.find((each) => each.number === page.queue)
@@ -248,7 +249,9 @@ export class Reminders {
 export interface Layout {
   readonly rows: KeyRange
   readonly index: KeyRange
-  /** If there are more reminders than this, all are stored as rows, provided that the entity may use rows. */
+  /**
+   * The most reminders to store in the entity's record. Above this number, all move to rows, if `mayUseRows` allows it.
+   */
   readonly inlineMax: number
   readonly queueOf: (entry: Reminder) => QueueNumber
 }
@@ -300,8 +303,8 @@ export interface Page extends KeyRange {
 }
 
 /**
- * Selects queues. `Firsts` is first attempts, `Fresh` also includes later occurrences of repeating reminders, and `All`
- * also includes retries.
+ * Selects queues. `Firsts` is reminders that have never run, `Fresh` also includes later occurrences of repeating
+ * reminders, and `All` also includes retries.
  */
 export type Kinds = keyof typeof LAST_QUEUE
 

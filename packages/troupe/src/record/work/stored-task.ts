@@ -4,15 +4,17 @@ import type { Reminder } from '../record.ts'
 import { afterFailure, BLAMED_CRASHES, crashPauseMs, PAUSE_MS_MAX } from './attempts.ts'
 
 /**
- * A stored task run. `callId` is the `taskId`, and `at` is the time of `self.start`. `failures` counts all failed
+ * A task run: the work that one `self.start` requests, across all its attempts.
+ *
+ * Of the inherited fields, `callId` is the `taskId`, `at` is the time of `self.start`, and `failures` counts all failed
  * attempts. `since` is when the last attempt ended or, if the run keeps failing, when the failures began.
  */
 export interface StoredTask extends Reminder {
   /** The latest attempt's number, stored before the attempt runs. */
   readonly attempt?: number | undefined
   /**
-   * The failures of `run`, including crashes that the crash guard blamed on it. They count toward the task's `attempts`
-   * limit.
+   * How many of the task's `attempts` are used up. An attempt counts if the `run` function failed, or provably blocked
+   * or crashed its node.
    */
   readonly spent?: number | undefined
   /** The latest failure of `run`, passed to the `failed` handler. */
@@ -24,18 +26,20 @@ export interface StoredTask extends Reminder {
   /** The incarnation of the node that made the latest attempt. */
   readonly node?: string | undefined
   /**
-   * The crash count that sets the delay before the next attempt. It is capped if the crashed attempt lasted at least
-   * `BRIEF_MS`.
+   * A crash count, which sets the delay before the next attempt. After an attempt that lasted at least `BRIEF_MS`,
+   * `crashed` caps the count, to shorten that delay.
    */
   readonly crashes?: number | undefined
-  /** The number of consecutive crashes. A crash after `HEALTHY_MS` resets it to 0. Read it with `streakOf`. */
+  /**
+   * The number of consecutive crashes, reset to 0 if the crashed attempt lasted `HEALTHY_MS`. Read it with `streakOf`.
+   */
   readonly streak?: number | undefined
   /**
-   * A weighted count of the crashes in `streak`. A crash counts 0.25 if the task committed at least `OPENING_MS` after
-   * the attempt started, and 1 otherwise.
+   * Like `streak`, but a crash counts only 0.25 if the task was making progress. Progress means a commit at least
+   * `OPENING_MS` into the attempt.
    */
   readonly suspicion?: number | undefined
-  /** The time of the crash guard's latest report about this run. Prevents counting one report twice. */
+  /** The time of the latest report that this run blocked or crashed a node. Prevents counting one report twice. */
   readonly blamedAt?: number | undefined
 }
 
@@ -92,11 +96,14 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
 }
 
 /**
- * Records that the run's node crashed, without using up an attempt. The node was last alive at `aliveAt`. Repeated
- * crashes postpone the run. Jitter separates the retries of runs that crashed together. The delay is shorter after a
- * long attempt, because the cause is uncertain: the attempt may have slowly exhausted memory, or its node may have
- * failed for another reason. As a compromise, the time between the starts of long attempts grows only quadratically
- * with the number of crashes. A crash counts less if the attempt made commits, because commits usually mean progress.
+ * Records that the run's node crashed, without using up an attempt. The node was last alive at `aliveAt`.
+ *
+ * Repeated crashes postpone the run. Jitter separates the retries of runs that crashed together. A crash counts less if
+ * the attempt made commits, because commits usually mean progress.
+ *
+ * After brief attempts, the delay grows exponentially. After a long attempt the cause is uncertain: the attempt may
+ * have slowly exhausted memory, or its node may have failed for another reason. So the time between the starts of long
+ * attempts grows only quadratically.
  */
 export function crashed(
   task: StoredTask,

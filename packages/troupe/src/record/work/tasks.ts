@@ -10,12 +10,13 @@ export type TaskChanges = ReadonlyMap<string, ReadonlyMap<string, StoredTask | u
 /**
  * One entity's tasks. Pure.
  *
- * While a run is active or awaits a task slot, the entity holds a task lease: a due time in the near future, which its
- * writes keep postponing. If the node crashes, that time passes, and the scheduler wakes the entity.
+ * A node limits how many runs execute at once, so each run needs a task slot. While a run executes or awaits a slot,
+ * the entity stores a due time in the near future, and keeps postponing it. This is the task lease. If the node
+ * crashes, that time passes, and the scheduler wakes the entity.
  */
 export class Tasks {
   readonly lanes: Map<string, Lane> = new Map()
-  /** When the entity's previous owner last wrote its record. */
+  /** When the node that ran these tasks before the entity's current load was last known to be alive. */
   readonly aliveAt: number
   writes = 0
   #isAnswered = true
@@ -39,7 +40,7 @@ export class Tasks {
     return [...this.lanes.values()].reduce((sum, { runs }) => sum + runs.loadedCount, 0)
   }
 
-  /** Whether a run was failing at the last `write`. May stay true after that run ends. */
+  /** Whether a run may be failing. Can stay true after that run ends. */
   get mayHaveFailed(): boolean {
     return this.#failingUntil > 0
   }
@@ -116,16 +117,15 @@ export class Tasks {
     this.#isAnswered = true
   }
 
-  /**
-   * Whether a change is part of a write whose outcome is still unknown. `writes` is the value of `this.writes` when the
-   * change was made.
-   */
+  /** Whether a write with a still unknown outcome has started since `this.writes` had the value `writes`. */
   isInDoubt(writes: number): boolean {
     return this.writes > writes && !this.#isAnswered
   }
 }
 
-/** The runs of one task. Each task has its own queue, so that a task without free slots cannot delay other tasks. */
+/**
+ * The runs of one task. Each task has its own queue, so that a task at its concurrency limit cannot delay other tasks.
+ */
 export class Lane {
   readonly name: string
   readonly runs: Reminders
@@ -136,11 +136,11 @@ export class Lane {
   isInherited: boolean
   isWaiting = false
   /**
-   * No run starts before this time, because the queue for task slots was full, or the entity's state exceeded the
-   * slots' remaining memory.
+   * No run starts before this time. Set when too many entities wait for a task slot, or running tasks have too little
+   * memory left for this entity's state.
    */
   deferredUntil = 0
-  /** When a run of this task last committed, on any node. */
+  /** When a run of this task last tried to commit, on any node. */
   committedAt = 0
   /** Running attempts that were replaced or removed, kept until the task driver handles them. */
   readonly ended: StoredTask[] = []

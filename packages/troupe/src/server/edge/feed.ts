@@ -15,14 +15,14 @@ export class Feed {
     this.#isDerived = isDerived
   }
 
-  /** Makes the next delta start from scratch, after the client was told to drop its replica. */
+  /** Makes the next delta start from scratch. Call when telling the client to drop its replica. */
   reset(): void {
     this.#cursor = undefined
   }
 
   next(value: Crdt, epoch: string): Pick<Delta, 'isReset' | 'state' | 'end'> {
-    // Omit the digest of a set derived from other keys. Each node numbers its elements independently, so equal digests
-    // would not imply equal contents.
+    // For a set derived from other keys, omit the digest (the hash of its state). Each node numbers such a set's
+    // elements independently, so equal digests would not imply equal contents.
     const digest = this.#isDerived ? '' : formatDigest(value.digest)
     const since = this.#resumeAt(value, epoch, digest)
     writer.reset()
@@ -30,8 +30,8 @@ export class Feed {
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
     // Append layout metadata, such as key order, after the state, where older clients ignore it.
     writer.raw(writer.layout())
-    // A delta without changes is also the last one. Such a delta can occur before the cursor reaches `value.changes`,
-    // because the newest entries of the change index may have been pruned.
+    // If the CRDT's newest changes were pruned, `changes` never reaches `value.changes`. So a delta that makes no
+    // progress also counts as the last.
     const isLast = changes >= value.changes || changes === (since ?? 0)
     this.#cursor = isLast
       ? { epoch, changes: value.changes, digest }

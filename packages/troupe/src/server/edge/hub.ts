@@ -51,7 +51,10 @@ export class Hub {
     this.#newEpoch = () => `${id}.${epochs++}`
   }
 
-  /** Returns the value's `Cursor.epoch`. A deleted and recreated key gets a new epoch. */
+  /**
+   * Returns an id for this in-memory instance of a value (see `Cursor.epoch`). A deleted and recreated key gets a new
+   * id.
+   */
   epochOf(value: Crdt): string {
     const epoch = this.#epochs.get(value) ?? this.#newEpoch()
     this.#epochs.set(value, epoch)
@@ -64,8 +67,8 @@ export class Hub {
   }
 
   /**
-   * Writes a client's counts to a majority. Resolves with the stored counts, or undefined if the cluster has dropped
-   * that client's entry.
+   * Writes one client's contribution to a counter to a majority of nodes, and resolves with the stored contribution.
+   * Resolves with undefined, without writing, if the contribution was stored earlier but no node still has it.
    */
   async write(key: AnyKey, write: SlotWrite, wasStored: boolean): Promise<Counts | undefined> {
     const held = (): Counts => this.data.read<GCounter>(key)?.countsOf(write.replica) ?? ZERO
@@ -97,8 +100,8 @@ export class Hub {
     if (reply.type === 'ModifyFailure') throw reply.cause
     if (reply.type !== 'UpdateSuccess')
       throw new Unavailable(`too few nodes stored a write (${reply.type})`)
-    // A write that changed nothing on this node may still be missing on others. If other writes in the batch changed
-    // the counter, only their delta was replicated. So make an empty update, which replicates the whole value.
+    // A write that changed nothing on this node may still be missing on other nodes. An update that changes the counter
+    // replicates only its changes, and so omits that write. An empty update replicates the whole value.
     if (changed > 0 && changed < writes.length) await this.#store(key, [])
   }
 }

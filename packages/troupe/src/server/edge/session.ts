@@ -35,7 +35,10 @@ interface Channel {
   unsubscribe?: () => void
 }
 
-/** The node's side of one connection. It holds at most one unsent reply for each channel. */
+/**
+ * The node's side of one edge client's connection. The client opens a channel to read or write a key. At most one reply
+ * per channel waits in `#due`.
+ */
 export class Session {
   readonly #hub: Hub
   readonly #peer: Peer

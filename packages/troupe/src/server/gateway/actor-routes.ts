@@ -101,8 +101,8 @@ export async function keyReport(
       `no node has the key "${shortened(name)}"; the keys are: ${keys}`,
     )
   }
-  // Also compare `content`, a hash of the current values. `digest` does not reflect in-place mutations, and a node that
-  // joined after a mutation does not report `changedInPlace`.
+  // If app code mutates a value in place, `digest` stays the same. Nodes that join later do not report `changedInPlace`
+  // either. So also compare `content`, a hash that does change.
   const contents = new Set(replicas.flatMap((each) => each?.content ?? []))
   return {
     agree:

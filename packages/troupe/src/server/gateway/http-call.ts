@@ -45,10 +45,7 @@ export function serveCall(
   )
 }
 
-/**
- * Makes an entity call and builds its HTTP reply. `id` is a function, so that invalid headers are reported before an
- * invalid id.
- */
+/** `id` is a function, so that invalid headers are reported before an invalid id. */
 export async function callReply(
   backend: Backend,
   request: IncomingMessage,
@@ -166,7 +163,7 @@ function numberHeader(
   return text === undefined ? undefined : wholeNumber(String(text), name, max)
 }
 
-/** Decodes an idempotency key. Clients percent-encode the key, because headers hold only ASCII. */
+/** Clients percent-encode idempotency keys, because headers hold only ASCII. */
 function percentDecoded(text: string): string {
   try {
     return decodeURIComponent(text)

@@ -20,7 +20,7 @@ export function servedOf(node: RunningNode): Required<Served> {
   return served
 }
 
-/** `current` returns undefined during startup. */
+/** During startup, `current` returns undefined, but `starting` may already return the node. */
 export function backendOf(
   current: () => Served | undefined,
   starting: () => RunningNode | undefined = () => current()?.node,
@@ -63,7 +63,6 @@ export function backendOf(
   }
 }
 
-/** Replies 429 to an app request if the node is overloaded. Returns whether it did. */
 export function shedsRequest({ budget }: RunningNode, response: ServerResponse): boolean {
   if (!budget.refuses(false)) return false
   budget.shed.budget++

@@ -27,8 +27,8 @@ export class Downlink {
   isConfirmed = false
   readonly #outlet: Outlet
   /**
-   * The events that are next to be sent, by subscription ref. They take turns, and each turn sends one small event or
-   * one part of a large event.
+   * The next event to send for each subscription, by its `ref`. `resume` sends them round-robin: one small event, or
+   * one part of a large event, at a time.
    */
   readonly #ready = new Map<number, Waiting>()
   /**

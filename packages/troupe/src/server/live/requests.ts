@@ -68,7 +68,6 @@ export class Requests {
     open.resume?.()
   }
 
-  /** Runs later requests as `user`, an updated version of the current user. */
   actAs(user: User): void {
     this.#user = user
   }
@@ -205,8 +204,8 @@ export class Requests {
     const characters = args.length > 1_024 ? args.length : 0
     const sessions = this.#sessions
     if (characters > 0 && this.#user !== undefined) {
-      // Refuse the watch if the user's calls and watches already take over half of the per-user character limit. This
-      // leaves room for calls.
+      // The arguments of a user's calls and watches share one size limit. To leave room for calls, refuse the watch if
+      // over half is used.
       const isOver =
         sessions.use(this.#user.id, {}).characters > (USER_FACTOR / 2) * this.limits.characters
       if (isOver || !sessions.hasRoom)

@@ -33,13 +33,18 @@ export class Session implements Channel, Member {
   readonly #entrance: Entrance
   #requests: Requests | undefined
   /**
-   * The encoded user that open subscriptions run as. Undefined for a service. Becomes `MIXED` when a new token for the
-   * same user carries different user data.
+   * The connection's user, encoded. Undefined for a service. Becomes `MIXED` if a newer token changes the user's data,
+   * because open subscriptions still use the old data.
    */
   #user: string | undefined
-  /** The `check` frames that wait for `identify`, oldest first. */
+  /**
+   * The deadlines of unanswered `check` frames, oldest first. With such a frame, the client asks which user a token
+   * belongs to.
+   */
   readonly #checks = new Set<{ readonly until: number }>()
-  /** The ref of the latest `check` frame whose token became the connection's token, or -1. */
+  /**
+   * A `check` frame can update the user that later requests run as. Holds the highest `ref` of a frame that did, or -1.
+   */
   #adoptedRef = -1
   #userId: string | undefined
   #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
@@ -129,9 +134,8 @@ export class Session implements Channel, Member {
     else if (head.t === 'check') void this.#check(head, this.#requests)
     else {
       this.#requests.receive(head, value)
-      // Under overload, the node refuses a request only if it is a call and the client retries refused calls. After
-      // other requests, the node pauses reading from the socket instead, because older clients give up on a refused
-      // call, and all clients end a refused subscription.
+      // Under overload, a call is refused if its client retries refused calls. Older clients do not, and no client
+      // retries a refused subscription. So after those requests, slow the client down by not reading its socket.
       const isCall = head.t === 'call' || head.t === 'page'
       if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
       this.#slowedUntil = this.#now + SLOWED_MS
@@ -212,7 +216,6 @@ export class Session implements Channel, Member {
     return this.#sessions.node.timers.elapsed()
   }
 
-  /** The cluster's size, disclosed only to services. */
   get #nodes(): number | undefined {
     return this.#userId === undefined ? this.#sessions.node.cluster.state.members.length : undefined
   }
@@ -254,8 +257,8 @@ export class Session implements Channel, Member {
     const { ref, token, isNewer } = head
     const check = { until: this.#now + TOKEN_MS }
     this.#checks.add(check)
-    // If the token is older than the connection's token, an error from `authenticate` does not close the session,
-    // because the token may simply have expired.
+    // A client may check an old token, for which `authenticate` may throw because it has expired. So an error closes
+    // the session only if `isNewer` is set.
     const encoded = await this.#identify(token, isNewer)
     this.#checks.delete(check)
     const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined
@@ -358,7 +361,6 @@ const SILENCE_MS = 45_000
  */
 const SLOWED_MS = 4_000
 const STALL_MS = 60_000
-/** Subscription events wait while this many bytes are unsent. */
 const UNSENT_BYTES = 1024 * 1024
 /** The estimated memory overhead of an unsent frame, in bytes. */
 const FRAME_OVERHEAD = 200

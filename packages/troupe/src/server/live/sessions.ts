@@ -40,8 +40,8 @@ export class Sessions {
   #bufferedBytes = 0
   #callCharacters = 0
   /**
-   * The limit on buffered bytes. `hasRoom` applies the same limit to the total characters in the arguments of users'
-   * unanswered calls and open watches.
+   * The limit on `#bufferedBytes`. It separately limits `#callCharacters`, the total length of the arguments of users'
+   * open calls and watches, when a large watch opens.
    */
   readonly #bytesMax: number
   #isTicking = false

@@ -36,7 +36,6 @@ export async function lockDatabase(url: string): Promise<() => void> {
   return () => released.abort()
 }
 
-/** Rejects with START_FAILED if a launcher, such as `troupe dev`, has locked the database. */
 export async function refuseLockedDatabase(database: PostgresDatabase): Promise<void> {
   const [row] = await database
     .query<{ is_free: boolean }>(`select pg_try_advisory_xact_lock_shared(${KEY}) as is_free`)

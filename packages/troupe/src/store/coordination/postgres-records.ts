@@ -79,8 +79,8 @@ interface Row {
 }
 
 /**
- * Reads through a `postgresFunction`, which refuses to run on a standby. A standby's stale roster could wrongly renew a
- * node lease.
+ * Reads through a `postgresFunction`, which refuses to run on a standby. From a standby's stale list of members, a
+ * removed node could conclude that it may keep running.
  */
 const READ = postgresFunction(
   'read_record',

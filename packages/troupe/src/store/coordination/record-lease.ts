@@ -12,7 +12,6 @@ export class RecordLease implements Lease {
   readonly #host: LeaseHost
   #validUntil = -Infinity
   #releases = 0
-  /** The latest store call. The next call waits for it. */
   #last: Promise<unknown> = Promise.resolve()
 
   constructor(name: string, owner: string, host: LeaseHost) {

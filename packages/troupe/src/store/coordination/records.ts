@@ -71,5 +71,8 @@ export const UNFINISHED_IMPORT =
   '(none: an import has not finished; wait for it or run troupe import again, and do not rename the app)'
 
 export const ROSTER = 'roster'
-/** If the store is not the cluster's arbiter, nodes watch this record's version to detect a database restore. */
+/**
+ * If the cluster does not keep its membership in `ROSTER`, nodes watch this record's version to detect a database
+ * restore.
+ */
 export const TIMELINE = 'timeline'

@@ -3,8 +3,8 @@ import type { IndexEntry } from '@troupe/persistence'
 /**
  * One exported item, independent of the store's layout. Values are opaque bytes.
  *
- * Fencing data (epochs, groups, generations), leases, the roster and the store's identity belong to the old cluster,
- * and are not exported. The store's own indexes are rebuilt from the entities.
+ * An export omits what belongs to the old cluster: leases, the member list, the store's identity, and the data that
+ * fences stale writers. The store's own indexes are rebuilt from the entities.
  */
 export type Item = Entity | Event | Row | Index | Slot | Key | Setting
 
@@ -75,7 +75,6 @@ export interface Setting {
   readonly bytes?: undefined
 }
 
-/** Item counts by kind. `index` is omitted when zero. */
 export type Counts = Record<Exclude<Item['kind'], 'index'>, number> & { index?: number }
 
 export function noCounts(): Counts {

@@ -18,8 +18,8 @@ export function slotsIn(folder: string): string[] {
 }
 
 /**
- * Opens the gate file. Its write lock, the gate lock, guards each opening of the state file and each commit to it. See
- * `lmdbStore`.
+ * Opens the gate file, which serves as a lock between processes. A process must hold its write lock to open or commit
+ * to `STATE_FILE`. See `lmdbStore`.
  */
 export function openGate(folder: string): RootDatabase {
   const path = join(folder, `${STATE_FILE}-gate`)
@@ -35,7 +35,6 @@ export interface Mark {
   readonly importId?: string
 }
 
-/** Reads the state file's format record. Throws for a newer format. */
 export function markOf(pages: LmdbPages, tables: ReadonlyMap<string, LmdbTree>): Mark {
   const [mark = {}, extended] = ['format', 'extended-format'].map((name) => {
     const key = lmdbLayout.encodedKey(name)

@@ -27,8 +27,9 @@ export class FolderSource implements Source {
   }
 
   /**
-   * Emits a consistent snapshot. Durable keys are stored outside the state file, but must match the entities. So their
-   * last changes are read under the lock of `openGate`, which blocks entity commits.
+   * Emits a consistent snapshot. Durable keys (stored replicated data) have their own files, but must be from the same
+   * moment as the entities. So their last changes are read under the gate lock (see `openGate`), which blocks entity
+   * commits.
    */
   async read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void> {
     const path = join(this.place, STATE_FILE)
@@ -55,8 +56,8 @@ export class FolderSource implements Source {
     for (let round = 0; round < 2; round++) await emitAll(this.#newKeys())
     if (hasState) {
       const gate = (this.#gate = openGate(this.place))
-      // Opening a reader fails if a node in another container has the same process id as this process. Try it before
-      // taking the gate lock, because the lock would stall that node's commits.
+      // If a node in another container has this process's id, the first read blocks for 10 s and then fails. Do that
+      // read before taking the gate lock, so that the node can commit meanwhile.
       firstLmdbRead(() => gate.useReadTransaction()).done()
       const last = gate.transactionSync(() => {
         this.#snapshot = this.#pin(path)
@@ -188,8 +189,8 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const indexed = pages.cursor(tables.get('indexed'))
   const rows = tables.get('rows')
   let rowsLeft = rows?.entries ?? 0
-  // Record the first 23 bits of each row key as a filter, so that the row lookup can be skipped for most entities that
-  // have no rows.
+  // A row's key starts with a hash of its entity's id. Note which 23-bit prefixes occur, to skip the row lookup for
+  // most entities without rows.
   const prefixes = new Uint8Array(2 ** 23)
   for (const cursor = pages.cursor(rows); cursor.key; cursor.next())
     prefixes[cursor.key.readUInt32BE() >>> 9] = 1
@@ -237,8 +238,8 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
 }
 
 /**
- * Yields the fully built indexes. Yields none if the last commit did not maintain indexes, for example because release
- * 0.2.0 made that commit.
+ * Yields the fully built indexes. If the last commit came from code that does not update indexes, such as release
+ * 0.2.0, they may be stale, so none is yielded.
  */
 function* indexesOf({ pages, tables, commit, decode }: Snapshot): Generator<Item> {
   if (decode(pages.cursor(tables.get('index-marks')).take(encodedKey('commit'))) !== commit) return

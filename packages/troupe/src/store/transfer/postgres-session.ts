@@ -60,7 +60,6 @@ export class PostgresSession {
     return (await (this.#client as pg.PoolClient).query(text, values)).rows as Row[]
   }
 
-  /** Returns each table's columns. Rejects if a newer release has migrated the store. */
   async tables(): Promise<ReadonlyMap<string, readonly string[]>> {
     const rows = await this.query<{ name: string; columns: string[] }>(TABLES)
     const tables = new Map(rows.map(({ name, columns }) => [name, columns]))

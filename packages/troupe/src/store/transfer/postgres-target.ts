@@ -140,7 +140,6 @@ export class PostgresTarget implements Target {
     return this.#session.close()
   }
 
-  /** Starts a transaction that locks out other writers, and checks that the store is empty. */
   async #lock(): Promise<void> {
     await this.#session.begin('read committed')
     await this.#session.query(LOCK).catch((cause: unknown) => {
