@@ -224,7 +224,11 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     // With `retryTimeouts: false`, the caller must see the loss to retry, and adds its own delay.
     if (isNodeGone && actorPath !== undefined && this.rare?.retriesTimeouts !== false) return
     // A retry would meet the same new process. The removal of the old one calls `endIf`, but only on published asks.
-    if (reason === 'NodeRestarted' && actorPath !== undefined) return this.publish()
+    if (reason === 'NodeRestarted' && actorPath !== undefined) {
+      if (isAboutTarget)
+        (this.rare ??= new Rare()).loss = undeliveredError(target, question, reason, true)
+      return this.publish()
+    }
     // A node that rejects a message's content does not name the recipient, and other nodes would reject it too.
     const isUnread = reason === 'InvalidMessage' || reason === 'UnknownMessageType'
     if (!isAboutTarget && !isUnread) {
@@ -268,6 +272,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
 
   fire(lateMs = 0): void {
     if (!this.isOpen) return
+    if (this.rare?.loss !== undefined) return this.failAfterIo(this.rare.loss)
     this.system.asksTimedOut++
     this.system.failingAsks.ended(this.target, 'timedOut')
     this.settle(rejectionWith(this.site, this.timedOut(lateMs)))
@@ -393,6 +398,8 @@ const LOST_REPLIES = new Map<string, { readonly code: ActorErrorCode; readonly t
 
 /** Extra state for asks that are remote, watched, abortable, retried, expiring, or lost after forwarding. */
 class Rare {
+  /** Set once the request is known to be lost. It replaces ASK_TIMED_OUT, which `retryTimeouts: false` would not retry. */
+  loss: ActorError | undefined
   request = ''
   number = 1
   retriesTimeouts = true
