@@ -19,6 +19,7 @@ export class RestartDecision {
   #restarts = 0
   #windowEndsAt = 0
   #lastRestartAt = 0
+  #firstFailureAt = 0
 
   constructor(strategy: SupervisorStrategy) {
     this.#strategy = strategy
@@ -32,6 +33,11 @@ export class RestartDecision {
   /** Whether the strategy restarts with backoff and without limit. */
   get isPatient(): boolean {
     return this.#strategy.type === 'Backoff' && this.#strategy.limit === undefined
+  }
+
+  /** The time from the first failure of the current series of backoffs to the end of its latest pause. */
+  get outageMs(): number {
+    return this.#lastRestartAt - this.#firstFailureAt
   }
 
   /** Resets the restart count, because the actor has handled a message since its restart. */
@@ -83,6 +89,7 @@ export class RestartDecision {
         if (this.#restarts > 0 && now - this.#lastRestartAt >= quietMs) this.#restarts = 0
         if (this.#restarts >= (strategy.limit ?? Infinity)) return stop
         const pauseMs = backoffMs(strategy, this.#restarts, random)
+        if (this.#restarts === 0) this.#firstFailureAt = now
         this.#restarts++
         this.#lastRestartAt = now + pauseMs
         const { criticalAfter = Infinity, criticalLogLevel = 'error' } = strategy
