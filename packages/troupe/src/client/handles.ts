@@ -58,6 +58,7 @@ export function byName<T>(get: (name: string) => unknown): T {
   return new Proxy(
     {},
     {
+      has: (target, name) => name === NOT_DATA || name in target,
       get: (_, name) =>
         typeof name === 'symbol'
           ? REFUSALS[name]
