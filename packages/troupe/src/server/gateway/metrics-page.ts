@@ -59,7 +59,8 @@ export function metricsOf({
  * Looks in the module cache, because Troupe does not depend on the package.
  */
 async function successorMetrics(): Promise<Copy[]> {
-  const { cache } = createRequire(import.meta.url)
+  // A CommonJS bundle has no `import.meta.url`.
+  const { cache } = createRequire(import.meta.url ?? __filename)
   const loaded = Object.keys(cache).filter((path) => SUCCESSOR.test(path))
   const registries = loaded.flatMap(
     (path) => (cache[path]?.exports as Client | undefined)?.register ?? [],
