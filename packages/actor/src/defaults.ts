@@ -33,6 +33,8 @@ export interface Switches {
   readonly forgetsStoppedChildren: boolean
   /** A test fails for an `entity()`'s handle in a local message, and for `undefined` sent to a mailbox. */
   readonly checksLocalMessages: boolean
+  /** A test's probe receives `undefined`, which other actors drop. */
+  readonly probesTakeUndefined: boolean
   /** A node disposes its dependencies one at a time, the last one first. */
   readonly disposesInReverse: boolean
   /** A reply that does not fit into a full link fails its ask at once. */
@@ -63,6 +65,7 @@ const NONE: Switches = {
   refusesStashOverflow: false,
   forgetsStoppedChildren: false,
   checksLocalMessages: false,
+  probesTakeUndefined: false,
   disposesInReverse: false,
   reportsDroppedReplies: false,
   enumeratesData: false,
@@ -93,6 +96,7 @@ const SINCE_0_10: Switches = {
   refusesStashOverflow: true,
   forgetsStoppedChildren: true,
   checksLocalMessages: true,
+  probesTakeUndefined: true,
   disposesInReverse: true,
   reportsDroppedReplies: true,
   enumeratesData: true,

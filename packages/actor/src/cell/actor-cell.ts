@@ -107,13 +107,13 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
   private refuse(message: unknown): void {
     const { system } = this
     if (this.status === DEAD) return system.deadLetters.drop(message, this, 'ActorStopped')
-    if (takeUndefined.has(this))
+    if (takeUndefined.has(this) && system.switches.probesTakeUndefined)
       return this.enqueueObserved(system.tap?.told(this, message), message)
     system.deadLetters.drop(message, this, 'UndefinedMessage')
     const isAdvice = !system.switches.checksLocalMessages
     mistakeLog(system, { log: null, isAdvice }).warn(
       { actor: this.path },
-      "undefined was sent to an actor and is dropped, because a mailbox cannot carry it. Reply with a value such as 'Done', or use request or a message adapter",
+      "undefined was sent to an actor and is dropped, because a mailbox cannot carry it. Reply with a value such as 'Done', or use request or a message adapter. A probe receives it with defaults: '0.10'",
     )
   }
 
@@ -508,7 +508,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
 
 printAsText(ActorCell)
 
-/** The actors that receive `undefined`: a test's probes, which stand in for the reply ref of an ask. */
+/** The actors that may receive `undefined`: a test's probes, which stand in for the reply ref of an ask. */
 export const takeUndefined: WeakSet<object> = new WeakSet()
 
 type Create = (replyTo: ActorRef<unknown>) => unknown

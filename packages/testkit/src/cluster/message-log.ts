@@ -69,6 +69,7 @@ export class MessageLog {
   hasTestEnded = false
   /** Turns on the checks of stored actors and of messages. See `TraceListener`. */
   isStrict = false
+  hasIntercepted = false
   /** When the test last held back or dropped a message. */
   interceptedAt: number | undefined
   /** Called after each handler of the app, and after each change of a replica. */
@@ -116,10 +117,6 @@ export class MessageLog {
   constructor(now: () => number, virtualWait?: VirtualWait) {
     this.now = now
     this.#virtualWait = virtualWait && ((...args) => this.afterWait(virtualWait(...args)))
-  }
-
-  get hasIntercepted(): boolean {
-    return this.interceptedAt !== undefined
   }
 
   get isVirtual(): boolean {
@@ -405,6 +402,7 @@ export class MessageLog {
       interceptor = (traced, held) => {
         try {
           if (!matches(traced)) return false
+          this.hasIntercepted = true
           this.interceptedAt = this.now()
           this.#filters.set(wanted, true)
           resolve(held())
