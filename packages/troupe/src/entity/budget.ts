@@ -67,8 +67,8 @@ export class Budget {
 
   /**
    * Decides whether to refuse a request for lack of memory. If the request adds to a backlog, it is refused once the
-   * budget is full. Other requests are refused only at `REFUSES_ALL` times that use, and only if the heap is running
-   * out or the app set `waitingBytesMax`.
+   * budget is full. Other requests are refused only once use reaches `REFUSES_ALL` times the budget, and then only if
+   * the heap is running out or the app set `waitingBytesMax`.
    */
   refuses(addsToBacklog: boolean): boolean {
     if (addsToBacklog) return this.isFull
@@ -107,8 +107,8 @@ export class Budget {
   }
 
   /**
-   * If passivating entities still hold too much memory, returns a promise to await before loading another entity.
-   * Queries and subscriptions load entities without waiting in a mailbox, so they could otherwise fill the heap.
+   * Returns a promise to await before loading an entity, if evicted entities still hold too much memory. Without this
+   * pause, queries and subscriptions could fill the heap, because their loads bypass the mailbox.
    */
   roomForLoad(): Promise<void> | undefined {
     if (this.#loadsPause === undefined && this.#isPassivationBehind) {
@@ -159,8 +159,8 @@ export class Budget {
   }
 
   /**
-   * The fraction of `waitingBytesMax` that waiting calls and reads use, or 0 if none wait. Entity memory beyond
-   * `MEMORY_SLACK * memoryBytesMax` also counts as used.
+   * The used fraction of `waitingBytesMax`, or 0 if no call or read is waiting. If entities and caches exceed
+   * `MEMORY_SLACK * memoryBytesMax`, the excess also counts.
    */
   get #use(): number {
     const { waiting, memory } = this
@@ -208,7 +208,6 @@ export class Budget {
   }
 }
 
-/** Creates the OVERLOADED error for an attempt that never started. */
 export function overloaded(reason: string): TroupeError {
   return new TroupeError('OVERLOADED', refusalText(reason))
 }

@@ -49,10 +49,7 @@ interface OpenCall {
   /** The current attempt's message, or undefined between attempts. */
   message: Call | undefined
   resendAt: number
-  /**
-   * Whether a probe has asked the entity if it has this call. Reset when the call is resent, or the entity confirms
-   * that it has the call.
-   */
+  /** Whether this node has asked the entity if the call arrived (a probe). Reset by a resend or a positive reply. */
   isProbed: boolean
   /** Whether the entity replied to a probe that it does not have this call. */
   isMissing: boolean
@@ -100,8 +97,8 @@ export class Caller {
   }
 
   /**
-   * Returns an entity's load. `share` is the memory of this node's unfinished calls to the entity, divided by the
-   * average over all entities with unfinished calls.
+   * Measures this node's unfinished calls to one entity. `share` compares their memory with the average per called
+   * entity, so 1 means average.
    */
   loadOf(type: string, id: string, now: number): { share: number; isBacklog: boolean } {
     const open = this.#open.get(qualified(this.types.get(type)?.definition.name ?? type, id))
@@ -168,8 +165,7 @@ export class Caller {
       key,
       user,
       origin,
-      // Declare these fields now, because the request is copied later, and V8 copies faster if the copy adds no
-      // properties.
+      // Later copies of the request set these fields. V8 copies faster if the fields already exist.
       attemptKey: undefined,
       lostMs: 0,
       isRetry: false,
@@ -186,7 +182,7 @@ export class Caller {
     const timers = this.#timers
     const isBatch = more !== undefined
     const metrics = isBatch ? undefined : this.#metrics.methods.get(type)?.get(method)
-    // Track batches of sends separately from calls, because a call can overtake a batch.
+    // Calls and batches of sends get separate lists, because they can finish out of order.
     const target = isBatch ? `${qualified(type, id)}\0` : qualified(type, id)
     const isSetup = request.isSetup ?? this.isInSetup
     const open = this.#open.get(target) ?? noCalls()
@@ -271,7 +267,8 @@ export class Caller {
         leftMs = startedAt + timeoutMs - timers.elapsed()
         let pauseMs = Math.min(10 * 2 ** call.attempts, PAUSE_MS_MAX)
         const isShed = reply?.isShed === true
-        // If the entity shed this node's only attempt, the method did not run, so do not count that attempt.
+        // If this node's only attempt was refused under overload, it was not applied, so the next attempt is not a
+        // duplicate.
         if (isShed && call.attempts === earlierAttempts + 1) {
           call.attempts = earlierAttempts
           const refusal = origin?.isRefusable ? overloaded(reason as string) : request.onShed?.()
@@ -283,7 +280,7 @@ export class Caller {
         else if ((isShed || this.#budget.isFull) && origin?.hasHungUp?.()) break
         if (isShed) pauseMs = PAUSE_MS_MAX * (1 + this.#system.platform.random.next())
         if (isBatch) {
-          // Keep retrying a batch of sends while its target is busy, but give up on a persistent fault.
+          // Give up on a batch of sends after `CALL_TIMEOUT_MS` of failures. A busy target does not count as a failure.
           troubleSince = reply?.isBusy ? undefined : (troubleSince ?? timers.elapsed())
           if (timers.elapsed() - (troubleSince ?? Infinity) >= CALL_TIMEOUT_MS)
             throw new Error(reason ?? 'the entity did not reply')
@@ -317,9 +314,9 @@ export class Caller {
   /**
    * Resends unanswered calls, because messages can be lost silently.
    *
-   * Normally, a probe first asks the entity whether it already has the call. A needless resend would not change the
-   * call's queue position, but it would force the entity to store a receipt. During a shard handoff, it could also
-   * rerun a method that stored nothing.
+   * Normally, a probe first asks the entity whether it already has the call. A needless resend would not reorder calls,
+   * but it would force the entity to store a receipt. During a shard handoff, it could also run a read-only method
+   * twice.
    */
   async #resend(): Promise<void> {
     this.#isResending = true
@@ -354,8 +351,8 @@ export class Caller {
   }
 
   /**
-   * Checks whether any member ignores probes, as releases before 0.4.0 do. Such members lack the `ClientSessions`
-   * feature.
+   * Checks whether any member runs a release before 0.4.0, and so ignores `#probe`. Those releases lack the
+   * `ClientSessions` feature.
    */
   #hasOldMember(): boolean {
     const { state, remoting } = Cluster.get(this.#system)
@@ -547,7 +544,8 @@ export class Caller {
 }
 
 /**
- * Wraps an OVERLOADED error thrown by the method, because clients take that code to mean that the method never started.
+ * Rebuilds the method's error. An OVERLOADED error is wrapped, because clients would conclude that the method never
+ * started.
  */
 function thrownBy(failure: Failure): Error {
   const error = toError(failure)

@@ -107,14 +107,14 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** An operator's repair in progress, which blocks loads and calls. */
   #repairing: Promise<Reply> | undefined
   /**
-   * A purge erases receipts. Until this time, a retried call without a receipt is rejected, because it may already have
-   * run.
+   * After a purge, retried calls without a receipt are rejected until this time. They may already have run, because the
+   * purge erased their receipts.
    */
   #purgedUntil = 0
   #driver: WorkDriver | undefined
   #sends: OutboxDriver | undefined
   #tasks: TaskDriver | undefined
-  /** Resolves when the requests served outside the mailbox, except queries, have finished. */
+  /** Resolves when the requests passed to `#replyBeside`, which bypass the mailbox, have finished. */
   #beside: Promise<unknown> | undefined
   #besideCount = 0
   /** The total size of the unanswered queries, such as those waiting for the entity to load. */
@@ -167,8 +167,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged into that call. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // An enqueued call prevents eviction until it ends, so updating the entity's memory estimate can wait until then.
-    // The exception is an entity that the budget does not track yet.
+    // An entity with a queued call cannot be evicted, so its memory estimate can wait until the call ends. Do not wait
+    // if the budget has no estimate yet.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
@@ -298,8 +298,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
       entity.record.sweepAt > entity.now()
     if (this.#driver !== undefined || !isIdle) this.#work.plan(entity)
     if (!this.#isTemporary || this.#besideCount > 0 || this.#driver?.isIdle === false) return
-    // Promptly passivate an entity that was started only for background work. Otherwise, after an outage, all entities
-    // with overdue work would be in memory at once.
+    // The entity was started only for background work, so passivate it unless more is due soon. Otherwise, after an
+    // outage, all entities with overdue work would be in memory at once.
     const now = entity.now()
     if (
       entity.failure !== undefined ||
@@ -370,8 +370,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   }
 
   /**
-   * Records that a write's outcome is unknown. The entity's next load on this node then prevents that write from being
-   * applied late.
+   * Records that a write's outcome is unknown. When this node next loads the entity, it writes a new revision, so that
+   * the store rejects the old write.
    */
   #leaveUnconfirmed(): void {
     const { unconfirmedWrites, timers } = this.environment
@@ -528,8 +528,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
       .finally(() => (this.#repairing = undefined)))
     try {
       const entity = await this.load()
-      // Write the entity to correct its indexes. If the outcome of the repair's write is unknown, this also prevents
-      // that write from being applied later.
+      // Write the entity to update its index entries. This also makes the store reject the repair's write, if that
+      // write is still in flight.
       entity.changed()
       await entity.durable()
     } catch (error) {

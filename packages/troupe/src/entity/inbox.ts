@@ -60,7 +60,7 @@ export class Inbox {
   merge(repeat: Call, queuedAt: number): boolean {
     const arrival = repeat.isRetry || this.#retries > 0 ? this.find(repeat) : undefined
     if (arrival === undefined) return false
-    // Use the retry's reply address, even if the original attempt arrives later than the retry.
+    // Reply to the retry rather than to the original attempt, whichever arrived first.
     const { replyTo, deadline } = repeat.isRetry ? repeat : arrival.call
     if (repeat.isRetry) arrival.expiresAt = expiryOf(repeat, queuedAt)
     if (!arrival.call.isRetry) this.#retries++
@@ -133,8 +133,7 @@ export class Inbox {
 
   close(): void {
     for (let each = this.#oldest; each; each = each.next) {
-      // Mark a client's call as interrupted. Mutate the message instead of copying it, because sharding forwards this
-      // same object to the entity's next owner.
+      // Mutate the call rather than a copy, because sharding forwards this same object to the entity's next owner.
       interrupt(each.call)
       this.#total.calls--
       this.#total.bytes -= each.bytes

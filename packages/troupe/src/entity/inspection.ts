@@ -11,7 +11,7 @@ import type { StoredTask } from '../record/work/stored-task.ts'
 export interface Inspection extends DataSamples, Partial<ActorInspection> {
   /** The name of the node that runs it. */
   readonly node: string
-  /** Whether the entity has stored state. Undefined for a persistent behavior that has not determined this yet. */
+  /** Whether the entity has stored state. Undefined if a persistent behavior does not know yet. */
   readonly isStored: boolean
   /**
    * The state. Omitted if the state and its index entries together exceed 768 KiB. For `DurableState` and

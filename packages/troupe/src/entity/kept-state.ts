@@ -6,8 +6,8 @@ import { mistakeLog } from '@troupe/actor/spi'
 import type { StoredEntity } from './stored-entity.ts'
 
 /**
- * Starts watching `state`, freshly decoded from `text`. Returns a function to call on commit, or undefined if the state
- * is not watched.
+ * Returns a function that snapshots `state` on commit, or undefined if the state is not watched. `state` must be
+ * freshly decoded from `text`.
  */
 export function watchKeptState(
   entity: StoredEntity,

@@ -47,8 +47,8 @@ export class Mismatches {
       const ids = await store.ids({ after, limit })
       if (ids.length === 0) return
       const first = ids.find((id) => id.includes('|'))
-      // An entity's id starts with `TYPE|`, and one id per type suffices, so skip to the next type. Ids of persistent
-      // behaviors have no such prefix, so read those in pages.
+      // After finding one id with a `TYPE|` prefix, skip that type's other ids. Ids without such a prefix belong to
+      // persistent behaviors, and are read in pages.
       limit = first === undefined ? PAGE : 1
       after = first === undefined ? (ids.at(-1) as string) : unqualified(first).type + AFTER_BAR
       if (first === undefined) continue

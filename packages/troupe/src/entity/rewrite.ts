@@ -6,7 +6,7 @@ import { storedName } from '../record/index-entries.ts'
 import { busy, type Command, digest, NOTHING, type Reply } from '../record/protocol.ts'
 import type { StoredEntity } from './stored-entity.ts'
 
-/** A `Result` reply confirms that the entity is no longer missing from `index`. */
+/** Writes the entity's index entries. A `Result` reply confirms that `index` now covers the entity. */
 export async function writeEntries(
   entity: StoredEntity,
   { index, storesMigration }: Command & { readonly type: 'Index' },
@@ -34,8 +34,8 @@ export function shapeOf({ version, defaults }: Definition): string {
 }
 
 /**
- * Writes the entity with its index entries. Returns a failure if the entry for `index` cannot be computed. Without
- * `index`, every entry must be computable.
+ * Writes the entity with its index entries. Returns a failure if the entry for `index` cannot be computed. If `index`
+ * is omitted, checks all entries.
  */
 async function write(
   entity: StoredEntity,
@@ -43,8 +43,7 @@ async function write(
   index?: string,
 ): Promise<Reply> {
   const { definition, environment } = entity.owner
-  // Use the crash guard. Otherwise, a blocking index function could crash every node, because each new owner of the
-  // entity retries indexing.
+  // An index function that blocks would crash each new owner of the entity in turn. The crash guard prevents that.
   const attemptId = digest([...definition.indexes.values()].join())
   const execution = { entity: entity.storeId, name: 'indexes', attemptId, isRetry: false }
   const blame = await environment.guard.blame(execution)

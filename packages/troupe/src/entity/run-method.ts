@@ -183,8 +183,8 @@ export class MethodRun implements Execution {
     const reason = `${method} of ${storeId} did not finish within its methodTimeout of ${owner.definition.methodTimeoutMs} ms`
     self.end(reason)
     log.warn({ method, openCalls }, 'method exceeded methodTimeout; its changes were discarded')
-    // If nested calls are pending, tell the caller to retry, because their target may be failing over or waiting for
-    // this entity.
+    // If the method timed out while awaiting another entity, tell the caller to retry. That entity may be failing over,
+    // or deadlocked with this one.
     const error = new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`)
     const reply: Reply =
       openCalls > 0

@@ -20,8 +20,9 @@ interface Owner {
 export class Shedder {
   readonly #owner: Owner
   readonly #backlog = new Backlog()
-  /** When the current call started. `#freeAt` is when a call last ended while others were waiting. */
+  /** When the current call started. */
   #startedAt: number | undefined
+  /** When a call last ended while other calls were waiting. */
   #freeAt = 0
   /** A moving average of the run times of calls that ended while other calls were waiting. */
   #runMs = 0
@@ -31,7 +32,8 @@ export class Shedder {
   }
 
   /**
-   * Returns a refusal for an arriving call, or undefined to accept it. Refusing early is cheaper than dropping later.
+   * Returns a refusal for an arriving call, or undefined to accept it. Refusing a call is cheaper than queueing and
+   * then dropping it.
    */
   refusalOf({ leftMs, caller }: Call, isQuery: boolean, now: number): Reply | undefined {
     if (leftMs === undefined) return undefined

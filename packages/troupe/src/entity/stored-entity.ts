@@ -78,8 +78,8 @@ export class StoredEntity {
   /** Why this object was discarded, after which it must not be used. */
   failure: Reply | undefined
   /**
-   * Whether an unconfirmed write from an earlier load may still reach the store. Cleared by this load's first
-   * successful write.
+   * Whether a write from before this load is unconfirmed, and may still reach the store. The first successful write
+   * clears this flag.
    */
   #isFencing = false
   #isUnanswered = false
@@ -348,9 +348,8 @@ export class StoredEntity {
         const write = this.record.nextWrite(this.owner.epoch, this.#fence, this.now())
         this.#isUnanswered = true
         let outcome = await persistence.write(write)
-        // The store increments a shard's `generation` whenever it removes one of the shard's entities. It refuses to
-        // create a record with an older generation, and returns the current one. In that case, retry with the current
-        // generation.
+        // The store counts each shard's entity removals in `generation`, and refuses to create a record with an
+        // outdated count. The refusal includes the current count, so retry with that.
         for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
           if (outcome.generation === undefined || this.failure !== undefined) break
           this.#generation = outcome.generation
@@ -389,7 +388,8 @@ export class StoredEntity {
 export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Loaded' }> {
   const { persistence, keepsRows, mayUseRows } = owner.environment
   const id = qualified(owner.definition.name, owner.id)
-  // Nodes on release 0.2.0 ignore shard fences. While the cluster may include such nodes, also fence the entity's id.
+  // Nodes on release 0.2.0 are not stopped by fencing their shard. If the cluster may include such nodes, also fence
+  // this entity individually.
   const fence = keepsRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
   const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
   if (loaded.type === 'Loaded') return loaded
@@ -423,7 +423,7 @@ export async function readIndexPage(
   return [index, keys.length === 0 ? [] : await persistence.getRows(id, keys)]
 }
 
-/** Returns the name of the shard's fence, which stops an earlier owner from creating entities. */
+/** Names the entity's shard for the store, which stops the shard's earlier owners from creating entities. */
 export function groupOf({ definition, shard }: Owner): string {
   return qualified(definition.name, String(shard))
 }

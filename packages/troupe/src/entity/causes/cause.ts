@@ -14,8 +14,8 @@ export interface Cause {
   /** The id that all attempts of this transaction share, so that the crash guard recognizes retries. */
   readonly attemptId: string
   /**
-   * The reminder, send or task that can retry this transaction without a time limit. Receipts of nested calls are kept
-   * until that reminder, send or task finishes.
+   * If this transaction belongs to a reminder, send or task that can retry it indefinitely, identifies that work.
+   * Receipts of nested calls are kept until the work finishes.
    */
   readonly holder: Pick<CallKey, 'holder' | 'work'> | undefined
   /**
@@ -25,7 +25,7 @@ export interface Cause {
   readonly retriedUntil: number
   /** Whether the cause is a send, reminder or task. These continue the trace stored in `message`. */
   readonly isStoredWork: boolean
-  /** Whether the app's `setup` may have caused this transaction, and so may be waiting for it. */
+  /** Whether the app's `setup` function may be waiting for this transaction. */
   readonly isSetup: boolean
   readonly message: { readonly trace?: Trace | undefined }
   /** The encoded `self.caller`, if a user made the call. */
@@ -38,9 +38,8 @@ export interface Cause {
   /** If this call or an enclosing call has an idempotency key, the hash of that call's method and arguments. */
   readonly fingerprint?: string | undefined
   /**
-   * The expiry time of the failure stored under this call's idempotency key, if any. After that time, the method may
-   * run again. Its nested calls then include this time in their ids, so that they also run again instead of returning
-   * stored replies.
+   * If a failure is stored under this call's key, the time when it expires. After that time, a retry runs the method
+   * again. The time is added to the ids of nested calls, so that they are not skipped as duplicates.
    */
   readonly failureEndedAt?: number | undefined
   /** A call's client deadline, and whether the client has disconnected. */
@@ -56,10 +55,7 @@ export function keyedCallId({ storeId }: StoredEntity, key: string): string {
   return digest(`${storeId}\0${key}`)
 }
 
-/**
- * Returns the time when a call's last possible retry ends. Retries can start until `keyUntil` or `deadline + SKEW_MS`,
- * whichever is later.
- */
+/** Returns the latest time at which a retry of the call can still be running. */
 export function lastRunEndsAt(entity: StoredEntity, deadline: number, keyUntil = 0): number {
   const startsBy = Math.max(keyUntil, deadline + SKEW_MS)
   return startsBy + Math.ceil(1.1 * entity.owner.definition.methodTimeoutMs)

@@ -21,8 +21,8 @@ export class ReminderCause implements Cause {
     this.reminder = this.message = reminder
     this.name = reminder.name
     this.callId = reminder.callId
-    // A callback left by one occurrence of a reminder can crash the process later. All occurrences share this id, so
-    // that the crash guard still blames the reminder.
+    // A reminder can schedule a callback that crashes the process after the reminder has finished. All occurrences
+    // share this id, so that the crash guard blames the next one.
     this.attemptId = `reminder/${reminder.key}`
     this.holder = { holder: entity.storeId, work: reminder.callId }
   }
@@ -31,10 +31,7 @@ export class ReminderCause implements Cause {
     return this.#entity.now() + KEY_RETENTION_MS
   }
 
-  /**
-   * Whether the app's `setup` is running. During `setup`, an entity runs reminders only if `setup` has called that
-   * entity.
-   */
+  /** Whether the app's `setup` is running. If so, `setup` may be waiting for this reminder. */
   get isSetup(): boolean {
     return this.#entity.owner.environment.isInSetup
   }

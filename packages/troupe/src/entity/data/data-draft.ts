@@ -50,7 +50,7 @@ export class DataDraft implements DataChange {
   readonly #owner: DraftOwner
   /** The entity's existing rows. Undefined if there are none, or this transaction deleted the entity. */
   #base: EntityData | undefined
-  /** A ring buffer of the latest reads. To limit concurrency, each new read waits for the read that it replaces. */
+  /** The last `READS_MAX` reads, as a ring buffer. A new read starts once the oldest has finished. */
   readonly #reads: Promise<unknown>[] = []
   #readCount = 0
 

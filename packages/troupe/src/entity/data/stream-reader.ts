@@ -44,7 +44,7 @@ export async function readStreamPage(
   return next.after + 1 < before ? { entries, next } : { entries }
 }
 
-/** Reads a page of entries. A user gets only entries that existed when the entity checked the access rule. */
+/** Reads a page of entries. For an end user, omits entries that were appended after the access check. */
 export async function readEntries(
   { budget, caller, persistence, timers }: Environment,
   request: Request,
@@ -94,8 +94,8 @@ async function readStored(
       bytesMax: PAGE_BYTES,
     }
     const rows = await persistence.rowRange(storeId, range)
-    // A concurrent trim or deletion may have removed the first rows. If `request.after` is unset, skip them. Otherwise
-    // `page` is empty, and the next iteration detects the trim or deletion.
+    // A concurrent trim or deletion may have removed the first rows. Without `request.after`, start at the first
+    // remaining row. With it, `page` stays empty, and the next iteration throws.
     const [first] = rows
     const after = request.after === undefined && first ? seqOf(first.key) - 1 : window.after
     const gap = rows.findIndex(({ key }, i) => seqOf(key) !== after + 1 + i)

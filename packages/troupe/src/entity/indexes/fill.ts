@@ -4,7 +4,7 @@ import { unqualified } from '../../record/record.ts'
 export type FillStep =
   | { readonly type: 'Scan'; readonly after: string }
   | { readonly type: 'Visit'; readonly ids: readonly string[] }
-  /** Ends the round. `problem` describes the entities that could not be indexed, if any. */
+  /** Reports the round's result to the store. `problem` describes the entities that could not be indexed, if any. */
   | { readonly type: 'Finish'; readonly problem: string | undefined }
   | { readonly type: 'Wait' }
 

@@ -42,8 +42,8 @@ export async function readFindPage(
       let size = hit.bytes.length
       let state =
         hit.version === definition.version ? definition.defaults.fill(plainStateOf(hit)) : undefined
-      // This node cannot read a state written by a later release. The state's index entry is still valid, because both
-      // releases have the same `indexVersion`.
+      // If a later app version wrote the state, this node cannot read it. The match is still valid, because both
+      // versions have the same `indexVersion`.
       const isTooNew = hit.version > definition.version
       if (state === undefined && !isTooNew) {
         const encoded = await currentState(environment, definition, hit)
@@ -59,8 +59,7 @@ export async function readFindPage(
     }
     if (hits !== undefined && stale.length === 0)
       return { found, hasMore: found.length === limit || bytes >= PAGE_BYTES }
-    // Migrating a `stale` entity's state changes its index entries, so ask each such entity to store its migrated
-    // state.
+    // The `stale` entities have index entries that do not match their migrated state. Ask them to store both again.
     await Promise.all(stale.map((id) => filler.visit(index, id, true)))
     if (attempt < ATTEMPTS_MAX && (hits !== undefined || (await filler.wait(known)))) continue
     let problem = hits

@@ -122,7 +122,7 @@ async function edit(
   const { record, rows, work } = edited
   // Log before the write, because the store may apply it without confirming.
   if (action === 'Drop') logOf(owner).warn({ workId, work }, 'stored work dropped by an operator')
-  // If the entity has no state, schedule an immediate wake, so that the entity loads and can remove its own record.
+  // An entity without state removes its own record, but only while loaded. So wake such an entity immediately.
   const dueAt = record.state === undefined ? now : edited.dueAt
   const hasReceipts = (record.hasReceipts ?? record.receiptRows) !== undefined
   const ownTags = tags.filter((tag) => tag !== DUE_TAG)

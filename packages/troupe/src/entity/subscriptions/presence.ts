@@ -1,6 +1,6 @@
 import type { User } from '../../api/live-types.ts'
 
-/** Tracks the users subscribed to one entity. Does no I/O. */
+/** Tracks the users who are subscribed to one entity. Does no I/O. */
 export class Presence {
   /** Increases whenever `users` changes. */
   version = 0

@@ -276,8 +276,8 @@ export class Publisher {
     }
     member.status = 'Validating'
     const blame = member.isRetry ? environment.guard.blame(member) : undefined
-    // Clear `isRetry`, which would make the crash guard track async callbacks. Queries and access rules are
-    // synchronous, so they need no tracking.
+    // With `isRetry` set, the crash guard would track async callbacks. That is unnecessary, because queries and access
+    // rules are synchronous.
     Object.assign(member, { isRetry: false })
     const pending =
       blame === undefined

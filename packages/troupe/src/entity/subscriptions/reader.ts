@@ -128,7 +128,7 @@ export class Reader implements Holder {
     try {
       result = guard.run(use, () => code(self as never, ...use.values))
     } finally {
-      // Only this cache keeps the older state's encoded text in memory, so count that text too.
+      // For the older state, also count its encoded text, which only this cache keeps in memory.
       const [newer, older] = this.#views
       const bytes = (newer?.bytes ?? 0) + (older ? older.bytes + older.text.length : 0)
       memory.use(this.#holding, 'Cache', bytes)

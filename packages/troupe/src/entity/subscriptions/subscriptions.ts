@@ -106,7 +106,7 @@ export class Follower extends LocalSubscription {
   readonly #environment: Environment
   readonly #upstream: Upstream
   readonly #request: FollowRequest
-  /** Selects the stream entries that remain to be read. After the first event, this holds only the `after` option. */
+  /** The range of stream entries that remain to be read. */
   #options: StreamOptions
   #era: string | undefined
   #hasPosition = false
@@ -134,7 +134,7 @@ export class Follower extends LocalSubscription {
     const { after, last } = this.#options
     const entries = after === undefined || last !== undefined ? [] : recent.since(after)
     if (entries.length > 0) return this.#eventOf(end.era, after as number, entries)
-    // A client that has read entries from the store may already be past the stream end that the entity last reported.
+    // The client can be ahead of the entity's last update, if the client has read newer entries from the store.
     if ((after ?? 0) > end.last) return this.#catchUp(tail)
     const window = windowOf(end, this.#options, this.#label)
     return window.after + 1 < window.before
@@ -152,7 +152,7 @@ export class Follower extends LocalSubscription {
     const page = { type, id, name, as, ...this.#options, before: end.last + 1, era: end.era }
     try {
       const { after, entries } = await readEntries(this.#environment, page)
-      // The requested entries were trimmed from the store, so wait until the entity reports that trim.
+      // The entries were trimmed before they could be read. Wait for the entity to send the stream's new bounds.
       if (entries.length === 0 && this.#options.after === undefined) return undefined
       if (entries.length > 0) this.notify()
       return this.#eventOf(end.era, after, entries)

@@ -228,8 +228,8 @@ export class TaskAttempt {
 
 /** Identifies a task's code to the crash guard. */
 export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
-  // A callback left by one run can crash the node later. All runs with the same key share this id, so that the crash
-  // guard still blames the task.
+  // A task run can schedule a callback that crashes the node after the run has finished. All runs with the same key
+  // share this id, so that the crash guard blames the next one.
   const attemptId = `task/${task.key}`
   // If nodes have repeatedly crashed while running this task, the crash guard tracks the task's callbacks for longer,
   // because the crash may come late in an attempt.

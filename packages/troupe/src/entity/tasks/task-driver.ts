@@ -282,7 +282,7 @@ export class TaskDriver implements Supervisor {
       lane.isWaiting = false
       this.#waits.delete(lane)
     }
-    // Defer to a microtask, because `grant` is called from the entity that frees the slot.
+    // Defer to a microtask, so that this code does not run inside the entity that freed the task slot.
     const grant = (): void =>
       void detached(async () => {
         await Promise.resolve()
@@ -436,7 +436,7 @@ export class TaskDriver implements Supervisor {
     detached(() => tellLast(this.#actor.self, COMMIT))
   }
 
-  /** The task attempt may end while this method waits. */
+  /** Waits until the commit can run. Its task attempt may end meanwhile. */
   async #prepare({ attempt, arrivedAt }: Commit): Promise<void> {
     const { timers } = this.#actor.environment
     const { entity } = attempt

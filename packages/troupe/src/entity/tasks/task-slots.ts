@@ -19,10 +19,7 @@ export class TaskSlots {
   #heldMs = 1_000
   #lastTakenAt = 0
   #bookedUntil = 0
-  /**
-   * When `book` first postponed an entity. `take` resets this field once no entity waits and at most half the slots and
-   * bytes are used.
-   */
+  /** When the current backlog began, which is when `book` first postponed an entity. */
   #backlogSince: number | undefined
 
   constructor(concurrency: number, bytesMax: number) {
@@ -83,8 +80,8 @@ export class TaskSlots {
   }
 
   /**
-   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is estimated from attempt
-   * durations. Process pauses inflate those durations, so the delay is capped. The cap grows while the backlog lasts.
+   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is based on how long attempts
+   * take. It is capped, because process pauses inflate that measurement. The cap grows with the backlog's age.
    */
   book({ now, jitter }: Moment): number {
     const gapMs = Math.max(this.#heldMs, now - this.#lastTakenAt) / this.#concurrency

@@ -38,8 +38,8 @@ interface Called {
 }
 
 /**
- * The records of one flow that `collect` has not yet returned, oldest first. A flow consists of one kind of initial
- * message, such as a tick, and all the messages that it causes.
+ * The records of one flow that `collect` has not yet returned, oldest first. A flow groups the messages that have the
+ * same kind of root cause, such as a tick.
  */
 interface Waiting {
   readonly records: (Recorded | Called)[]
