@@ -92,8 +92,8 @@ export const LINK_SETTINGS: Partial<ClusterSettings> = {
 }
 
 /**
- * Gives a leaving node extra time, so that a method that starts just before the leave timeout still gets the whole
- * default `methodTimeout`. Unused if `leaveTimeoutMs` is set.
+ * Extends the leave timeout, so that a method that starts at the last moment still gets the default `methodTimeout`.
+ * Unused if `leaveTimeoutMs` is set.
  */
 const FINISHING = {
   extraMs: 34_000,
@@ -305,8 +305,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const { share, isBacklog } = caller.loadOf(type, id, now)
     if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
-    // Estimate how many calls on this node would run before this one. If the target entity is lightly loaded, count at
-    // most one waiting call per entity. The backlog never causes a query to be shed.
+    // Estimate how many calls on this node would run before this one. A call to a lightly loaded entity competes only
+    // with the first waiting call of each entity. Queries are exempt.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (
       caller.types.get(type)?.definition.queries.has(method) ||
@@ -429,8 +429,8 @@ export class RunningNode implements AppNode, Environment, Transport {
           const dispose = owned ?? disposerOf(dep)
           if (dispose === undefined) return
           await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
-          // If the app has tasks, `timeoutMs` includes `STOP_GRACE_MS` for the wait above, which is not meant for the
-          // disposer.
+          // If the app has tasks, `timeoutMs` was extended by `STOP_GRACE_MS` to wait for them. Do not give the
+          // disposer that extra time.
           const limitMs =
             disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
           await disposeWithin(dispose, limitMs, this.timers)

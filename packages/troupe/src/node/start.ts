@@ -135,9 +135,9 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // If the store is not the arbiter, nodes that report the same store identity must prove that they share one store.
-    // An app with `entity()` types always needs that proof, so its nodes report a constant. The real identity would not
-    // do, because a data import can change it.
+    // Without the store as arbiter, a joining node must prove that it shares this store, but only if it reports the
+    // same store identity. Apps with `entity()` types always need that proof, so they all report `'any'`. Their real
+    // identity is unsuitable, because an import can change it.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store

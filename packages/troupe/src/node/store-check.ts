@@ -55,7 +55,7 @@ export class StoreCheck {
   readonly #limit: number
   readonly #findings = new Map<string, Finding & { lastId?: string }>()
   readonly #sampled = new Set<string>()
-  /** For each entity whose deleted rows are still being erased, the id that prefixes its live rows' keys. */
+  /** The `era` of each entity that is still erasing deleted rows. Only rows with that id in their key are live. */
   readonly #eras = new Map<string, string | undefined>()
   readonly #prefixes = new Set<string>()
 

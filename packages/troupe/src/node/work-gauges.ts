@@ -76,8 +76,8 @@ export class WorkGauges {
         if (item.attempts > 0) census.failing++
       }
     }
-    // `FAILING_TAG` may be stale. So count the tagged entities outside the sample as failing only if a sampled entity
-    // has a failure. If the store has no due-time index, every `dueAt` is 0, which does not mean overdue.
+    // Estimate the entities that were not read. `FAILING_TAG` may be stale, so trust it only if the sample contains a
+    // failure. A `dueAt` of 0 only means that the store has no due-time index.
     const failing = census.failing > 0 ? marked.filter((id) => !sample.has(id)) : []
     const overdue = due.filter(({ id, dueAt }) => dueAt > 0 && !sample.has(id)).map(({ id }) => id)
     census.failing += failing.length

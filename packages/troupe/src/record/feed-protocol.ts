@@ -47,10 +47,7 @@ export interface Update extends Partial<News> {
   readonly seen: number
 }
 
-/**
- * An update's content. Apply the fields in their declared order, so that subscribers in `ended` receive no new stream
- * entries.
- */
+/** An update's content. Apply `ended` first, so that those subscribers receive no new stream entries. */
 export interface News {
   readonly ended: readonly (readonly [subscriber: number, failure: Failure])[]
   readonly admitted: readonly number[]

@@ -36,7 +36,7 @@ export interface Load {
   readonly record: Upgraded
   readonly events: readonly Stored[]
   readonly revision: number
-  /** Whether this same actor loaded the entity last time, which rules out a crash in between. */
+  /** Whether the same actor is loading the entity again. If so, its node has not crashed since the last load. */
   readonly isReload: boolean
 }
 
@@ -369,8 +369,8 @@ export class LoadedRecord {
     const { after, fence } = head
     const emptied = { ...head, events: [], state: null, forgetUpTo: after, tags: [] }
     const removes = this.#environment.mayUseRows && fence !== undefined
-    // Without `mayUseRows`, the record can only be emptied. If the store has rows, set an expiry, so that the removal
-    // is tried again later.
+    // Removing the record requires `mayUseRows`, so otherwise only empty it. If the store supports rows, set an expiry,
+    // which wakes the entity to retry the removal.
     const expiresAt = removes || fence === undefined ? undefined : now
     this.#listedAt = expiresAt ?? Infinity
     this.#writingRevision = removes ? 0 : after + 1
@@ -386,8 +386,8 @@ function roundUp(time: number, step: number): number {
 
 const ENTRY_BYTES = 400
 /**
- * The expiry of results in client sessions is rounded up to a multiple of this, so that most writes leave the store's
- * expiry index unchanged.
+ * The time to erase the results in `ClientSessions` is rounded up to this interval, so that most writes leave the
+ * store's expiry index unchanged.
  */
 const RESULTS_STEP_MS = 300_000
 /**

@@ -187,8 +187,8 @@ export type Reply =
   | (Outcome & {
       readonly isVolatile?: true
       /**
-       * Set if a nested call left its own entity unchanged, but may have had other effects. That is the case if the
-       * call may have changed another entity, or if it read `callId` while running for an end user.
+       * Set on a nested call's volatile reply if the call may have had effects elsewhere. Either it may have changed
+       * another entity, or it read `callId` on behalf of an end user.
        */
       readonly hasNestedChange?: true
       /** How many sends of the batch were applied. Default: 1 for a result, 0 for a failure. */
@@ -200,7 +200,7 @@ export type Reply =
       readonly reason: string
       /** Marks backpressure, rather than a fault. */
       readonly isBusy?: true
-      /** The entity or its node is overloaded, and has not started the call. */
+      /** Set if overload prevented the call, or one of its nested calls, from starting. */
       readonly isShed?: true
     }
 

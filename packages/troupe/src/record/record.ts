@@ -31,13 +31,14 @@ export interface EntityRecord {
   readonly outbox?: readonly StoredSend[] | undefined
   readonly sessions?: readonly StoredSession[] | undefined
   /**
-   * The latest deadline of any entry that was dropped from `sessions`. A retry with this deadline or an earlier one may
-   * already have run, so it is refused unless its reply is known.
+   * The latest call deadline among the expired `sessions`. If a retry's deadline is no later, the call may already have
+   * run. The retry is then refused, unless its reply is known.
    */
   readonly forgotten?: number | undefined
   /**
-   * The client sessions. Releases up to 0.3.0 cannot read them, so the record's `forgotten` is raised to make those
-   * releases refuse the clients' retries. `clients.forgotten` keeps the original value.
+   * The receipts of clients that number their calls. Releases up to 0.3.0 ignore this field, and would rerun those
+   * calls. So `forgotten` is raised until those releases refuse the retries. `clients.forgotten` keeps its original
+   * value.
    */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
@@ -126,13 +127,13 @@ export interface TaskSummary {
   /** When each task last committed, by task name. */
   readonly committedAt?: Readonly<Record<string, number>> | undefined
   /**
-   * No task run counts as failing after this time. A write can therefore decide whether to set `FAILING_TAG` without
-   * reading the runs.
+   * The time until which some task run may count as failing. It lets a write set `FAILING_TAG` without reading the
+   * runs.
    */
   readonly failingUntil?: number | undefined
   /**
-   * When this record was last written. A new owner does not update this time until it has rescheduled the task attempts
-   * that were left running.
+   * When this record was last written. A new owner keeps the old time until it has rescheduled the previous owner's
+   * running attempts.
    */
   readonly aliveAt: number
   readonly names: Readonly<Record<string, ReminderSummary>>

@@ -43,7 +43,7 @@ interface Part {
   readonly text: string
   readonly count: number
   children?: readonly unknown[]
-  /** The cached number of object entries in this part, including those of large nested objects. */
+  /** The number of object entries in this part, cached by `costlyLength`. Small nested objects are not counted. */
   entries?: number
   /** Set if the part is one large container, which has parts of its own. */
   readonly inner?: Inner

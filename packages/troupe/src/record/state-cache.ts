@@ -63,8 +63,8 @@ function nextScore(score: number, isCostly: boolean): number {
 const SPLIT_FACTOR = 8
 const LENGTH_MIN = 16_384
 /**
- * The number of slow calls tolerated before caching is suspended. A new `SplitJson` causes about one slow call per
- * nesting level.
+ * The number of slow calls tolerated before caching is suspended. A few are normal, because each call splits a new
+ * `SplitJson` only about one level deeper.
  */
 const COSTLY_CALLS_MAX = 8
 const PAUSE_CALLS = 256

@@ -70,5 +70,5 @@ export function isLastPage(page: readonly Row[], { limit, bytesMax }: RowRange):
 
 export const PAGE_ROWS = 1_000
 export const PAGE_BYTES: number = 1024 * 1024
-/** The first page has few rows, because many loops end early. */
+/** The row limit of the first page. It is low, because apps often stop iterating early. */
 const FIRST_PAGE = 100

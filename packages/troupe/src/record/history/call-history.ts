@@ -46,8 +46,8 @@ export interface Verdict {
   readonly reply: Reply
   readonly needsWrite: boolean
   /**
-   * Set if a user's new call reused an idempotency key. The user's access must then be checked before the stored reply
-   * is sent.
+   * Set if an end user repeats an idempotency key in a new call. Check that user's access before sending the stored
+   * reply.
    */
   readonly needsAccess?: true
 }
@@ -200,8 +200,8 @@ export class CallHistory {
 
   /**
    * If a failure is stored under this call's key, returns when that failure expires. After that time, a retry runs the
-   * method again, and adds the time to the ids of its nested calls. With unchanged ids, those calls could be skipped as
-   * duplicates, because a reminder, send or task can keep their receipts alive.
+   * method again, and adds the time to the ids of its nested calls. Otherwise those calls could be skipped as
+   * duplicates, because their receipts last until any enclosing reminder, send or task finishes.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
     const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
@@ -225,9 +225,9 @@ export class CallHistory {
   }
 
   /**
-   * Drops the log's expired receipts. Returns the receipts whose `checkAt` has passed, so that the caller can ask each
-   * receipt's `holder` entity whether the receipt is still needed. `heldRows` are the receipt ids that
-   * `ReceiptRows.sweep` returned. Load those receipts first.
+   * Drops the log's expired receipts, and returns the receipts whose `checkAt` has passed. For each one, the caller
+   * must ask its `holder` entity whether a retry is still possible. Pass the result of `ReceiptRows.sweep` as
+   * `heldRows`, after loading those receipts.
    */
   sweep(heldRows: readonly string[], now: number): Receipt[] {
     const held: Receipt[] = []
@@ -263,8 +263,8 @@ export class CallHistory {
   }
 
   /**
-   * Returns false for retries and calls with a long timeout. An entity has few client sessions, and a long-lived
-   * receipt would keep one occupied.
+   * Tries to add the receipt to `ClientSessions`. Refuses retries and calls with a long timeout, because their
+   * long-lived receipts would occupy one of the few sessions.
    */
   #addToClient(call: Call, receipt: Receipt, now: number): boolean {
     if (receipt.until > now + CLIENT_SESSION_MS) return false
@@ -284,9 +284,9 @@ export class CallHistory {
   }
 
   /**
-   * Returns the record's `forgotten` time. An entity refuses an unknown retry whose deadline is at or before that time.
-   * Releases up to 0.3.0 cannot read `ClientSessions`, and would run the calls recorded there again. To make those
-   * releases refuse instead, the time is raised to the latest deadline of those calls.
+   * Returns the value for `EntityRecord.forgotten`, which makes an entity refuse unknown retries with deadlines up to
+   * that time. The value also covers the calls in `ClientSessions`. Releases up to 0.3.0 cannot read those receipts,
+   * and would otherwise run the calls again.
    */
   #forgottenByReleased(): number | undefined {
     const { forgotten } = this.#sessions
@@ -313,8 +313,8 @@ export class CallHistory {
       !isKeptFailure(receipt) &&
       kindOf({ key }) !== 'Idempotent' &&
       (key.holder !== undefined || key.until > receipt.until + SKEW_MS)
-    // Postpone `checkAt`, so that the receipt is not released while the entity could still accept a duplicate of this
-    // attempt.
+    // A receipt can be released once its `checkAt` has passed. Postpone that time if a duplicate of this attempt could
+    // arrive later.
     const isCheckedEarly =
       (key.checkAt ?? 0) - HOLDER_CHECK_MS + SKEW_MS > (receipt.checkAt ?? Infinity)
     if (outlives) this.#put(receiptOf(key, receipt.value), now)
@@ -413,7 +413,7 @@ export const INLINE_BYTES_MAX: number = 256 * 1024
 const SESSION_RESULT_LENGTH = 256
 /** The maximum number of receipts in a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000
-/** A receipt that must be kept longer than this does not go into a client session. The margin allows for clock skew. */
+/** The longest lifetime of a receipt in `ClientSessions`: the default call timeout, plus a margin for clock skew. */
 const CLIENT_SESSION_MS = CALL_TIMEOUT_MS + 4 * SKEW_MS
 /**
  * The minimum time that a receipt is kept after its release, because a node with a slow clock may still accept a

@@ -42,8 +42,8 @@ export interface Conclusion {
   readonly session: SessionEntry
   readonly receipt: CallKey | undefined
   /**
-   * The key of a second receipt, stored under the call id. It distinguishes a retry of this call from a user's new call
-   * with the same idempotency key.
+   * If an end user's call has an idempotency key, the key of a second receipt, made from the call id. That receipt
+   * distinguishes a retry from a new call with the same idempotency key.
    */
   readonly attemptReceipt: CallKey | undefined
 }

@@ -58,8 +58,8 @@ export class ReceiptLog {
   }
 
   /**
-   * Makes the next write erase expired receipts (see `REWRITE_BYTES_MAX`). Renews the receipts whose `checkAt` has
-   * passed.
+   * Makes the next write erase expired receipts (see `REWRITE_BYTES_MAX`). Replaces each receipt whose `checkAt` has
+   * passed with the result of `renew`.
    */
   sweep(now: number, renew: (held: Receipt) => Receipt): void {
     this.dropExpired(now)

@@ -22,7 +22,7 @@ export class ReceiptRows {
   #filter = new IdFilter()
   /** The row key at which the scan that fills the Bloom filter resumes; undefined once the scan is complete. */
   #unscanned: string | undefined
-  /** The number of receipts erased or replaced since the Bloom filter was created. */
+  /** The number of receipts erased or replaced since `#filter` was last reset. */
   #outdated = 0
   #lookups = 0
 
@@ -84,7 +84,7 @@ export class ReceiptRows {
     if (this.#known.size > 0) this.#known.delete(rowId(id))
   }
 
-  /** If the receipt may already have a row, call `lookUp` first. */
+  /** Adds or replaces a receipt. To replace a stored receipt, call `lookUp` first. */
   put(receipt: Receipt): void {
     const row = rowId(receipt.id)
     const before = this.#known.get(row)
@@ -94,9 +94,9 @@ export class ReceiptRows {
   }
 
   /**
-   * Erases the expired receipts in `page`, which must be the first page of `EXPIRIES`, read after all pending changes
-   * were written. Returns the ids of receipts whose `checkAt` has passed, and stops at `HELD_MAX` ids. The caller must
-   * look up those receipts and `put` them again.
+   * Erases the expired receipts in `page`, the first page of `EXPIRIES`. Write all pending changes before reading that
+   * page. Returns the ids of up to `HELD_MAX` receipts whose `checkAt` has passed. The caller must look up those
+   * receipts and `put` them again.
    */
   sweep(page: readonly Row[], isLastPage: boolean, now: number): string[] {
     // Rebuild the Bloom filter, which cannot remove ids. This is safe here, because there are no unwritten changes.

@@ -18,9 +18,9 @@ export function crashPauseMs(crashes: number): number {
  * Stops one entity's reminders and incoming sends from crashing node after node. Pure.
  *
  * A reminder that is overdue when the entity loads, or a retried send, may have crashed the previous node. So the
- * attempt is stored before it runs. If the next load finds that stored attempt, it counts a crash and marks the work as
- * a suspect. After two crashes, a suspect is postponed for increasing periods. A node runs such suspects one at a time,
- * to identify the culprit.
+ * entity stores the call id before running such work, and removes it afterward. If the next load finds the id, it
+ * counts a crash and marks the work as a suspect. After two crashes, a suspect is postponed for increasing periods. A
+ * node runs such suspects one at a time, to identify the culprit.
  */
 export class Attempts {
   #running: string | undefined
@@ -28,7 +28,7 @@ export class Attempts {
   /** Set after a crash. Every overdue attempt is then stored before it runs, not only the first. */
   #isCareful = false
 
-  /** `isReload` means that this same actor loaded the entity last time, which rules out a crash. */
+  /** With `isReload`, the same actor is loading the entity again, so its node has not crashed. */
   constructor({ running, suspects = [] }: EntityRecord, isReload: boolean, now: number) {
     this.#suspects = [...suspects]
     if (running === undefined || isReload) return
@@ -37,8 +37,8 @@ export class Attempts {
   }
 
   /**
-   * Checks whether this work must run apart from other suspects. This requires two crashes, because a single crash
-   * probably had another cause.
+   * Checks whether this work must run apart from other work suspected of crashing nodes. One crash is not enough,
+   * because it probably had another cause.
    */
   mustRunAlone(callId: string): boolean {
     const suspect = this.#find(callId)
@@ -48,9 +48,9 @@ export class Attempts {
   /**
    * Checks whether to store an attempt before it runs, to detect a crash. A retried send counts as overdue.
    *
-   * Storing only the first overdue attempt normally suffices. Suppose that later work crashes the node. If the first
-   * attempt is still stored, the next owner sets `#isCareful`. Otherwise, the next owner starts with the later work,
-   * and so stores its attempt.
+   * Normally, only the first overdue attempt is stored. A crash in a later attempt is still detected when it recurs.
+   * The next owner either finds the stored attempt and sets `#isCareful`, or runs the crashing work first and so stores
+   * it.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
     return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))

@@ -24,8 +24,8 @@ export interface NewSend extends Target, Omit<Send, 'callId'> {}
 export interface Batch extends Target {
   readonly sends: readonly [Send, ...Send[]]
   /**
-   * Whether the first send was loaded from the store, so the entity's previous owner may have attempted it. False once
-   * a send in the same `Parcel` has failed on this node.
+   * Whether the entity's previous owner may have attempted the first send. True for sends loaded from the store, until
+   * a send in the same `Parcel` fails on this node.
    */
   readonly isInherited: boolean
   /**
@@ -43,9 +43,9 @@ export interface Release extends Target {
 /**
  * One entity's unconfirmed sends: a queue per target, each with at most one batch in flight. Pure.
  *
- * While there are few sends, they are stored in the entity's record, and the target keeps a receipt for each, as
- * release 0.2.0 expects. A larger outbox is stored as rows, one per `Parcel`. New sends then get sequence numbers, so
- * that the target needs only one receipt for the whole series.
+ * A small outbox is stored in the entity's record. The target then keeps one receipt per send, as release 0.2.0
+ * expects. A large outbox is stored as rows, one per `Parcel`. New sends to a target then form a numbered series, for
+ * which the target keeps a single receipt.
  */
 export class Outbox {
   count = 0
@@ -119,8 +119,8 @@ export class Outbox {
   }
 
   /**
-   * Whether a write is needed now to remove delivered sends. Each write rewrites all sends that are stored in the
-   * record itself. So while batches are in flight, removal waits until a fifth of those sends are delivered.
+   * Whether a write is needed now to remove delivered sends. If the outbox is stored in the record, each write rewrites
+   * all of it. So removal then waits until a fifth of the sends are delivered, or no batch is in flight.
    */
   get needsWrite(): boolean {
     const delivered = this.#deliveredSinceWrite
@@ -138,7 +138,10 @@ export class Outbox {
     )
   }
 
-  /** Returns the call ids and series ids of the loaded sends, plus the keys in `#releases`. */
+  /**
+   * Returns the ids of the receipts that targets must keep: for loaded sends, and for deliveries that no write includes
+   * yet.
+   */
   ids(): string[] {
     const waiting = this.all().flatMap(({ callId }) => [callId, seriesOf(callId) ?? callId])
     return [...waiting, ...this.#releases.flatMap(({ keys }) => keys)]
@@ -212,8 +215,8 @@ export class Outbox {
   }
 
   /**
-   * Defers a started batch until `dueAt` without counting a failure. Used when the node's batches in flight hold too
-   * many bytes.
+   * Defers a started batch until `dueAt` without counting a failure. Used when the node has too many bytes of sends in
+   * flight.
    */
   postpone(batch: Batch, dueAt: number): void {
     const queue = this.#queueOf(batch)
@@ -346,7 +349,8 @@ export class Outbox {
       if (parcel.sends.length === 0) parcels.shift()
     }
     if (series !== undefined && !parcels.some((parcel) => parcel.series === series)) {
-      // Start a new series for later sends, because the target's receipt for the finished series is about to expire.
+      // Every send of this numbered series is delivered, so the target will drop its receipt. Later sends need a new
+      // series.
       if (queue.series === series) queue.series = undefined
       keys.push(series)
     }
@@ -384,8 +388,8 @@ interface Queue extends Target {
   series: string | undefined
   lastNumber: number
   /**
-   * The limit on sends in the next batch. It is finite if the target did not apply the whole previous batch, for
-   * example because it is slow or runs release 0.2.0.
+   * The most sends in the next batch. Unlimited, unless the target left part of the previous batch unapplied, as a slow
+   * target or release 0.2.0 does.
    */
   sendsMax: number
   /** Whether the app's `setup` added sends. Not stored. */
