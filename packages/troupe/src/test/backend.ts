@@ -49,8 +49,8 @@ export interface Backend {
 export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
   readonly app: App
   /**
-   * Whether this or an earlier release sets `cluster.roles`. If so, a node without configured roles gets none, instead
-   * of all the app's roles.
+   * Whether this or an earlier release sets `cluster.roles`. If none does, a node without configured roles gets all the
+   * app's roles.
    */
   readonly followsRoles?: boolean
 }

@@ -46,8 +46,8 @@ export function runsTransaction(path: string, args: readonly unknown[]): boolean
 }
 
 /**
- * Detects helpers that pass an object to a callback, like `withTenant(id, (tx) => ...)`, by their name. Inspecting `tx`
- * instead would require wrapping the callback, which changes the callback's identity.
+ * Guesses from the method name whether a call passes an object to its callback, like `withTenant(id, (tx) => ...)`.
+ * Inspecting `tx` would require wrapping the callback, which changes its identity.
  */
 export function lendsObject(path: string, args: readonly unknown[]): boolean {
   const isNamed = /\b(with|in|as|run)[A-Z]\w*$/.test(path)

@@ -15,9 +15,9 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
   /** The faults to try. Default `['lose', 'delay', 'crash']`. */
   readonly faults?: readonly ExploredFault[]
   /**
-   * Selects the messages that get faults, as for `intercept`. By default, `crash` applies to every message that an
-   * actor receives. `lose`, `delay` and `duplicate` apply to those actor-to-actor messages that could cross the
-   * network. To narrow this default, pass a predicate that checks `isDefault`.
+   * Selects the messages that get faults. Accepts the same filters as `intercept`. By default, `crash` applies to every
+   * message that an actor receives. `lose`, `delay` and `duplicate` apply only to messages between actors that could
+   * cross the network. A predicate can check `isDefault` to narrow that selection.
    */
   readonly messages?:
     | MessageFilter

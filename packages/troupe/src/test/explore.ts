@@ -31,7 +31,7 @@ type Run = readonly PlannedFault[]
 
 interface Outcome {
   readonly error: Error | undefined
-  /** The result of `wasLate` for the run's last fault. */
+  /** Whether the run's last fault was an `overtake` that timed out (see `wasLate`). */
   readonly isLate: boolean
   /**
    * The faults possible up to and including the run's last injected fault. `later` lists those possible afterwards.
@@ -170,16 +170,16 @@ class Search {
   }
 
   /**
-   * Tries `runs`, and returns how many were left out because of `runsMax`. An `overtake` fault holds a message until
-   * others pass it. Such a run is repeated with one more passing message each time, up to `PASSES_MAX` or until the
-   * wait times out.
+   * Tries `runs`, and returns how many were left out because of `runsMax`. An `overtake` fault first holds a message
+   * until one other message passes it. It is then retried with two, three and so on, until it times out or reaches
+   * `PASSES_MAX`.
    */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()
     /** The ids of `delay` runs to skip, because a timed-out `overtake` already caused the same delay. */
     const covered = new Set<string>()
-    // A timed-out `overtake` looks like a mere delay. Defer its error, because a later run can often report the same
-    // failure as a race.
+    // If a run fails after its `overtake` timed out, the report can only blame a delay. Defer that error, because a
+    // later run often exposes the underlying race.
     let lateError: Error | undefined
     while (stack.length > 0 && this.runs + 1 <= this.#runsMax) {
       const run = stack.pop() as Run

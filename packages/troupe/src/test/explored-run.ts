@@ -39,10 +39,13 @@ export interface RunPlan {
   /** Intercepts a native promise that a dependency returns to the app, and returns its replacement. */
   readonly onCall?: ((call: DepCall) => Promise<unknown>) | undefined
   readonly onMissed?: OnMissed
-  /** Returns how many milliseconds to delay a request on a client socket. */
+  /** Returns how many milliseconds to delay a request that the app sends, for example to a database. */
   readonly onRequest?: ((request: SocketRequest) => number) | undefined
   readonly deepDeps?: boolean
-  /** Whether `clock.advance` skips idle time for durations from one second, instead of only above one minute. */
+  /**
+   * Whether `clock.advance` skips idle time when advancing by a second or more. Normally the duration must exceed a
+   * minute.
+   */
   readonly skipsIdleTime?: boolean
 }
 
@@ -205,8 +208,8 @@ function spreadTypes(): AllocationStrategy {
 }
 
 /**
- * Crashes and restarts a node, letting its in-flight messages arrive. If the crash follows an actor's reply
- * (`hasReplied`), the node's in-flight replicated writes and entity calls are lost instead.
+ * Crashes and restarts a node. Its in-flight messages still arrive, with one exception: if the crash follows an actor's
+ * reply (`hasReplied`), replicated writes and entity calls are lost.
  */
 async function crashAndRestart(
   backend: Backend,

@@ -22,7 +22,9 @@ type Add = (name: string, amount?: number) => void
 export class Footprint {
   /** The ids of loaded or written records that may still exist. The store cannot list records that have no state. */
   readonly #ids = new Set<string>()
-  /** The ids of records that a load has claimed, to block earlier writers. Such a record exists even without data. */
+  /**
+   * The ids for which a load has created a record, to fence earlier writers. Such a record exists even without data.
+   */
   readonly #claimed = new Set<string>()
   #store: PersistenceStore | undefined
 

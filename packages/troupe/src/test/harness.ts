@@ -243,8 +243,8 @@ class Router implements Transport {
   readonly #preferred: (() => App) | undefined
 
   /**
-   * The router prefers nodes that run the release `preferred()`. If `preferred` is given, calls also fail over when a
-   * node stops.
+   * If `preferred` is given, the router favors nodes that run the app that it returns, and retries calls when a node
+   * stops.
    */
   constructor(
     backend: Backend,

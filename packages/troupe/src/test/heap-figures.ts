@@ -34,8 +34,8 @@ export async function heapFigures(): Promise<Figures> {
     return fieldsOf(heap, node, 'property', (each) => `${name}.${each} (${basename(script)})`)
   }
   /**
-   * Adds the bytes reachable from one variable or field to its total. Stops at closure variables and at fields of the
-   * app's classes, which get their own totals unless they are inside a collection.
+   * Adds the bytes reachable from one variable or field to its total. Closure variables and fields of the app's classes
+   * get their own totals, so they are skipped. Inside a collection, they count toward that collection.
    */
   const charge = ([label, start]: Holder): void => {
     let bytes = 0
@@ -56,7 +56,7 @@ export async function heapFigures(): Promise<Figures> {
         // For a library function, follow only its properties, such as a memoization cache.
         if (isFunction && (field === 'prototype' || (type !== 'property' && !isApp(script)))) return
         if (namesItsFields) {
-          // A subclass of `Map`, for example, holds its items outside any field, so count them here.
+          // Fields get their own totals. But a subclass of `Map`, for example, also has items, so count those here.
           if (type === 'internal' && ITEMS.test(field)) stack.push([to, true])
         } else if (
           !hasItems &&

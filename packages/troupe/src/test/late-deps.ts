@@ -39,13 +39,13 @@ export class LateDeps {
   readonly #onMissed: OnMissed
   readonly #isDeep: boolean
   /**
-   * Pairs of dependencies in which `user` holds the database client `driver` without a proxy, directly or through
-   * another dependency. Calls from `user` to `driver` cannot be delayed.
+   * Records which dependency (`user`) holds which database client (`driver`), directly or indirectly. These references
+   * bypass the proxies, so calls through them cannot be delayed.
    */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
   /**
    * The dependencies whose factory returned a promise. Such a factory might use a database client only to load initial
-   * data, so other dependencies do not inherit its entries in `#drivers`.
+   * data. So using its result does not count as using that client.
    */
   readonly #loaded = new Set<string>()
   /** The query builders and clients that are inside a transaction. */

@@ -87,7 +87,7 @@ async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
 async function finishes(factory: object, work: Promise<unknown>): Promise<boolean> {
   const isDone = await isDoneWithin(work, slowFactories.has(factory) ? BRIEF_WAIT_MS : WAIT_MS)
   if (!isDone) slowFactories.add(factory)
-  // Work that finishes late did not hang, so restore the factory's full timeout.
+  // If `work` ever finishes, it did not hang, so give the factory its full timeout again.
   void Promise.allSettled([work]).then(() => slowFactories.delete(factory))
   return isDone
 }

@@ -19,7 +19,9 @@ export class PairSample {
     for (const each of singles) countIn(this.#usual, each)
   }
 
-  /** `earlier` and `later` are the faults possible before and after `first` in its run. */
+  /**
+   * Considers pairing `first` with each fault in `later`. `earlier` lists the faults that were possible up to `first`.
+   */
   offer(
     first: PlannedFault,
     earlier: readonly PlannedFault[],

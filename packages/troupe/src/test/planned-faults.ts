@@ -44,8 +44,8 @@ export function faultsAt(
     }
   }
   if (fault !== 'lag-one') return [planned()]
-  // `lag-one` delays replication for one node: the writing node for a `WriteLocal`, and otherwise each other node in
-  // turn. It needs three nodes, because those that do not lag must form a majority.
+  // `lag-one` delays replication for one node. For a `WriteLocal`, that is the writing node. Other writes get one fault
+  // for each other node. Three nodes are needed, so that a majority does not lag.
   const isLocal = traced.type === 'WriteLocal'
   return nodes
     .filter((node) => nodes.length > 2 && (node === traced.node) === isLocal)
@@ -58,7 +58,10 @@ export function further(planned: PlannedFault): PlannedFault | undefined {
   return { ...planned, passes: passes + 1, id: `overtake-${number}.${passes + 1}` }
 }
 
-/** Returns whether an `overtake` timed out before enough messages had overtaken. It then acts as a `delay`. */
+/**
+ * Returns whether an `overtake` fault timed out before `passes` messages had overtaken the held message. Such a fault
+ * is just a `delay`.
+ */
 export function wasLate({ fault, passes = 1 }: PlannedFault, point: FaultPoint): boolean {
   return fault === 'overtake' && point.overtakers.length < passes
 }

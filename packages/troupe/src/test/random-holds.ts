@@ -79,8 +79,8 @@ export class RandomHolds {
       (value) => settle(valueText(value, text)).then(() => value),
       (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
     )
-    // If the dependency handles a rejection of `result` itself, the caller may ignore `late`. That must not count as an
-    // unhandled rejection. `exploreApp`'s non-random runs still report real ones.
+    // The caller may ignore `late` if the dependency handles its own errors, so suppress unhandled rejections. The
+    // non-random runs of `exploreApp` still report real ones.
     late.catch(() => {})
     return late
   }

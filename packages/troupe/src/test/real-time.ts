@@ -36,8 +36,8 @@ export class RealBackend implements Backend {
   readonly roster: MemoryRoster = new MemoryRoster()
   readonly slots: SlotKeys = new SlotKeys()
   /**
-   * Only prevents the disposal of dependencies that tests share. On real time, each node disposes the rest itself, even
-   * after `crash`.
+   * Keeps nodes from disposing dependencies that tests share. `disposeAll` is not needed, because on real time even a
+   * crashed node disposes its dependencies.
    */
   readonly owned: OwnedDeps | undefined
   #delays: ReadonlyMap<string, number> = new Map()

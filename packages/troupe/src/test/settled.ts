@@ -35,7 +35,7 @@ export class Settler {
       await (this.#reading = this.#reading.then(() => this.#readChanges()))
       const left = this.#left(startedAt)
       if (left.length === 0 && this.#storeError === undefined) {
-        // Wait briefly, so that the entity receives the confirmation of its last write.
+        // The last write is stored, but its confirmation may still be traveling to the entity.
         await backend.sleep(1)
         if (store.changed.size === 0) return undefined
         await (this.#reading = this.#reading.then(() => this.#readChanges()))

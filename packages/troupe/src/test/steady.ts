@@ -221,8 +221,8 @@ const DAY_MS = 86_400_000
 /** The minimum and maximum number of daily measurements in the first comparison. */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
 /**
- * After deploys stop, the comparison lasts at most this many days plus `warmUpDays`, so that data kept for a month can
- * level off.
+ * The maximum days of the comparison without deploys, in addition to `warmUpDays`. It gives data that is kept for a
+ * month time to level off.
  */
 const UNDEPLOYED_DAYS_MAX = 33
 /**
@@ -231,8 +231,8 @@ const UNDEPLOYED_DAYS_MAX = 33
  */
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
 /**
- * How many times, at most, `withoutExpiring` waits for the longest timer's duration. Passivating an idle actor takes up
- * to five such waits. The sixth is needed because the duration may be underestimated by a day.
+ * How many times, at most, `withoutExpiring` waits for the longest timer's duration. An idle actor is passivated within
+ * five periods of sharding's idle timer. A sixth wait is added, because the measured duration may be a day short.
  */
 const TIMER_PERIODS = 6
 /** The smallest daily growth in bytes that counts as a leak. Smaller growth may come from numbers gaining digits. */

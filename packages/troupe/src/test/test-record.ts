@@ -83,8 +83,8 @@ export class TestRecord implements TimelineSink {
 
   /**
    * Returns whether `error` is a failed request that a current or recent fault explains. Always false without the
-   * `expectsFaultErrors` switch. A fault is recent only for `RECOVERY_MS`, so an actor that never replies is still
-   * reported.
+   * `expectsFaultErrors` switch. A fault stops counting after `RECOVERY_MS`, so that an actor that never replies is
+   * still reported.
    */
   #followsFault(error: Error, beganAt: number): boolean {
     if (!this.#expectsFaultErrors || ![error, error.cause].some(isLostRequest)) return false
@@ -155,9 +155,9 @@ export class TestRecord implements TimelineSink {
   }
 
   /**
-   * Prints a warning once. `strict: 'warnings'` also adds it to `errors`, unless it is only advice or a fault may
-   * explain it. Ignores warnings about an error that a fault or deploy explains. Ignores those marked `isSuspicion`
-   * unless `strict` is `'warnings'`.
+   * Prints a warning once, unless it reports an error that a fault or deploy explains. A warning marked `isSuspicion`
+   * is printed only under `strict: 'warnings'`. That mode also adds warnings to `errors`, except for advice and
+   * warnings that a fault may explain.
    */
   #warn(
     { fields, phrase, subject, mayFollowFault, isSuspicion, isAdvice }: Mistake,

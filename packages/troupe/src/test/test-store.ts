@@ -32,8 +32,8 @@ export class TestStore {
   writes = 0
   failingShare = 0
   /**
-   * If set, some failing store calls await this function before they fail or before their write is stored. Its promise
-   * must settle even if the calling node crashes.
+   * If set, some failing store calls hang until this function's promise settles. The promise must settle even if the
+   * calling node crashes.
    */
   stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined

@@ -185,9 +185,9 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
     /** Returns the milliseconds since 1970. */
     now(): number
     /**
-     * Advances virtual time, and runs the timers, messages and reminders that fall due. With `real: true`, it sleeps
-     * for at most one second. The rest of `duration` advances only the wall clock, which `self.now()` and reminders
-     * use.
+     * Advances virtual time, and runs the timers, messages and reminders that fall due. With `real: true`, only the
+     * first second of `duration` passes in real time. The rest advances only the wall clock, which `self.now()` and
+     * reminders use.
      *
      * @example
      * ```ts
@@ -335,7 +335,7 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
   /**
    * Runs the synchronous `check` after each message that an actor of the app handles, and after each change of a
    * replica. If it throws or returns `false`, the next `clock.advance`, `clock.until` or `stop` rejects, naming that
-   * message or change. Requires virtual time.
+   * message or change. A check that reads a stopped node is skipped. Requires virtual time.
    *
    * @example
    * ```ts

@@ -77,8 +77,8 @@ export async function virtualBackend(
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
   record?.watch(world.messages, app)
-  // A no-op timer keeps `fastForward` from skipping the time when an entity's work is due. While all nodes are down,
-  // overdue entities wait in `resting` without timers, so that long outages simulate quickly.
+  // `hold` sets a timer for each entity's due time, so that `fastForward` cannot skip past it. While all nodes are
+  // down, overdue entities move to `resting` and get no timer, which keeps long outages fast.
   const resting = new Map<string, number>()
   const hold = (id: string, dueAt: number): void =>
     world.after(dueAt > now() ? dueAt - now() + 1 : POLL_MS, () => {

@@ -18,8 +18,8 @@ export function settingItems(records: ReadonlyMap<string, string>): Item[] {
 }
 
 /**
- * Lists the node slots, under which nodes store durable keys. Those most likely to hold recent data come first: cluster
- * members' slots, then the roster's other slots, then the rest.
+ * Lists the node slots: the names under which nodes store durable keys. Slots likely to hold recent data come first:
+ * those of cluster members, then others in the stored node list (`ROSTER`), then the rest.
  */
 export function slotItems(slots: Iterable<string>, records: ReadonlyMap<string, string>): Item[] {
   const { nodes = [], vacant = [] } = JSON.parse(records.get(ROSTER) ?? '{}') as {
