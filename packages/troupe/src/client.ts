@@ -95,8 +95,8 @@ export function connect(url: string | URL, options: ConnectOptions | UserOptions
   const client: unknown = byName((type) => {
     const entities = entityClient(transport, type)
     if (type !== 'getter') return entities
-    // Fastify's `decorate` treats a `getter` property as an accessor and calls it without arguments, so return the
-    // client in that case.
+    // If the client is passed to Fastify's `decorate`, Fastify calls `client.getter()` without arguments, and expects
+    // the client back.
     const getter = (...args: [] | Parameters<typeof entities>): unknown =>
       args.length === 0 ? client : entities(...args)
     return Object.assign(getter, entities)

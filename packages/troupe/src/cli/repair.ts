@@ -78,7 +78,6 @@ export async function inspectRaw(type: string, id: string, options: Connection):
   await write('}\n')
 }
 
-/** Formats stored bytes as a JSON field. Non-JSON bytes become a string in `<name>Text` or `<name>Base64`. */
 function field(name: string, bytes: RawBytes): string {
   // Valid JSON has raw line breaks and tabs only between tokens, so replacing them is safe.
   if ('json' in bytes) return `"${name}":${printable(bytes.json.replaceAll(/[\n\r\t]/g, ' '))}`
@@ -107,7 +106,6 @@ function rowOf({
   return [type, id, workId, kind, work, String(attempts), status ?? due, lastError ?? '']
 }
 
-/** Asks for confirmation. Without a terminal, assumes yes. */
 async function confirm(question: string): Promise<boolean> {
   if (!process.stdin.isTTY) return true
   const lines = createInterface({ input: process.stdin, output: process.stderr })

@@ -165,7 +165,7 @@ async function flushAndExit(runsListeners: boolean): Promise<void> {
 }
 
 /**
- * How long until the process exits regardless. It must be below the 5 s after which `terminateOnSignals` reports open
+ * `exitSoon` ends the process after at most this long. Keep it below 5 s, when `terminateOnSignals` would report open
  * handles.
  */
 const EXIT_WAIT_MS = 4_500

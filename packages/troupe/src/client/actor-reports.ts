@@ -86,7 +86,6 @@ export function problemOf({ name, state }: NodeAnswer): string {
     : `${name} did not reply: it is ${state}`
 }
 
-/** Extracts the result of `inspect`: one sharded actor, a type's running ids, or a top-level actor's instances. */
 export function inspected(
   { groups, problems }: ActorsReport,
   name: string,

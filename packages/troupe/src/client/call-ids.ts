@@ -4,10 +4,7 @@ import { TroupeError, UserError } from '../errors.ts'
 export interface CallNumber {
   readonly session: string
   readonly sequence: number
-  /**
-   * The client has received replies to all calls in this `session` to this entity whose `sequence` is below this
-   * number.
-   */
+  /** An acknowledgement: every call of this `session` to this entity with `sequence < floor` has received its reply. */
   readonly floor: number
 }
 
@@ -35,8 +32,8 @@ export class CallIds {
   }
 
   /**
-   * Runs a call's attempts under one new call id. Acknowledgements are tracked by entity id, ignoring the type, because
-   * one type may have several names.
+   * Runs a call's attempts under one new call id. Open calls are grouped by entity id alone, because one entity type
+   * may have several names.
    */
   async run<T>(entityId: string, attempts: (callId: string) => Promise<T>): Promise<T> {
     const session: Session = (this.#session ??= { id: this.#secret(), calls: 0, open: new Map() })
@@ -48,8 +45,8 @@ export class CallIds {
     try {
       return await attempts(formatCallId({ session: session.id, sequence, floor }))
     } catch (error) {
-      // The failed call may still be in flight, so number later calls under a new session id. Otherwise they would
-      // acknowledge the failed call, and the entity would refuse to run it.
+      // Without a reply, the call may still be in flight. Later call ids of this session would acknowledge it, and the
+      // entity would then refuse to run it. So start a new session.
       if (!isReply(error) && this.#session === session) this.#session = undefined
       throw error
     } finally {

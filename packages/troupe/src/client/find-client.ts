@@ -18,7 +18,7 @@ export interface FindPage {
   readonly hasMore: boolean
 }
 
-/** A `find` result whose state was stored by a later app release. `tooNew` is the error message. */
+/** A found entity whose state is unreadable, because a newer app version stored it. `tooNew` is the error message. */
 interface TooNew extends Omit<Found<unknown>, 'state'> {
   readonly tooNew: string
 }
@@ -78,7 +78,7 @@ export function boundsOf({ prefix: parts, from, to, reverse, limit, after }: Fin
   const prefix = encodeParts(parts, 'the prefix of find')
   const bound = (part: unknown, name: string): string =>
     encodeParts([...(parts as unknown[]), part], `the prefix of find followed by ${name}`)
-  // If `to` is set, skip index entries equal to the prefix, because they have no further element to compare with `to`.
+  // `to` bounds the key part after the prefix. So if `to` is set, skip keys that have no such part.
   const lowest = to === undefined ? prefix : `${prefix}01`
   return {
     prefix,

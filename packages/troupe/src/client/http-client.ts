@@ -30,7 +30,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   readonly #aborts = new Set<() => void>()
   readonly #abortAll = (): void => this.#aborts.forEach((abort) => abort())
   #wasReached = false
-  /** The gateway's clock minus the local clock, as of the latest reply. */
+  /** The gateway's clock minus the local clock, according to the latest `Troupe-Time` header. */
   #clockOffsetMs = 0
   /**
    * Whether this client sees the `Troupe-Time` header, which it needs to correct its deadlines. A proxy configured for
@@ -71,8 +71,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // Hyphens in the call id tell the gateway that this client retries after OVERLOADED. Clients up to release 0.3.0
-      // do not retry.
+      // Clients up to release 0.3.0 do not retry after OVERLOADED. The gateway recognizes them by their call id format,
+      // which has no hyphens.
       'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),
@@ -295,14 +295,14 @@ function isExpired(error: unknown): error is TroupeError {
 }
 
 /**
- * An expired call is retried if `#clockOffsetMs` changed by more than this limit. Gateways tolerate twice as much clock
- * skew.
+ * An expired call is retried if `#clockOffsetMs` has since changed by more than this: half the clock skew that gateways
+ * tolerate.
  */
 const CLOCK_ERROR_MS_MAX = 15_000
 
 /**
- * The codes of a release 0.2.0 gateway's 429 and 5xx errors. Such a gateway is recognized by these codes, because it
- * sends no `Troupe-Time` header.
+ * A release 0.2.0 gateway sends no `Troupe-Time` header. These error codes distinguish its 429 and 5xx replies from a
+ * proxy's.
  */
 const GATEWAY_CODE =
   /^(CALL_(CYCLE|ENDED|EXPIRED|TIMED_OUT)|INTERNAL|INVALID_DEFINITION|(MAIL|OUT)BOX_FULL|METHOD_TIMED_OUT|NODE_STOPPED|START_FAILED|STATE_(REFUSED|TOO_NEW|UNREADABLE)|TOO_MANY_CALL_IDS|UNKNOWN_REMINDER|UNREACHABLE)$/

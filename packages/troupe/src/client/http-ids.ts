@@ -8,8 +8,8 @@ const PLACEHOLDER = '@id'
 /** The id placeholder of release 0.2.0 clients. Without `?id=`, it is an ordinary id. */
 const OLD_PLACEHOLDER = '-'
 /**
- * Gateways treat `@id` as a placeholder in calls that carry `Troupe-Deadline` (release 0.3 or later). A client that
- * omits that header sends this `Accept` value instead, which CORS always allows.
+ * An `Accept` value that tells the gateway that this client uses `@id` as a placeholder (release 0.3 or later). Calls
+ * need it only if they omit `Troupe-Deadline`, which signals the same. CORS always allows this header.
  */
 export const ACCEPT_WITH_PLACEHOLDER = 'application/json; troupe=0.3, */*'
 const PLAIN_ID = /^(?!\.+$|@id$)[\w.:@-]+$/

@@ -3,7 +3,9 @@
  */
 export interface Identity {
   readonly order: number
-  /** The token, or empty after a sign-out. Undefined unless the token comes from a synchronous function. */
+  /**
+   * The token that a synchronous token function returned, or empty after a sign-out. Undefined for other token sources.
+   */
   token: string | undefined
   /** The user's id, once a node has confirmed it. Empty for a service. */
   user: string | undefined
@@ -11,10 +13,13 @@ export interface Identity {
 
 export type TokenSource = string | undefined | (() => unknown)
 
-/** Notices when a client's token changes. Runs in browsers too. */
+/** Starts a new `Identity` when a client's token changes. Runs in browsers too. */
 export class Identities {
   latest: Identity = { order: 0, token: undefined, user: undefined }
-  /** Whether to call the token source before each request. False for a fixed token or an asynchronous function. */
+  /**
+   * Whether to call the token source before each request. False for a fixed token, or once the source returns a
+   * promise.
+   */
   isWatched: boolean
   readonly #source: TokenSource
   /** A token fetch already in progress, whose result the next hello frame uses. */
@@ -94,8 +99,7 @@ export class Identities {
 
   #note(token: string): void {
     const { latest } = this
-    // Give the first token to the existing identity, so that requests started just before the app had a token use it
-    // too.
+    // Requests may start before the app has a token. Give their identity the first token, so that they use it.
     if (latest.token === undefined) latest.token = token || undefined
     else if (token !== latest.token) this.#begin(token)
   }
@@ -103,7 +107,7 @@ export class Identities {
   #noteFetch(token: PromiseLike<unknown>): void {
     this.isWatched = false
     this.#started = Promise.resolve(token).catch(() => undefined)
-    // Start a new identity: the token being fetched may be another user's.
+    // The promised token may belong to another user, so start a new identity.
     if (this.latest.token !== undefined) this.#begin(undefined)
   }
 

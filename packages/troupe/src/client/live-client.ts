@@ -49,7 +49,7 @@ export type LiveEvent =
 
 /** A pull-based subscription, so events do not pile up for a slow reader. */
 export interface Subscription {
-  /** The token and user that began this remote subscription. */
+  /** The subscriber's token and user, for a WebSocket subscription. */
   readonly identity?: Identity
   /**
    * Checks whether buffered events may still be delivered. False if the client closed; throws after a sign-out or user

@@ -49,8 +49,8 @@ export type ToNode =
   /** Acknowledges received frames of this total length. */
   | { readonly t: 'got'; readonly length: number }
   /**
-   * Asks the node which user a token belongs to. If that is the connection's user and `isNewer` is set, the token also
-   * determines `self.caller` for later requests. Among several such checks, the highest `ref` wins.
+   * Asks the node which user a token belongs to. If it is the connection's user and `isNewer` is set, later requests
+   * take `self.caller` from this token. If several checks qualify, the one with the highest `ref` applies.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }
@@ -92,7 +92,7 @@ export type ToClient =
   | { readonly t: 'pong'; readonly time: number; readonly nodes?: number | undefined }
   /** The node asks for a current token. */
   | { readonly t: 'renew' }
-  /** Carries one value: `result` ends a call or page, and `value` updates a watch. */
+  /** A `result` frame answers a `call` or `page` request. A `value` frame updates a watch. */
   | { readonly t: 'result' | 'value'; readonly ref: number }
   /** Carries stream entries as `[at, entry]` pairs. */
   | {

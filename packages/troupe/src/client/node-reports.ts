@@ -17,8 +17,8 @@ export interface Replica {
   readonly json: string | undefined
   readonly digest: string
   /**
-   * A hash of the value. Unlike `digest`, it changes when the value is mutated in place. This field and
-   * `changedInPlace` are absent up to release 0.7.0.
+   * A hash that, unlike `digest`, changes when app code mutates the value in place. Releases up to 0.7.0 omit this
+   * field and `changedInPlace`.
    */
   readonly content?: number
   /** Set if a value was mutated in place. `entry` names the first such map entry. */
@@ -59,7 +59,10 @@ export interface NodeReport {
   readonly uid: string
   readonly address: string
   readonly isLeader: boolean
-  /** Set while an expired node lease or a process pause halts the node's entities. Absent up to release 0.7.0. */
+  /**
+   * Set while the node's entities must wait, after a process pause or the expiry of its node lease. Absent up to
+   * release 0.7.0.
+   */
   readonly isFenced?: true
   readonly storeProblem: string | undefined
   readonly members: readonly MemberReport[]
@@ -192,6 +195,7 @@ export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' 
 export type AnyFault = Fault | 'slow'
 
 /**
- * The maximum delay of the `slow` fault. A handshake is delayed three times, and must fit in `helloTimeoutMs` (2 s).
+ * The maximum delay of the `slow` fault. A handshake between nodes incurs the delay three times, and must finish within
+ * `helloTimeoutMs` (2 s).
  */
 export const DELAY_MS_MAX = 500

@@ -45,8 +45,8 @@ export interface WorkItem {
   /** When the next attempt is due, or when the running attempt started, in epoch milliseconds. */
   readonly dueAt: number
   /**
-   * When the work began waiting: when a reminder first fell due, a send first failed, or a task began waiting or
-   * failing. A send that has not failed uses its entity's due time, capped at the current time.
+   * When the work began waiting. For a reminder, this is its first due time. For a task, see `StoredTask`. For a send,
+   * it is the first failure, or else the entity's due time, capped at the current time.
    */
   readonly since: number
   readonly lastError: string | null

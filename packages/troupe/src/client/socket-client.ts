@@ -69,7 +69,7 @@ export class SocketClient {
   /** A service's call id generator. Users' call ids are random instead. */
   readonly #ids: CallIds | undefined
   #nodes = 1
-  /** The identity whose token was in the latest hello frame. */
+  /** The identity whose token this client last sent in a `hello` frame. */
   #greeted: Identity
   /** Tokens awaiting a check by the node, oldest first. The value is true once the `check` frame was sent. */
   readonly #checks = new Map<Identity, boolean>()
@@ -361,7 +361,8 @@ export class SocketClient {
   }
 
   /**
-   * Sends queued calls in order. Stops at the node's limits, at an unchecked token, or if the node's time is unknown.
+   * Sends queued calls in order, within the node's `limits`. A call also waits until its token is checked and the
+   * node's time is known.
    */
   #sendCalls(limits: Welcome): void {
     if (this.#unsent.size > 0 && this.#clock.hasJumped) this.#askForTime()
@@ -484,8 +485,8 @@ export class SocketClient {
     this.#clock.heard(welcome.time)
     this.#report('online')
     if (this.#identities.isWatched) this.#poll()
-    // A node on release 0.3.0 cannot check the older tokens of pending requests. Assume that they are this user's,
-    // unless the previous connection had another user.
+    // Pending requests may have older tokens, which a release 0.3.0 node cannot check. Assume that those tokens belong
+    // to this user, unless the previous connection had another user.
     if (!welcome.checksTokens)
       for (const { identity } of [...this.#calls, ...this.#subscriptions.values()])
         if (identity.order < greeted.order) identity.user ??= isSameUser ? user : ''
@@ -593,8 +594,8 @@ export class SocketClient {
     this.#subscriptions.delete(ref)
     this.#parts.delete(ref)
     subscription.push(ending)
-    // Do not go idle after a `Lost` event. The reader resubscribes immediately, and going idle would reset the
-    // reconnect backoff.
+    // After a `Lost` event, the reader resubscribes immediately. Skip `#adjust`, which could stop the connection and so
+    // reset the reconnect backoff.
     if (ending instanceof Error) this.#adjust()
   }
 

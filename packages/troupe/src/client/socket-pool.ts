@@ -63,7 +63,9 @@ export class SocketPool {
   }
 }
 
-/** A client is busy if it makes this many calls within `RENEW_MS`. Overlapping calls to one entity count once. */
+/**
+ * Extra sockets open if a client makes this many calls within `RENEW_MS`. Overlapping calls to one entity count once.
+ */
 const SAMPLE_CALLS = 200
 const RENEW_MS = 10_000
 const SOCKETS_MAX = 8

@@ -5,7 +5,7 @@ import type { Execution } from './guard.ts'
 /** The `Execution` (one attempt to run application code) to which running code is attributed. */
 export interface Owner {
   readonly token: number
-  /** The node's number in this process. */
+  /** The number that `Watchdog.add` gave the node. */
   readonly node: number
   readonly label: string
   /**
@@ -74,8 +74,8 @@ export class Attribution {
   }
 
   /**
-   * The execution that threw an uncaught exception. Falls back to the last microtask, which ends before its exception
-   * is reported.
+   * The execution that threw an uncaught exception. A microtask ends before Node.js reports its exception, so this
+   * falls back to `#lastMicrotask`.
    */
   get thrower(): Owner | undefined {
     return this.owner ?? this.#lastMicrotask
@@ -176,6 +176,5 @@ const TOKEN_MAX = 2 ** 30 - 1
  * stored.
  */
 const LINGER_MS = 1_000
-/** The longest time for which a retry is tracked, unless `isLong` is set. */
 const FOLLOW_MS_MAX = 5 * 60_000
 const LONG_FOLLOW_MS_MAX = 6 * 3_600_000

@@ -44,8 +44,8 @@ export function blockDetector(intervalMs: number): (sample: Sample) => Verdict |
       suspect = { token, blockedMs: 0, ownMs: 0, stage: 0 }
       return undefined
     }
-    // Do not reset `suspect`: other code can run between the suspected execution's callbacks while the event loop stays
-    // blocked.
+    // Skip this sample, but keep `suspect`. An execution can block the event loop with many callbacks, between which
+    // other code runs.
     if (token === 0 || thread?.state === 'Stopped') return undefined
     const elapsedMs = sample.now - before.now
     const stepMs = Math.min(elapsedMs, 2 * intervalMs)

@@ -29,7 +29,6 @@ export function withCulprit(culprits: readonly Culprit[], added: Culprit): reado
   )
 }
 
-/** Removes one incident, but not a later one of the same execution. */
 export function withoutCulprit(
   culprits: readonly Culprit[],
   { key, at }: Pick<Culprit, 'key' | 'at'>,

@@ -4,7 +4,8 @@ export interface Execution {
   readonly entity: string
   readonly name: string
   /**
-   * An id shared by all attempts of the same work. Reminders and tasks derive it from their key. It may be a getter.
+   * The id that all attempts of this work share. For a reminder or task, it contains the key. This property may be a
+   * getter.
    */
   readonly attemptId: string
   /** Whether the guard also tracks this attempt's callbacks, because an earlier attempt may have crashed a node. */

@@ -33,8 +33,8 @@ export class OpenIncidents {
   }
 
   /**
-   * Returns an incident that the node has survived, if any. Returns undefined while the node is fenced, because the
-   * node may have been evicted.
+   * Returns an incident that the node has survived, if any. A fenced node may have been evicted, so it does not count
+   * as having survived.
    */
   survived(
     now: number,

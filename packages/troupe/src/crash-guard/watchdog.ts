@@ -41,7 +41,9 @@ export class Watchdog {
   readonly #port: MessagePort
   readonly #heartbeat: NodeJS.Timeout
   #lastNode = 0
-  /** The number of `Record` messages sent to the watchdog thread. That thread counts finished writes in `CELL.done`. */
+  /**
+   * The number of `Record` messages sent to the watchdog thread. `CELL.done` counts those that the thread has finished.
+   */
   #requested = 0
   #isRunning = true
 

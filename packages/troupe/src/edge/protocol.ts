@@ -37,10 +37,7 @@ export { Close } from '../sockets/platform.ts'
 
 /** The sync position of a client's copy of a key. */
 export interface Cursor {
-  /**
-   * Identifies one node's in-memory instance of the value. Two cursors' `changes` are comparable only if this field
-   * matches.
-   */
+  /** Identifies one node's in-memory instance of the value. `changes` counts the changes of that instance only. */
   readonly epoch: string
   readonly changes: number
   /** The state's hash, comparable across nodes. Empty for derived values and partial downloads. */
@@ -106,8 +103,8 @@ export const cursorCodec: Codec<Cursor> = record({
 })
 
 /**
- * The codec of the protocol version. The version comes first in Hello and Welcome, so a mismatch is detected before
- * other fields are decoded.
+ * Decoding an unsupported version throws. Hello and Welcome put the version first, because their other fields may
+ * differ between versions.
  */
 const version: Codec<number> = {
   write: (writer, value) => writer.uint(value),
@@ -152,7 +149,7 @@ export function replicaIdOf(secret: string): string {
   return `edge-${btoa(String.fromCharCode(...sha256(utf8ToBytes(secret)).subarray(0, 12)))}`
 }
 
-/** Clients may write only these types, because they keep each replica's writes separate. */
+/** Clients may write only GCounters and PNCounters, which keep each replica's writes separate. */
 export function isWritable({ type }: AnyKey): boolean {
   return type.typeName === 'GCounter' || type.typeName === 'PNCounter'
 }

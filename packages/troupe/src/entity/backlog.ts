@@ -1,16 +1,15 @@
 /**
- * Distinguishes an overloaded queue from a burst, or from a long queue that meets its deadlines. It is pure: callers
- * pass in monotonic times.
+ * Distinguishes an overloaded queue from a burst, or from a long queue that meets its deadlines. Pure. Times are
+ * monotonic.
  *
  * The backlog is *standing* when calls have had to wait for the last two seconds, and new calls arrived in that time.
- * Arrivals matter because dropping late calls only helps newer ones.
+ * Without new calls, dropping late ones would help no caller.
  *
- * A standing backlog starts *shedding* when it drops a queued call, and stops after two seconds without a drop or
- * refusal. Only a shedding backlog refuses new calls that would wait too long. While shedding, it remains standing even
- * if the queue empties.
+ * A standing backlog starts *shedding* when a queued call is dropped. It then refuses new calls that would wait too
+ * long, and stays standing even if the queue empties. Shedding ends after two seconds without a drop or refusal.
  *
- * The backlog is *growing* when clearly more calls arrive than run, in three periods of at least a second each. A
- * single burst, or a fixed number of callers awaiting replies, does not cause growth.
+ * The backlog is *growing* after three periods in which clearly more calls arrived than ran. A period lasts at least a
+ * second. A single burst, or a fixed number of callers awaiting replies, does not cause growth.
  */
 export class Backlog {
   /** When calls began having to wait, or Infinity if they currently do not. */
@@ -37,7 +36,7 @@ export class Backlog {
     return this.#growth >= GROWING_PERIODS
   }
 
-  /** Queue growth compares calls that arrive with calls that run. Batches of sends are excluded from both counts. */
+  /** Records an arrival. A batch of sends does not count toward growth, either when it arrives or when it runs. */
   arrived(now: number, isBatch: boolean = false): void {
     this.#lastArrivalAt = now
     if (!isBatch) this.#periodArrivals++

@@ -11,7 +11,7 @@ interface Channel {
   readonly id: number
   readonly subject: Subject
   isCurrent: boolean
-  /** The write sent on this channel, until its outcome is stored locally. */
+  /** The counts being uploaded on this channel. Cleared once the upload's result is stored locally. */
   sent: Slot | undefined
 }
 
@@ -46,7 +46,7 @@ export class Exchange {
     this.#refusals.clear()
   }
 
-  /** The caller may stop iterating at any point. */
+  /** Yields the messages to send. The caller may stop iterating at any point. */
   *outgoing(mirrors: Iterable<Mirror>, pending: ReadonlyMap<string, Slot>): Generator<ToNode> {
     yield* this.#closings()
     for (const mirror of mirrors) {
@@ -78,7 +78,7 @@ export class Exchange {
       this.close(subject)
       const [access, name] =
         typeof subject === 'string' ? ['write', sent?.name] : ['read', subject.key.name]
-      // Without a write in flight, the key's name is unknown, so let the next upload report the refusal.
+      // The error needs the key's name, which an idle write channel lacks. The next upload will report the refusal.
       if (name === undefined) return undefined
       const error = new EdgeError(
         message.code,
@@ -102,7 +102,7 @@ export class Exchange {
     return { type: 'Received', mirror: subject }
   }
 
-  /** Marks a write's outcome as stored locally, so that the slot's next write can be sent. */
+  /** Allows the next upload of `slot`. Call it once the previous upload's result is stored locally. */
   recorded(slot: Slot): void {
     const channel = this.#bySubject.get(slotId(slot))
     if (channel) channel.sent = undefined

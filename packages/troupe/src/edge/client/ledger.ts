@@ -71,8 +71,8 @@ export class Ledger {
   }
 
   /**
-   * If the storage was cleared or rolled back since this client saw `last`, restores the counts of `last` and replaces
-   * the secret.
+   * `last` is the record that this client last saw. If the storage was since cleared or rolled back, restores that
+   * record's counts and replaces the secret.
    */
   recover(last: LedgerRecord): void {
     if (last.id === this.#stored.id && last.revision <= this.#stored.revision) return
@@ -128,7 +128,7 @@ export class Ledger {
     return false
   }
 
-  /** Replaces a slot that the cluster has dropped with a new slot holding the unconfirmed counts. */
+  /** After the cluster has dropped the counts of `sent`, moves their unconfirmed part to another replica id. */
   restart(sent: Slot): void {
     const slot = this.#slots.get(slotId(sent))
     if (slot === undefined) return

@@ -50,8 +50,9 @@ export const cacheCodec: Codec<ReadonlyMap<string, Cached>> = map(
 )
 
 /**
- * An edge client's copy of one replicated key, plus the client's own counts. Because nodes forget old removals and
- * departed replicas, the copy is never uploaded, and a snapshot replaces it instead of being merged.
+ * An edge client's copy of one replicated key, plus the client's own counts. Nodes forget old removals and departed
+ * replicas, so merging a stale copy could restore removed data. The copy is therefore never uploaded, and a node's
+ * snapshot replaces it.
  */
 export class Mirror {
   readonly key: AnyKey
@@ -106,8 +107,8 @@ export class Mirror {
   }
 
   /**
-   * Before subscribing, notes the replica ids under which the cluster has confirmed this client's counts. The node then
-   * reads from a majority, so an id missing from its reply was dropped.
+   * Notes which of this client's replica ids have confirmed counts. Call it before subscribing. A subscription starts
+   * with a majority read, so if its value lacks such an id, the cluster has dropped those counts.
    */
   open(): void {
     this.#snapshot = undefined

@@ -395,7 +395,7 @@ export class EdgeReplica implements Edge {
     return this.#saved.saveCache(entries).catch((error: EdgeError) => this.#reportOnce(error))
   }
 
-  /** Waits until `awaited` returns undefined instead of a list of outstanding subscriptions and writes. */
+  /** Waits until `awaited` returns undefined. Until then, `awaited` lists the unfinished subscriptions and writes. */
   async #wait(
     failure: string,
     options: EdgeWaitOptions,

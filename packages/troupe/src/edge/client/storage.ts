@@ -3,7 +3,9 @@ import { concatBytes } from '@noble/hashes/utils.js'
 import { type Codec, decode, encode } from '@troupe/crdt/wire'
 import { asEdgeError, EdgeError } from '../errors.ts'
 
-/** Where an edge replica keeps its two records: its own `counts`, and the `cache` of its subscriptions. */
+/**
+ * Stores an edge replica's two records: `counts` holds its own counter updates, and `cache` holds subscribed values.
+ */
 export interface EdgeStorage {
   /**
    * Reads a record and replaces it with the result of `change`, atomically among all users of the storage. Writes

@@ -51,8 +51,8 @@ export interface Edge extends AsyncDisposable {
     modify: (counter: Pick<T, keyof T & ('increment' | 'decrement')>) => unknown,
   ): Promise<void>
   /**
-   * Keeps a key up to date. Calls `listener` at once if there is a value, and after each change. Returns
-   * the function that unsubscribes.
+   * Keeps a key up to date. Calls `listener` at once if there is a value, and with each new value. Returns the function
+   * that unsubscribes.
    */
   subscribe<T extends Crdt, View>(
     key: Key<T, View>,
