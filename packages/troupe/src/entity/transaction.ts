@@ -72,7 +72,7 @@ export class Transaction implements Self<unknown> {
   #changingCalls = 0
   #hasReadCallId = false
   openCalls = 0
-  /** Set if the run cannot continue. This `Retry` reply replaces the method's outcome. */
+  /** A `Retry` reply that replaces the method's outcome if the method cannot continue. */
   retry: Reply | undefined
 
   constructor(
@@ -95,8 +95,8 @@ export class Transaction implements Self<unknown> {
     this.#checkOpen()
     if (this.#draft !== UNREAD) return this.#draft
     this.#draft = this.#entity.stateCache.decode(this.#base)
-    // Do not watch a task commit's state for changes made after the commit, because the task may keep using objects
-    // that the commit returned.
+    // `watchKeptState` detects changes to the state after the commit. Exempt a task's commits, because the task may
+    // keep using objects that they return.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
     // After a migration, the store keeps the old state until a method changes it, so that the previous release can
@@ -302,8 +302,7 @@ export class Transaction implements Self<unknown> {
     const text = this.#draft === UNREAD ? base : entity.stateCache.encode(this.#draft, base)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
     const hasRows = this.#rows?.hasChanges === true
-    // An assigned state is stored even if it equals the initial state, because a later release may change the initial
-    // state.
+    // If the method assigned the state, store it even if it equals the initial state, which a later release may change.
     const exists =
       text !== base ||
       this.#isAssigned ||
@@ -463,8 +462,8 @@ export class Transaction implements Self<unknown> {
   }
 
   /**
-   * Passes the client's remaining time to a nested call, so that an overloaded target can drop the call. Dropping the
-   * call aborts this run, and is allowed only while this run has had no effect outside its entity.
+   * Passes the client's remaining time to a nested call, so that an overloaded target can drop it. A drop aborts the
+   * calling method. So it is allowed only while that method has had no effect outside its entity.
    */
   #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
     const { arrival } = this.#cause

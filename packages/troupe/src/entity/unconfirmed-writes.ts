@@ -1,14 +1,13 @@
 /**
- * Tracks this node's entities that have a write with an unknown outcome. When such an entity next loads, it fences that
- * write: it writes again, so that the store rejects the old write if it arrives late. Pure.
+ * Tracks this node's entities that have a write with an unknown outcome. When such an entity next loads, it writes
+ * again, so that the store rejects the old write if it arrives late. Pure.
  *
- * The store's check of the shard's ownership epoch would not reject the old write, because passivating an entity does
- * not change the epoch.
+ * The store already rejects writes from a shard's earlier owners. That does not help here, because passivating an
+ * entity leaves the shard's owner unchanged.
  */
 export class UnconfirmedWrites {
   readonly #ids = new Set<string>()
   #characters = 0
-  /** Until this time, every entity is assumed to have an unconfirmed write, because `#ids` overflowed. */
   #overflowEndsAt = -Infinity
 
   add(id: string, now: number): void {
@@ -30,5 +29,8 @@ export class UnconfirmedWrites {
 }
 
 const CHARACTERS_MAX = 1024 * 1024
-/** After an overflow, all loads fence earlier writes for this long. TCP stops retransmitting a write sooner. */
+/**
+ * How long every entity is assumed to have an unconfirmed write after `#ids` overflows. This exceeds the time for which
+ * TCP retransmits a write.
+ */
 const OVERFLOW_MS = 3_600_000

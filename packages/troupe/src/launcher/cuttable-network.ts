@@ -42,7 +42,6 @@ export class CuttableNetwork implements Network {
     return link
   }
 
-  /** Blocks links to matching ports, replacing the previous cut. */
   cut(isCut: (port: number) => boolean): void {
     this.#isCut = isCut
     for (const [link, port] of this.#dialled) if (isCut(port)) link.abort(GOING_AWAY, 'partition')

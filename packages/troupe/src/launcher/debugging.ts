@@ -18,8 +18,8 @@ export class Debugging {
   readonly #report: (child: Child, message: string) => void
   #grant = firstGrant(hostMs())
   /**
-   * After a breakpoint, the nodes' wall clock jumps to real time once all nodes are idle. No node counts as idle before
-   * this time, so that delayed calls can start first.
+   * No node counts as idle before this time. This lets calls that a breakpoint delayed start before the nodes' wall
+   * clock jumps to real time (see `nextGrant`).
    */
   #busyUntil = -Infinity
   #ticking: NodeJS.Timeout | undefined

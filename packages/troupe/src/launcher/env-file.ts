@@ -5,11 +5,11 @@ import { decodeText } from './text-encoding.ts'
 import { CONTESTED } from './env-yield.ts'
 
 /**
- * Reads a `.env` file. A file such as `.env.local` may override some of its variables.
+ * Reads a `.env` file. Variables that another file, such as `.env.local`, overrides need special handling.
  *
- * If the app might load env files itself, the result omits those variables, because env loaders by default keep a
- * variable that is already set. Otherwise the result keeps their `.env` values. It then lists their names in the
- * variable `CONTESTED`, except for names that `given` sets.
+ * If the app might load env files itself, the result omits them, because by default an env loader does not replace a
+ * variable that is set. Otherwise they keep their `.env` values, and the result's `CONTESTED` variable names those that
+ * the environment `given` does not set.
  */
 export function readEnvFile(
   path: string | undefined,

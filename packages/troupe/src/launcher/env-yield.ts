@@ -11,9 +11,9 @@ import { fileURLToPath } from 'node:url'
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
- * By default, env loaders keep a variable that is already set. So when this process synchronously reads an env file, a
- * hook unsets the variables that `CONTESTED` lists for that file. Their values move to the prototype of `process.env`,
- * where ordinary reads see them but loaders do not. A microtask then restores each variable that no loader has set.
+ * Hooks synchronous reads of env files. By default, an env loader does not replace a variable that is set. So the hook
+ * moves the file's `CONTESTED` variables to the prototype of `process.env`. There the app can still read them, but
+ * loaders consider them unset. A microtask restores those that no loader has set.
  */
 export function yieldToEnvLoaders(): void {
   const { env } = process

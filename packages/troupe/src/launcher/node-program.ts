@@ -40,8 +40,8 @@ const api: NodeApi = {
       gossipIntervalMs: 100,
       leaderIntervalMs: 50,
       joinRetryMs: 100,
-      // Wait almost 25 days for the acknowledgment of a death watch message. A node downs its peer after this timeout,
-      // which must not happen during a long `isolate --hold` partition.
+      // A node downs a peer that leaves a death watch message unacknowledged for this long. Use almost 25 days, so that
+      // an `isolate --hold` partition downs no node.
       watchGiveUpMs: 2 ** 31 - 1,
       ...portableCluster(app.settings),
       roles: localRoles(app, app.settings?.cluster?.roles, roles),
@@ -129,7 +129,8 @@ async function serve({ id, name, args }: ToNode): Promise<void> {
 
 const RESUME_FD = 0
 /**
- * Tracking the senders of messages across `await` can be slow, so it stops this long after the last `collect` request.
+ * How long after the last `collect` request the timeline keeps tracking message senders across `await`. That tracking
+ * can be slow.
  */
 const TIMELINE_OPEN_MS = 15_000
 

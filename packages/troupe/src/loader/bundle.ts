@@ -84,8 +84,8 @@ async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
     }).catch((error: Partial<BuildFailure>) => error)
     return errors.some(({ text }) => text.startsWith('Top-level await'))
   }
-  // A top-level await in a dynamically imported module does not count. Skipping those modules costs a round trip to
-  // esbuild per import, so first check whether any module has a top-level await.
+  // Only statically imported modules matter. But excluding dynamic imports costs a round trip to esbuild per import, so
+  // first run the faster check that includes them.
   return paths.length > 0 && (await isFound([])) && isFound([SKIP_DYNAMIC_IMPORTS])
 }
 

@@ -218,8 +218,8 @@ function finish(
     if (/\beval\(/.test(body) && !DECLARES_REQUIRE.test(body))
       prologue += ` var require = ${REQUIRE_FOR}(import.meta.filename);`
   } else {
-    // Fix default imports: esbuild ignores a required file's `__esModule` flag if the importer is in a `"type":
-    // "module"` package.
+    // In a `"type": "module"` package, esbuild's default imports ignore the imported file's `__esModule` flag. Make
+    // them respect it for compiled files.
     body = body.replace(
       /__toESM\((require\("(.*?)"\))(, 1)?\)/g,
       (call, load, specifier: string) => {

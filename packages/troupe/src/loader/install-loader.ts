@@ -41,8 +41,8 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
     matcher: (path) => (sources.get(path, 'require')?.format ?? 'json') !== 'json',
   })
   // When `require` loads an ES module, that module's imports bypass the hooks of `register`. So import each such module
-  // now, which resolves its imports through the hooks. The module must not run yet, so the generated code first imports
-  // a module that throws.
+  // now, to resolve its imports through the hooks. To keep the module from running yet, precede it with an import that
+  // throws.
   for (const url of sources.requiredModules) {
     const first = typeof version === 'string' ? writeStandIn(url, dirname(version)) : url
     const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(first)}`

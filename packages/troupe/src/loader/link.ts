@@ -23,8 +23,8 @@ export class Linker {
   readonly #snapshot: Snapshot
   readonly #lexed = new Map<Source, Lexed>()
   /**
-   * Maps each `export * from` statement whose target is not a compiled ES module to the names that are imported through
-   * it.
+   * The names that are imported through each `export * from` statement. Omits statements that re-export a compiled ES
+   * module.
    */
   readonly #starred = new Map<ImportStatement, Set<string>>()
 

@@ -29,9 +29,9 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
 }
 
 /**
- * Reads and parses the files that the code in `statements` imports, transitively, starting from `folder`. Skips Troupe
- * itself, and JavaScript in installed packages. The result also has `statements`, under the key `ROOT`. Adds the files
- * to `stamps` even if the scan fails.
+ * Parses the source code `statements` as a file in `folder`, and then everything that it imports, transitively. In the
+ * result, that code has the key `ROOT`. Skips Troupe itself, and JavaScript in installed packages. Adds the files to
+ * `stamps` even if the scan fails.
  */
 export async function scan(
   statements: string,
@@ -219,8 +219,8 @@ function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: St
 }
 
 /**
- * Matches the leading dot of a computed import path, such as `'./' + name`. Replacing the dot stops esbuild from
- * reading every file that could match.
+ * Matches the leading dot of a computed import path, such as `'./' + name`. `readFiles` replaces the dot, or esbuild
+ * would read every file that the path could name.
  */
 const COMPUTED_PATH = /\b((?:import|require)\s*\(\s*)(["'`])\.(?!(?:(?!\$\{)[^"'`])*\2\s*[,)])/g
 
@@ -238,7 +238,7 @@ export const LOADERS: Record<string, Loader> = {
   '.txt': 'text',
 }
 
-/** Also stamps missing config files, because creating one can change the compiled app. */
+/** Adds config files to `stamps`. Includes missing ones, because creating one can change the compiled app. */
 function stampConfigs(folder: string, stamps: Stamps): void {
   if (join(folder, 'jsconfig.json') in stamps) return
   for (const name of ['jsconfig.json', 'tsconfig.json', 'package.json'])

@@ -31,12 +31,12 @@ export interface Addition {
 
 export type Kind = 'import' | 'require'
 
-/** Describes an import of a CommonJS or data file. It is encoded in the imported URL's query. */
+/** How to present a CommonJS or data file as an ES module. Passed in the import URL's query. */
 export interface Interop {
   readonly names: readonly string[]
   /** Whether a file that sets `__esModule` yields its `default` property as the default export. */
   readonly unwrapsDefault?: boolean
-  /** Whether to also export all properties as one object, named by `NAMESPACE`. */
+  /** Whether to add a `NAMESPACE` export that holds all the file's exports. */
   readonly hasNamespace?: boolean
   readonly type?: string | undefined
 }

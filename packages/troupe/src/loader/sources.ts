@@ -19,7 +19,7 @@ import {
   stampOf,
 } from './snapshot.ts'
 
-/** The compiled app, or under `troupe dev` the file that holds it. */
+/** The compiled app. Under `troupe dev`, the path of a file that holds it. */
 export type Version = Snapshot | string
 
 export class Sources {
@@ -182,9 +182,9 @@ export function pathOf(url: string | undefined): string {
 }
 
 /**
- * Other module hooks resolve a package's name first, because monitoring agents recognize packages by name. This
- * function compares their result, `url`, with the compiler's result, `found`. Returns false if `url` is a different
- * file, such as a second copy of Troupe.
+ * Returns false if other module hooks resolved an import to a file (`url`) other than the compiler's (`found`), such as
+ * a second copy of Troupe. Those hooks get the original specifier, because monitoring agents recognize packages by
+ * name.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)

@@ -30,8 +30,9 @@ export function checkDeadline(deadline: number, timeoutMs: number, now: number):
  * Adds the key by which the entity deduplicates attempts. Throws CALL_EXPIRED if the deadline is at least `SKEW_MS` in
  * the past.
  *
- * The entity keeps the key for at least `3 * SKEW_MS` after the deadline. An attempt can time out up to `SKEW_MS` after
- * the deadline, and the entity accepts it for another `SKEW_MS`. The remainder allows for clock skew between nodes.
+ * The key must outlive every attempt, so it is kept for at least `3 * SKEW_MS` after the deadline. An attempt's timeout
+ * can end `SKEW_MS` after the deadline. The entity accepts the attempt for a second `SKEW_MS`. The third allows for
+ * clock skew between nodes.
  */
 export function withAttempt(request: Request, attempt: Attempt, now: number): Request {
   const { callId, isRetry, deadline } = attempt

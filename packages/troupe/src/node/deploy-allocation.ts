@@ -22,9 +22,9 @@ export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
 }
 
 /**
- * Returns the hosts that run the app version being deployed. Normally that is the version that appeared in the cluster
- * last, judged by each version's oldest member. So restarting an old node has no effect. If a node of that version is
- * stopping, the deploy may be rolling back, so the youngest host's version is used instead.
+ * Returns the hosts that run the app version being deployed, normally the version that joined the cluster last. A
+ * version counts as joining with its oldest member, so restarting one old node changes nothing. If a node of the latest
+ * version is stopping, the deploy may be rolling back. The youngest host's version is then used instead.
  */
 export function stayingHosts(
   hosts: readonly ShardHost[],

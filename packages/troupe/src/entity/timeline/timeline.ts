@@ -20,10 +20,7 @@ export interface Selection {
   /** Includes the messages of behaviors and the writes of replicated data. */
   readonly withActors?: boolean | undefined
   readonly onlyFailures?: boolean | undefined
-  /**
-   * An entry's `seq`. Selects the first entry in that entry's chain of causes, with all its attempts. Overrides `type`,
-   * `id` and `name`.
-   */
+  /** Selects all attempts of the root cause of the entry with this `seq`. Overrides `type`, `id` and `name`. */
   readonly rootOf?: number | undefined
   /** Adds the entries that the selected entries caused, and the node events since the first selected entry. */
   readonly withEffects?: boolean | undefined
@@ -165,8 +162,7 @@ export class Timeline {
     if (begun.work !== '') history.latest.set(begun.work, run)
     this.#runs.set(begun.run, run)
     const { runs } = history
-    // For an entity, evict only finished entries, so that a running task's entry is not displaced by the entries of its
-    // commits.
+    // Keep an entity's unfinished entries. Otherwise a running task's many commits would evict the task's own entry.
     if (runs.size >= ENTITY_RUNS_MAX) {
       const ended = [...runs].filter(({ progress }) => progress.status !== undefined)
       this.#drop(
@@ -250,8 +246,8 @@ function writeCounts(
 }
 
 /**
- * If `runs` includes actor messages or replicated writes, shortens the list to `last` entries. It groups similar
- * entries, and drops the oldest entries of the largest groups first.
+ * Shortens `runs` to `last` entries, by dropping the oldest entries of the most frequent kinds. Does nothing unless
+ * `runs` includes actor messages or replicated writes.
  */
 function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
   if (runs.length <= last || runs.every(({ begun }) => begun.flow === undefined)) return runs
@@ -335,8 +331,8 @@ export function sizeOf(value: unknown): number {
 }
 
 /**
- * `#entities` also groups actor messages and replicated writes, by `Begun.flow`. Those keys have this prefix, which no
- * entity type's name has.
+ * In `#entities`, actor messages and replicated writes are keyed by this prefix plus `Begun.flow`. No entity type's
+ * name starts with it.
  */
 const FLOW = '#'
 const FAILURES_KEPT = 100

@@ -109,8 +109,8 @@ export interface Begun extends Pick<
   'at' | 'node' | 'kind' | 'type' | 'id' | 'name' | 'from'
 > {
   /**
-   * Set only for actor messages and replicated writes. Names the kind of message, such as a tick, that started this
-   * entry's chain of causes.
+   * The kind of message, such as a timer's tick, that ultimately caused this entry. Set only for actor messages and
+   * replicated writes.
    */
   readonly flow?: string
   /** The entry's id, unique across nodes and restarts. */

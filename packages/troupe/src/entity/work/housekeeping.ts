@@ -14,8 +14,8 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
       if (history.release(id, entity.now())) entity.record.isUntidy = true
       history.rows.forget(id)
     }
-    // If the entity has state and keeps all receipts in its record, leave this change to its next write. If that write
-    // never happens, `sweepReceipts` finds the receipts later.
+    // Skip the write if the entity has state and no receipts in separate rows. Its next write stores the removal, or
+    // else `sweepReceipts` erases the receipts later.
     if (entity.record.isUntidy && (history.hasRows || entity.record.state === undefined))
       entity.changed()
   }

@@ -134,8 +134,8 @@ export class Scheduler {
     entry.notBefore = now + Math.min(REPEAT_MS * entry.wakes, REPEAT_MS_MAX)
     entry.silentSince = isUnanswered ? (entry.silentSince ?? now) : undefined
     if (reason === undefined) entry.failures = 0
-    // Report unanswered wakes only after `SILENCE_MS`, because a wake gets no reply during a shard handoff, and a slow
-    // method can prolong the handoff.
+    // An entity does not reply while its shard moves, and a slow method can prolong the move. So report missing replies
+    // only after `SILENCE_MS`.
     if (reason === undefined || now - (entry.silentSince ?? -Infinity) < SILENCE_MS) return
     if (!isUnanswered)
       entry.notBefore = now + backoffMs(++entry.failures, system.platform.random.next())
@@ -187,8 +187,6 @@ const WAKE_MS = 5_000
 const SILENCE_MS = 45_000
 const PAGE = 500
 const WAKING_MAX = 2_000
-/**
- * An expiry wake starts only while fewer wakes than this are in flight, because expiry is less urgent than due work.
- */
+/** Replaces `WAKING_MAX` when waking entities to erase expired receipts, which is less urgent than due work. */
 const EXPIRING_MAX = 100
 const ENTRIES_MAX = 200_000

@@ -56,8 +56,8 @@ export class WorkDriver {
   #releases: string[] = []
   #askingCount = 0
   /**
-   * The store's reasons for refusing to write the changes of reminders, by call id. The reminder's next attempt does
-   * not run, but fails with that reason.
+   * If the store refused a reminder's changes, holds the reason by call id. The reminder's next attempt fails with that
+   * reason, without running.
    */
   readonly #refused = new Map<string, string>()
   #prefersBatch = false
@@ -121,10 +121,10 @@ export class WorkDriver {
   }
 
   /**
-   * Before a call, runs the reminders that were due when the call arrived, except reminders that failed before.
+   * Before a call, runs the reminders that were due when the call arrived, except retries of failed ones.
    *
-   * Repeats of periodic reminders are skipped if the call has already waited for a reminder, or once this method has
-   * run for `BRIEF_MS`.
+   * A periodic reminder's later occurrences have lower priority. They are not run here if the call has already waited
+   * for a reminder, or once `BRIEF_MS` has passed.
    *
    * Returns false if the reminders took `BRIEF_MS` or more and the node is leaving. The call must then move to another
    * node.
@@ -232,8 +232,8 @@ export class WorkDriver {
     if (callId === undefined) return mayRemind ? entity.changed() : undefined
     let permit = this.#acquire(entity, callId)
     if (permit === undefined && this.#isOwed) {
-      // Block the mailbox briefly to wait for a permit. Otherwise each permit granted to a busy entity would expire
-      // while the entity handles calls.
+      // The previous permit expired while the entity handled calls. Block the mailbox briefly, so that the next permit
+      // does not expire too.
       await new Promise<void>((resolve) => {
         this.#onGrant = resolve
         this.#actor.environment.timers.after(BRIEF_MS, resolve, resolve)
@@ -365,8 +365,8 @@ export class WorkDriver {
   }
 
   /**
-   * Stores the start of an attempt. If earlier crashes postpone the attempt, returns the postponement instead. Ignores
-   * crashes before the time `since`, because other work caused them.
+   * Stores the start of an attempt, or returns a `Postponed` if earlier crashes require a delay. Ignores a crash report
+   * older than `since`, because it concerns an earlier reminder with the same key.
    */
   async #storeAttempt(
     entity: StoredEntity,
@@ -429,8 +429,8 @@ export class WorkDriver {
   }
 
   /**
-   * A `WorkLimit` allows at least one permit per type. Work that keeps crashing nodes must run one at a time, so it all
-   * uses the same type in `suspectLimit`.
+   * `suspectLimit` must let work that keeps crashing nodes run only one at a time. A `WorkLimit` allows every type at
+   * least one permit, so all such work uses one type name.
    */
   #typeIn(limit: WorkLimit): string {
     return limit === this.#actor.environment.workLimit ? this.#actor.definition.name : ''

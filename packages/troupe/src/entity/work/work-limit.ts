@@ -23,8 +23,8 @@ export class WorkLimit {
   }
 
   /**
-   * Queues `grant`, to be called with a permit already taken. Use after `tryAcquire` fails. `goesFirst` puts `grant`
-   * first in its type's queue.
+   * Queues for a permit after `tryAcquire` has failed. Calls `grant` once the caller holds the permit. With
+   * `goesFirst`, the caller overtakes others of its type.
    */
   wait(type: string, grant: () => void, goesFirst = false): void {
     const share = this.#shareOf(type)
