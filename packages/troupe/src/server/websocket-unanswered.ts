@@ -23,9 +23,9 @@ export function closeIfUnanswered(request: IncomingMessage, socket: Duplex): voi
 }
 
 /**
- * Runs after each HTTP response. If the connection has an upgrade request, closes it unless the app reads from it
- * within `READ_MS`. The response alone does not prove that the app handled the upgrade, because it may answer an
- * earlier pipelined request.
+ * Runs after each HTTP response. A response on a connection with an upgrade request may belong to an earlier pipelined
+ * request, so the upgrade may still be unhandled. Closes such a connection unless the app reads from it within
+ * `READ_MS`.
  */
 function afterReply(message: unknown): void {
   const socket = upgraded.get((message as { socket: Socket }).socket)

@@ -30,8 +30,7 @@ export async function openStore(
     throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
-  // Do not pass `headBytes`, which truncates the state, to a wrapped or custom `peek`. Such a `peek` may try to decode
-  // the state.
+  // A wrapped or custom `peek` may decode the state. So drop its `headBytes` argument, which would truncate the state.
   const mayDecode = !!store.peek && store.peek !== Reflect.get(store, 'unwrappedPeek')
   return withMethods(store, {
     ...(mayDecode && { peek: (id) => (store as Required<PersistenceStore>).peek(id) }),

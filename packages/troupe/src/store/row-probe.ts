@@ -63,8 +63,8 @@ async function probe(
 }
 
 /**
- * Handles a custom store whose `write` adds a prefix or suffix to ids, while its `rows` does not. Returns a wrapper
- * that adds them too. Finds them by comparing `probeId` with its stored form.
+ * A custom store may add a prefix or suffix to ids in `write`, but not in `rows`. Finds the prefix and suffix in the
+ * stored form of `probeId`, and wraps `rows` to add them.
  */
 async function existingRows(rows: RowStore, probeId: string): Promise<RowStore> {
   const listed = await rows.expiring({ until: 1, limit: 1_000 })

@@ -8,8 +8,8 @@ import { type Records, ROSTER, type StoredRecord, TIMELINE } from './coordinatio
 
 interface Options {
   /**
-   * Whether the store is the cluster's arbiter, which decides membership. If so, the node reads the member list
-   * (`ROSTER`) through this `StoreWatch`, which watches that record. Otherwise it polls `TIMELINE`.
+   * Whether the store decides the cluster's membership. If so, the watched record is the member list (`ROSTER`), which
+   * the node reads through `StoreWatch`. Otherwise `StoreWatch` polls the `TIMELINE` record.
    */
   readonly isArbiter: boolean
   readonly isFolder: boolean
@@ -51,8 +51,8 @@ export class StoreWatch {
   }
 
   /**
-   * Starts watching; call before the node joins. If the store is not the arbiter, a joining node that reports the same
-   * store `identity` must prove that it uses this store (see `#announce`).
+   * Starts watching; call before the node joins. A copied store has the same `identity` as its original. So unless
+   * `isArbiter` is set, a joining node with this `identity` must prove that it uses this very store (see `#announce`).
    */
   async start(identity = ''): Promise<void> {
     const { isArbiter, isFolder } = this.#options
@@ -147,12 +147,12 @@ export class StoreWatch {
     if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
     this.#distrust()
     const { id, after, fence } = write
-    // The stored revision is lower than the write expected, which suggests a restore, with two exceptions. A write
-    // without a `fence` may expect a revision that the store never confirmed. And revision 0 may just mean that the
-    // entity was removed.
+    // The stored revision is lower than the write expected, which suggests a restore. It proves nothing if the write
+    // has no `fence`, because the expected revision may never have been stored. Nor does revision 0, because the entity
+    // may have been removed.
     if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
     const examined = store.peek(id).then(({ revision, generation }) => {
-      // A later generation means that the entity was recreated, not restored.
+      // A higher `generation` means that the entity was erased and recreated, which explains the low revision.
       if (revision > 0 && generation <= fence.generation)
         this.#shared.wentBack(`${id} was at revision ${after}, and is now at ${outcome.revision}`)
     })
@@ -206,7 +206,7 @@ export class StoreWatch {
     if (record === undefined || !advances) return
     this.#hasWritten = false
     this.#advancedAt = now
-    // If another node swaps first, no retry is needed, because that node has raised the version.
+    // Rewrite the same value to raise the version. Losing a race needs no retry, because the winner has raised it.
     await this.swap(record.version, record.value).catch(() => (this.#hasWritten = true))
   }
 }

@@ -78,7 +78,7 @@ export class Reminders {
     return Math.min(this.freshAt, this.#queues[RETRIES].dueAt)
   }
 
-  /** No reminder is due before this time, except for retries. */
+  /** Like `dueAt`, but ignores retries of failed reminders. */
   get freshAt(): number {
     return Math.min(this.#queues[FIRSTS].dueAt, this.#queues[REPEATS].dueAt)
   }
@@ -168,8 +168,8 @@ export class Reminders {
   }
 
   /**
-   * Loads one index page. `values` are the reminder rows that the page's entries point to. A row may be outdated,
-   * provided that it was read after the entity was loaded.
+   * Loads one index page. `values` are the reminder rows that the page's entries point to. They must have been read
+   * after the entity was loaded, but may have changed since.
    */
   read(page: Page, index: readonly Row[], values: readonly (Uint8Array | undefined)[]): void {
     const queue = this.#queues.find((each) => each.number === page.queue)

@@ -26,8 +26,8 @@ export interface StoredTask extends Reminder {
   /** The incarnation of the node that made the latest attempt. */
   readonly node?: string | undefined
   /**
-   * A crash count, which sets the delay before the next attempt. After an attempt that lasted at least `BRIEF_MS`,
-   * `crashed` caps the count, to shorten that delay.
+   * The crash count that sets the backoff. If the crashed attempt lasted at least `BRIEF_MS`, the count is capped, so
+   * the run is retried sooner.
    */
   readonly crashes?: number | undefined
   /**
@@ -99,7 +99,7 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
  * Records that the run's node crashed, without using up an attempt. The node was last alive at `aliveAt`.
  *
  * Repeated crashes postpone the run. Jitter separates the retries of runs that crashed together. A crash counts less if
- * the attempt made commits, because commits usually mean progress.
+ * any run of this task was making progress (see `suspicion`).
  *
  * After brief attempts, the delay grows exponentially. After a long attempt the cause is uncertain: the attempt may
  * have slowly exhausted memory, or its node may have failed for another reason. So the time between the starts of long

@@ -16,7 +16,7 @@ export type TaskChanges = ReadonlyMap<string, ReadonlyMap<string, StoredTask | u
  */
 export class Tasks {
   readonly lanes: Map<string, Lane> = new Map()
-  /** When the node that ran these tasks before the entity's current load was last known to be alive. */
+  /** When the node that previously ran these tasks was last known to be alive. */
   readonly aliveAt: number
   writes = 0
   #isAnswered = true
@@ -117,7 +117,7 @@ export class Tasks {
     this.#isAnswered = true
   }
 
-  /** Whether a write with a still unknown outcome has started since `this.writes` had the value `writes`. */
+  /** Checks whether a write has an unknown outcome. Ignores the first `writes` writes since this object was created. */
   isInDoubt(writes: number): boolean {
     return this.writes > writes && !this.#isAnswered
   }

@@ -35,7 +35,7 @@ export class WorkItems {
   readonly #turns = new Map<string, number>()
   readonly #sendAt: number
 
-  /** `sendAt` is the due time to report if the first send to a target has no stored due time. */
+  /** `sendAt` is the fallback for a send's `dueAt` and `since`. */
   constructor(entity: Target, record: EntityRecord, sendAt: number) {
     this.#entity = entity
     this.#record = record

@@ -21,7 +21,7 @@ export class Feed {
   }
 
   next(value: Crdt, epoch: string): Pick<Delta, 'isReset' | 'state' | 'end'> {
-    // For a set derived from other keys, omit the digest (the hash of its state). Each node numbers such a set's
+    // For a value derived from other keys, omit the digest (the hash of its state). Each node numbers a derived set's
     // elements independently, so equal digests would not imply equal contents.
     const digest = this.#isDerived ? '' : formatDigest(value.digest)
     const since = this.#resumeAt(value, epoch, digest)
@@ -30,8 +30,8 @@ export class Feed {
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
     // Append layout metadata, such as key order, after the state, where older clients ignore it.
     writer.raw(writer.layout())
-    // If the CRDT's newest changes were pruned, `changes` never reaches `value.changes`. So a delta that makes no
-    // progress also counts as the last.
+    // `changes` is the number of the last change written. It never reaches `value.changes` if the newest changes were
+    // pruned, so also stop when it no longer advances.
     const isLast = changes >= value.changes || changes === (since ?? 0)
     this.#cursor = isLast
       ? { epoch, changes: value.changes, digest }

@@ -101,8 +101,8 @@ export async function keyReport(
       `no node has the key "${shortened(name)}"; the keys are: ${keys}`,
     )
   }
-  // If app code mutates a value in place, `digest` stays the same. Nodes that join later do not report `changedInPlace`
-  // either. So also compare `content`, a hash that does change.
+  // Also compare the `content` hashes. If app code mutates a value in place, `digest` stays the same, and a node that
+  // later receives the mutated value does not report `changedInPlace`.
   const contents = new Set(replicas.flatMap((each) => each?.content ?? []))
   return {
     agree:

@@ -20,7 +20,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   isReady(): boolean
   isCutOff?(): boolean
   missingRoles?(): readonly string[]
-  /** Explains why the node is not ready, if it has an entity type that other nodes must coordinate but do not yet. */
+  /** Explains why the node is not ready, if it waits for another node to start an entity type's shard coordinator. */
   deployProblem?(): string | undefined
   now(): number
   metrics(): Promise<string>

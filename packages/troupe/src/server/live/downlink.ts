@@ -27,8 +27,8 @@ export class Downlink {
   isConfirmed = false
   readonly #outlet: Outlet
   /**
-   * The next event to send for each subscription, by its `ref`. `resume` sends them round-robin: one small event, or
-   * one part of a large event, at a time.
+   * The events that `resume` sends round-robin, by subscription `ref`. Each turn sends one small event, or one part of
+   * a large event.
    */
   readonly #ready = new Map<number, Waiting>()
   /**

@@ -233,8 +233,7 @@ export class Requests {
   }
 
   /**
-   * Throws FORBIDDEN unless the name in a user's request is a declared method, query or stream that suits the request.
-   * This keeps internal names unreachable.
+   * Throws FORBIDDEN if a user requests an undeclared method, query or stream. This keeps internal names unreachable.
    */
   #checkName({ t, type, name }: Request<'call' | 'page' | 'watch' | 'follow'>): void {
     if (this.#user === undefined) return

@@ -42,13 +42,11 @@ export class Session implements Channel, Member {
    * belongs to.
    */
   readonly #checks = new Set<{ readonly until: number }>()
-  /**
-   * A `check` frame can update the user that later requests run as. Holds the highest `ref` of a frame that did, or -1.
-   */
+  /** The `ref` of the `check` frame whose token now determines `self.caller`, or -1. */
   #adoptedRef = -1
   #userId: string | undefined
   #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
-  /** The deadline for receiving or verifying a token. In status `Open`, this is when to request a new token. */
+  /** When the current `#status` times out. In status `Open`, the node then requests a new token. */
   #statusUntil: number
   #heardAt: number
   #pingedAt: number
@@ -134,8 +132,8 @@ export class Session implements Channel, Member {
     else if (head.t === 'check') void this.#check(head, this.#requests)
     else {
       this.#requests.receive(head, value)
-      // Under overload, a call is refused if its client retries refused calls. Older clients do not, and no client
-      // retries a refused subscription. So after those requests, slow the client down by not reading its socket.
+      // An overloaded node can refuse only requests that the client will retry. That excludes subscriptions, and calls
+      // from older clients. After such a request, slow the client down by not reading its socket.
       const isCall = head.t === 'call' || head.t === 'page'
       if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
       this.#slowedUntil = this.#now + SLOWED_MS
@@ -257,8 +255,8 @@ export class Session implements Channel, Member {
     const { ref, token, isNewer } = head
     const check = { until: this.#now + TOKEN_MS }
     this.#checks.add(check)
-    // A client may check an old token, for which `authenticate` may throw because it has expired. So an error closes
-    // the session only if `isNewer` is set.
+    // Without `isNewer`, the token may have expired, which can make `authenticate` throw. That must not close the
+    // session.
     const encoded = await this.#identify(token, isNewer)
     this.#checks.delete(check)
     const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined
@@ -356,8 +354,8 @@ const RENEW_MS = 300_000
 const PING_MS = 20_000
 const SILENCE_MS = 45_000
 /**
- * Under overload, a request pauses reading from its socket for at most this long. This is well below the client's 15 s
- * silence timeout.
+ * Under overload, reading from a socket resumes at the latest on the first tick after this delay. That is well within
+ * the client's 15 s silence timeout.
  */
 const SLOWED_MS = 4_000
 const STALL_MS = 60_000

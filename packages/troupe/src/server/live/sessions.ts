@@ -40,8 +40,8 @@ export class Sessions {
   #bufferedBytes = 0
   #callCharacters = 0
   /**
-   * The limit on `#bufferedBytes`. It separately limits `#callCharacters`, the total length of the arguments of users'
-   * open calls and watches, when a large watch opens.
+   * The limit on `#bufferedBytes`. Also, watches with large arguments are refused once the arguments of all users' open
+   * calls and watches (`#callCharacters`) reach this size.
    */
   readonly #bytesMax: number
   #isTicking = false
@@ -127,8 +127,8 @@ export class Sessions {
   }
 
   /**
-   * Whether the node's memory budget is exhausted, and this user holds at least half of that budget. Arguments count
-   * triple, because a call keeps three copies of them.
+   * Whether the node's memory budget is exhausted, and this user holds at least half of `waitingBytesMax`. Arguments
+   * count triple, because a call keeps three copies of them.
    */
   fillsNode({ characters }: Usage): boolean {
     const { budget } = this.node

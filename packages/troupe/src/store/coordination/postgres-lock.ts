@@ -1,6 +1,6 @@
 /**
- * Gives a launcher's cluster exclusive use of its database. Nodes that the launcher did not start would form a second
- * cluster, because they do not join through the launcher.
+ * Gives a `troupe dev` cluster exclusive use of its database. Its nodes find each other through the launcher, so other
+ * nodes on that database would form a second cluster.
  */
 import { postgresClientClass, PostgresDatabase } from '@troupe/actor/spi'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -3,7 +3,7 @@ import { TroupeError } from '../../errors.ts'
 
 /** Small named values with linearizable compare-and-swap, such as the node roster and leases. */
 export interface Records {
-  /** The store's location, without credentials, for use in messages. */
+  /** The store's location, without credentials. For a folder, its absolute path. */
   readonly place: string
   readonly database?: PostgresDatabase
   /**

@@ -51,7 +51,8 @@ export interface Index {
 }
 
 /**
- * A node slot (a node's storage name) that has durable keys. New nodes inherit the slots in the order of these items.
+ * A node slot: the name under which one node stores replicated data (durable keys). New nodes take over the slots in
+ * export order.
  */
 export interface Slot {
   readonly kind: 'slot'

@@ -121,8 +121,8 @@ export class FolderTarget implements Target {
       const identity = meta.get('format')?.identity as string
       meta.putSync('format', { version: BASE_VERSION, identity })
       if (!this.#hasIndexes) return
-      // Mark the format as upgraded, and record that this commit maintained the indexes. Otherwise the first node to
-      // start would upgrade the format and invalidate the imported indexes.
+      // Indexes count as current only if the `commit` mark names the file's latest commit. Also upgrade the format now,
+      // or the first node's upgrade would add a commit and invalidate the indexes.
       meta.putSync('extended-format', { version: VERSION })
       openTables(root).marks.putSync('commit', root.getWriteTxnId())
     })

@@ -157,8 +157,8 @@ export class PostgresTarget implements Target {
     const [app] = tables.has('coordination')
       ? await session.query<{ value: string }>(READ_RECORD, [APP])
       : []
-    // Unless this session holds the lock, do not check the data tables. The unfinished import may still be running, and
-    // would block the reads.
+    // An unfinished import may still be running, and would block reads of the data tables. So check those only once
+    // this session holds the lock.
     if (app?.value === UNFINISHED_IMPORT && !isLocked) return
     let refusal = refusalOfOwner(app?.value)
     for (const table of app === undefined ? [...DATA_TABLES, 'coordination'] : DATA_TABLES) {
