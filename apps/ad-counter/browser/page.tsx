@@ -159,8 +159,8 @@ async function openReplica(name: string): Promise<Replica> {
     onError: showError,
   })
   edge.subscribe(activeAdsOf(ROUND), draw)
-  // A device's panel shows its unsynced views, not these totals. Subscribe anyway, so that the panel is redrawn when
-  // another tab records a view.
+  // Devices do not display these view counts. They subscribe so that the page is redrawn when another tab records a
+  // view.
   for (const adId of ROUND.adIds) edge.subscribe(viewsOf(ROUND, adId), draw, { onDeleted: draw })
   edge.onStatus(draw)
   return { name, edge }

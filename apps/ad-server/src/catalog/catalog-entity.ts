@@ -33,8 +33,8 @@ export interface Head {
 /**
  * A pause or removal made by a catalog file, not by the API. `item` is a hash that identifies the catalog item.
  *
- * If a running node made the change by reloading its file, `node` names that node. Other nodes may have outdated files,
- * so their startup imports must not undo the change. If `node` is null, any startup import may undo it.
+ * `node` is the node that made the change by reloading its file. When other nodes import their files at startup, they
+ * must not undo the change, because those files may be outdated. If `node` is null, any node may undo it.
  */
 export type FileTakedown = readonly [item: string, node: string | null]
 
@@ -87,9 +87,9 @@ export const catalogEntity = entity('catalog', {
       return true
     },
 
-    // During an upgrade, nodes on release 0.2.0 call `update` and `import`. Both methods refuse changes. `update`
-    // replies only while the catalog is stored in the 0.2.0 format. `import` replies only if `file` equals the last
-    // import, and release 0.2.0 stored that import.
+    // During an upgrade, nodes on release 0.2.0 still call these two methods, which now change nothing. `update`
+    // succeeds only as a read of a catalog that is still in the 0.2.0 format. `import` succeeds only if `file` equals
+    // `state.imported`.
     update: ({ state }, _takedowns: unknown, change?: unknown) =>
       change === undefined && state.current.catalog ? state.current : refuseUntilUpgraded(),
     import: ({ state }, file: Uint8Array) =>

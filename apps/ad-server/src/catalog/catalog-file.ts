@@ -26,16 +26,16 @@ export async function readCatalog(file: string, current?: CatalogData): Promise<
 }
 
 /**
- * The hash of the last file that the parser worker accepted. Reloading the same file usually leaves the catalog
- * unchanged, so `readCatalog` then lowers its estimate of the heap needed.
+ * The hash of the last file that the worker thread parsed successfully. Reloading that same file usually changes
+ * nothing and needs less heap, so `readCatalog` then counts only half of the current catalog's size.
  */
 let lastSum: string | undefined
 /** The heap limit as reported by the parser worker; infinite until a worker has run. */
 let heapBytes = Infinity
 
 /**
- * Throws INVALID_SCENARIO if the heap is too small to import `catalog` while `stored` is loaded. Never throws before a
- * parser worker has run.
+ * Throws INVALID_SCENARIO if the heap is too small to import `catalog` while `stored` is loaded. Never throws until
+ * `parseInWorker` has learned the heap limit.
  */
 export function checkRoom(file: string, catalog: CatalogData, stored: CatalogData): void {
   const heldBytes = importBytes(stored)

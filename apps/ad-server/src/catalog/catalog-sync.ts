@@ -111,8 +111,7 @@ export class CatalogSync {
   async takeDown(takedown: Change): Promise<void> {
     if (!hasItem(this.#store.catalog, takedown)) await this.refresh()
     itemOf(this.#store.catalog, takedown)
-    // Do not wait for the ads' removal from the index, because the pending takedown already stops them from being
-    // served.
+    // `add` already stops the ads from being served, so do not wait for their removal from the index.
     const confirmed = this.#node.takedowns.add(takedown)
     this.#node.removeFromIndex()
     await confirmed

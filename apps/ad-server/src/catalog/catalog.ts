@@ -75,7 +75,6 @@ export class Catalog {
     return { site: this.#sites.get(siteId)?.hash, campaigns: this.#campaignsHash }
   }
 
-  /** Replaces the catalog with the already validated `data`, and calls the listeners. */
   load(data: CatalogData, retired: readonly Retired[] = []): void {
     this.data = data
     for (const map of [this.#campaigns, this.#creatives, this.#sites, this.#retired]) map.clear()

@@ -24,7 +24,7 @@ export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): bool
   let previous = ''
   let indicator = ''
   for (const token of new Lexer().lex(text)) {
-    // The token after a scalar marker is the text of an unquoted string, and not syntax.
+    // The lexer emits `CST.SCALAR` before an unquoted string. Do not mistake that string for syntax.
     const type = previous === CST.SCALAR ? null : CST.tokenType(token)
     previous = token
     bytes += TOKEN_BYTES.get(type) ?? 0

@@ -29,17 +29,17 @@ export function reasonToSkip(
   id: string,
   node: string,
 ): 'Unchanged' | 'Outdated' | undefined {
-  // If this file was also the latest import, it is normally skipped. But another node may have made that import, and
-  // had to keep a pause or removal from this node's earlier reload. This node may undo such a change, so it imports the
-  // file again.
+  // The most recently imported file is normally skipped. Suppose, though, that this node paused or removed an item by
+  // reloading an earlier file. Another node's startup import may not undo that change, so this node must import the
+  // file itself.
   if (imported?.files.at(-1) === id)
     return fileTakedowns.some(([, origin]) => origin === node) ? undefined : 'Unchanged'
-  // A file from an earlier import is outdated. The exception is when this node also made the latest import: the user
-  // has then changed this node's file back to the earlier version.
+  // If a later import has superseded this file, the file is outdated. But if this same node made the latest import, the
+  // user must have restored the older file, so import it.
   return imported?.files.includes(id) && imported.node !== node ? 'Outdated' : undefined
 }
 
-/** Returns the edit that imports `file`. `previous` is the last imported file. */
+/** Plans the import of `file`. `previous` is the last imported file. */
 export function importEdit(
   { head, catalog }: Version,
   previous: CatalogData,
@@ -58,7 +58,6 @@ export function importEdit(
   const next = isRestart ? keepingTakedowns(file, previous, { head, catalog }, mustStay) : file
   if (isLatest && isDeepStrictEqual(next, previous)) return 'Unchanged'
   const result = merged(previous, next, catalog) as CatalogData
-  // Record the pauses and removals that this file made. Skip campaigns that were already paused.
   for (const item of [...pausedIn(result), ...removedItems(catalog, result)])
     if (!paused.has(item)) fileTakedowns.set(item, isRestart ? null : node)
   return {
@@ -73,7 +72,8 @@ export function importEdit(
 }
 
 /**
- * Returns the pauses and removals made by a catalog file, except for items that a `pending` API takedown also targets.
+ * Returns the pauses and removals made by a catalog file. Omits the items in `pending`, which the API is also pausing
+ * or removing.
  */
 export function fileTakedownsOf(
   head: Head,
@@ -108,8 +108,8 @@ function keepingTakedowns(
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
-  // If the file moves a removed ad slot to another page, `merged` would restore the slot. Delete such slots from
-  // `known`, so that the next loop checks whether they must stay removed.
+  // The last loop below keeps an item removed only if the item is not in `known`. A removed ad slot can be in `known`,
+  // yet `merged` restores it if the file moves it to another page. So delete such slots from `known`.
   const existing = targetsOf(catalog)
   for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as CatalogData))
     if (kind === 'slot' && !existing.has(name)) known.delete(name)
@@ -143,8 +143,8 @@ function merged(previous: unknown, next: unknown, current: unknown, field = ''):
         : ((value ?? []) as Item[]).map((item) => [item[key] as string, item]),
     )
   const [before, after, now] = [byName(previous), byName(next), byName(current)]
-  // If a paused campaign is newly added to the file, its status there defaults to `Active`. Treat its previous status
-  // as `Active` too, so that the merge sees no change and does not resume the campaign.
+  // A campaign may be created and paused through the API, and later added to the file. Its status in the file defaults
+  // to `Active`, which would resume it. To prevent that, pretend that the previous file also said `Active`.
   if (key === undefined && !before.has('status') && after.has('status'))
     before.set('status', 'Active')
   const entries = [...new Set([...now.keys(), ...after.keys()])]

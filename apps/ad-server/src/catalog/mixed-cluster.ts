@@ -55,7 +55,7 @@ export async function importAfterUpgrade(
   await attempt().catch((error: unknown) => {
     if (!isDue) throw error
     keepRunning(system, 'import-the-catalog-file', async () => {
-      // Skip this file if another import has finished or may be in progress, because that import is newer.
+      // Another import may be running, or may have finished meanwhile. Do not overwrite it with this older file.
       if (!isDue || store.isWriting || store.latest?.head.imported) return
       isDue = false
       await attempt()

@@ -5,7 +5,7 @@ export function withoutFence(text: string): string {
   return text.replace(FENCED, '$1$3')
 }
 
-/** Removes JavaScript comments and no-break spaces between tokens, keeping line numbers. */
+/** Removes JavaScript comments, and turns no-break spaces between tokens into plain spaces. Keeps line numbers. */
 export function withoutPasteMarks(text: string): string {
   const bare = text.replaceAll(
     SPACES,

@@ -32,16 +32,16 @@ export type AuctionStep<Bids> =
 export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
   /**
-   * The next auction, if one is due. Further `AuctionDue` events merge into it. At the next `TurnStarted`, this auction
-   * starts and any unfinished pass is dropped.
+   * Set while an auction is waiting to start. Several `AuctionDue` events cause only one auction. It starts at the next
+   * `TurnStarted`, even if the previous auction's results are only partly written.
    */
   #due: { readonly isUrgent: boolean } | undefined
   /** The next page to write, round-robin, so that frequent auctions cannot starve the last pages. */
   #nextPage = 0
   #deferredPages = 0
   /**
-   * The campaigns whose new prices will be written when the site's auctions have finished. The first price change is
-   * written at once, and only creates this set. Later changes are collected here.
+   * The ids of campaigns whose price changes are delayed until the site's auctions have finished. While this field is
+   * undefined, a price change is written at once and creates the empty set.
    */
   #waitingPrices: Set<string> | undefined
 
@@ -50,9 +50,9 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns whether to postpone a page's price changes to the second pass. `repriced` is the number of changes. At most
-   * `PAUSE_FACTOR` pages are postponed in a row, because frequent catalog edits can restart the auction before its
-   * second pass.
+   * Returns whether to postpone a page's price changes to the second pass. `repriced` is the number of changes.
+   * Frequent catalog edits can restart the auction so often that no second pass runs. So at most `PAUSE_FACTOR` pages
+   * are postponed in a row.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'

@@ -230,10 +230,7 @@ function auctioneer(
 
 type Ranked = { readonly slot: string; readonly candidates: Candidate[] }
 
-/**
- * The delay that batches changes into one auction. It is in real time, not scenario time, as are the retry delays
- * below.
- */
+/** The delay that batches changes into one auction. Speeding up the demo shortens none of these three delays. */
 const DEBOUNCE_MS = 200
 const RETRY_MS = 2_000
 const RETRY_MAX_MS = 32_000

@@ -75,9 +75,8 @@ export class CampaignOffers {
       const entry = catalog.campaign(record.campaignId)
       if (record.status !== 'Active' || entry?.campaign.status !== 'Active') continue
       if (!targets(record, site.siteId, categories)) continue
-      // The catalog entry may be newer than `record`, so check the entry's targeting too. Otherwise this node might ask
-      // a campaign that just stopped targeting this site. Its empty reply would be cached, and other sites would get no
-      // bid either.
+      // Also check the catalog entry, which may be newer than `record`. A campaign that just stopped targeting this
+      // site would reply without a bid. That reply would be cached, and wrongly used for other sites too.
       if (!targets(entry.campaign, site.siteId, categories)) continue
       const known = this.#offers.get(record.campaignId)
       const isExpired = known?.expiresAt !== undefined && (isFresh || known.expiresAt <= now)
@@ -108,8 +107,8 @@ export class CampaignOffers {
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    // A campaign bids only on categories that it targets. After a catalog edit, `record` and `campaign` may list
-    // different categories, and the campaign entity may be using either list. So request one category from each.
+    // The request must name a category that the campaign entity targets. After a catalog edit, `record` and `campaign`
+    // may disagree about the categories, and the entity may match either. So name one category from each.
     const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {

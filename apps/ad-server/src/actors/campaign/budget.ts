@@ -224,9 +224,11 @@ export class Budget {
   }
 
   /**
-   * Returns the size limit of a node's reserve, a long lease that keeps the node serving during store outages. All
-   * reserves total at most about half the remaining budget. If a node crashes, its reserve stays locked for minutes. To
-   * keep repeated crashes from locking the whole budget, the limit shrinks as other nodes' reserves grow.
+   * Returns the size limit of a node's reserve: a long lease that keeps the node serving during store outages. All
+   * reserves total at most about half the remaining budget.
+   *
+   * A crashed node's reserve stays locked for minutes, so repeated crashes could lock the whole budget. To prevent
+   * that, the limit is lower when other nodes hold more in reserves.
    */
   #reserveShare(nodeId: string, nodes: number): number {
     const leftMicros = this.#budgetMicros - this.#spentMicros
@@ -331,8 +333,8 @@ export function freshBudget(
 }
 
 /**
- * Finds the entry in `booked` with the same creative and site as `line`. Returns its index, or `booked.length` if there
- * is none. The index `guess` is tried first, because successive spend reports list their entries in the same order.
+ * Returns the index of the entry in `booked` for `line`'s creative and site, or `booked.length` if there is none. Tries
+ * the index `guess` first, because a lease's spend reports always list their entries in the same order.
  */
 function positionOf({ booked, positions }: Lease, line: Line, guess: number): number {
   const known = booked[guess]

@@ -32,7 +32,6 @@ export class CampaignDirectory {
     this.#entries.delete(campaignId)
   }
 
-  /** Calls `listener` for each change that affects auctions, until the returned function is called. */
   onChange(listener: (change: CampaignChange) => void): () => void {
     this.#listeners.add(listener)
     return () => void this.#listeners.delete(listener)

@@ -362,9 +362,9 @@ const TICK_MS = 500
 /** The minimum time before a removed campaign's entity passivates, so that its leases can be settled. */
 const LINGER_MS = 900_000
 /**
- * The largest fraction of the budget that one lease may take, unless it is a reserve for store outages. The fraction is
- * small because a crashed node's lease stays locked for minutes. The cap is never below the request's `leastMicros` or
- * the cost of 20 impressions.
+ * The largest fraction of the budget that one lease may take. It is small because a crashed node's lease stays locked
+ * for minutes. A lease may exceed it to reach the request's `leastMicros` or the cost of 20 impressions. Reserve
+ * leases, which cover store outages, are exempt.
  */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }

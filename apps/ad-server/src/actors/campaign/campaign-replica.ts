@@ -33,8 +33,8 @@ export class CampaignReplica {
   }
 
   /**
-   * Removes the records written by a campaign's previous owners, and those of deleted campaigns. Call it on one node
-   * only.
+   * Removes the records of deleted campaigns, and records superseded after a campaign's entity moved to another node.
+   * Call it on one node only.
    */
   forgetOutdated(isGone: (record: CampaignRecord) => boolean): void {
     const records = this.#data.read(CampaignsKey)?.entries() ?? []

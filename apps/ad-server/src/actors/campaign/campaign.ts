@@ -26,7 +26,8 @@ export interface CampaignState {
 /**
  * A campaign's bidding and budget logic. `CampaignEntity` handles storage and replies.
  *
- * Invariant: the campaign's `epoch` rises exactly when the campaign stops being active, and never falls.
+ * Invariant: the counter `epoch` rises exactly when the campaign stops being active, and never falls. A rise
+ * invalidates the campaign's earlier bids.
  */
 export class Campaign {
   readonly budget: Budget

@@ -25,8 +25,8 @@ export class FormerSpend {
   }
 
   /**
-   * Sets the former advertisers' entities to track. If the campaign returned to an advertiser and left again, that
-   * advertiser's entity is queried again, since it may have spent more.
+   * Sets the entities to track. If the campaign has left the same advertiser a second time, that advertiser's entity
+   * may have spent more, so its earlier reply is discarded.
    */
   follow(retired: readonly Retired[]): void {
     this.#formers = retired.map((each) => this.#find(each) ?? { retired: each })

@@ -2,8 +2,8 @@ import { namespaceOf, placeOf } from './serve-index.ts'
 import type { ServeView } from '../../shared/serve-view.ts'
 
 /**
- * Holds each slot's ads in one array, because the replicated index splits a slot into up to 32 maps, which are slow to
- * read. The arrays hold the same `ServeView` objects as those maps, including expired ones.
+ * Holds the ads of each ad slot (a position on a page) in one array, for fast reads. The replicated index spreads the
+ * same `ServeView` objects over up to 32 maps per slot. Expired ads are included.
  *
  * A change replaces the slot's array, so readers can cache by array identity.
  */
@@ -18,7 +18,7 @@ export class FlatIndex {
     return this.#size
   }
 
-  /** The number of index entries per campaign. Campaigns with none are omitted. */
+  /** The number of index entries per campaign. Zeros are omitted. */
   get campaigns(): ReadonlyMap<string, number> {
     return this.#campaigns
   }

@@ -95,8 +95,9 @@ export class IndexReplica {
    * is not served if the catalog disallows it, and the next auction removes it again.
    */
   forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // Postpone pruning in three cases. A node on a release before 0.7 would send pruned tombstones back. An unreachable
-    // node may have missed removals. After a membership change, all nodes should resume pruning together.
+    // Postpone pruning while a node runs a release before 0.7, because it would send pruned tombstones back. Do so
+    // while a node is unreachable, because it may have missed removals. Do so after a membership change, so that all
+    // nodes resume pruning together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
     if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)
@@ -118,8 +119,8 @@ export class IndexReplica {
     if (key === undefined) return
     for (const creativeId of changed) {
       const view = bucket.get(creativeId)
-      // Report removals by other nodes. This node's own removals reach no listener, because `write` has already removed
-      // those entries from `flat`.
+      // `#reportRemoval` reports only entries that are still in `flat`, which means that another node removed them. For
+      // this node's own removals, `write` has already updated `flat`.
       if (isNotified && view === undefined) {
         this.#reportRemoval(key.namespace, creativeId)
         this.#tombstones.add(name)

@@ -163,8 +163,8 @@ class IndexWriter {
   }
 
   /**
-   * Removes disallowed ads from the next batch of slots. One ad can be in thousands of slots, so batching leaves time
-   * for requests and heartbeats.
+   * Removes the ads that the catalog disallows from the next batch of ad slots. One ad can be in thousands of slots,
+   * and handling them all at once would delay requests and heartbeats.
    */
   #removeBatch({ namespaces, entries, replyTo }: Removal): void {
     const { catalog, replica } = this.#parts

@@ -27,7 +27,7 @@ export interface BucketEntries {
 /** Buckets by number. Empty buckets may be omitted. */
 export type Buckets = ReadonlyMap<number, BucketEntries>
 
-/** One bucket's edits. A plan returns none for an unchanged bucket. */
+/** The changes to one bucket. An unchanged bucket gets no `BucketEdit`. */
 export interface BucketEdit {
   readonly bucket: number
   readonly upserts: readonly ServeView[]
@@ -38,7 +38,7 @@ export interface PutOptions {
   readonly now: number
   readonly ttlMs: number
   readonly version: number
-  /** Restricts the plan to this bucket, which `current` must hold. Default: all. */
+  /** Restricts `planPut` to this bucket, which must be in its `current` argument. Default: all buckets. */
   readonly bucket?: number | undefined
   /** Each candidate's bucket number, precomputed so that candidates are not hashed again for each bucket. */
   readonly buckets?: readonly number[] | undefined
