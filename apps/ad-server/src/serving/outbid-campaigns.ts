@@ -11,9 +11,9 @@ import { Row, type ServeTable, type TableCampaign } from './table/serve-table.ts
 export class OutbidCampaigns {
   readonly #table: ServeTable
   /**
-   * The minimum number of eligible campaigns for a search. With fewer, the index has room for all of them. The index
-   * holds `candidatesMax` ads per slot, but some may belong to removed campaigns, so this minimum is half of that
-   * limit.
+   * If fewer campaigns than this are eligible for an ad slot, they all fit in the index, so no search is needed. The
+   * value is only half of the index's limit per slot (`candidatesMax`), because removed campaigns may still occupy
+   * entries.
    */
   readonly #crowd: number
   /** Active campaigns by creative size, highest `maxCpmMicros` first. */
@@ -28,7 +28,8 @@ export class OutbidCampaigns {
 
   /**
    * Yields one array per eligible campaign, highest `maxCpmMicros` first. The array holds up to five fitting creatives,
-   * in the `Row` layout. Skips a campaign if `bidOf` returns 0 or less than the floor price.
+   * in the `Row` layout. Skips a campaign if `bidOf` returns 0 or less than the floor price. Yields nothing if fewer
+   * than `#crowd` campaigns are eligible.
    */
   *rowsFor(
     place: Place,

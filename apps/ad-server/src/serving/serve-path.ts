@@ -28,11 +28,11 @@ export class ServePath {
   readonly #outbid: OutbidCampaigns
   readonly #pacing: Pacing
   /**
-   * Records, per campaign, whether it may bid on the current request. `#request` is that request's sequence number. The
-   * value `#request` means yes, `-#request` means no, and any other value means undecided.
+   * Caches whether each campaign may bid on the current request. An element holds the request's sequence number
+   * (`#request`) for yes, and the negated number for no. Any other value means undecided.
    */
   readonly #gates = new Float64Array(CAMPAIGNS_MAX)
-  /** Each candidate's row offset, by its position in `#sampling`. */
+  /** For each candidate in `#sampling`, the index at which its fields begin in the `rows` array. */
   readonly #offsets: number[] = []
   #request = 0
   #day = 0
@@ -100,9 +100,9 @@ export class ServePath {
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
-        // If this node has no leased money for a campaign, trying the campaign triggers a lease request. To limit these
-        // requests, later groups of candidates skip such campaigns. The skipping starts only once a campaign has been
-        // tried that did not refuse its last lease request.
+        // Trying a campaign for which this node holds no money triggers a lease request. To limit such requests,
+        // `mayAsk` normally becomes false after the first group of candidates. It stays true while every campaign tried
+        // so far has refused its last lease request.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)

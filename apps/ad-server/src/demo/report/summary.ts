@@ -18,7 +18,6 @@ export interface ObservedNode {
   readonly shards?: number
   readonly httpPort: number
   readonly stats?: NodeStats | undefined
-  /** The summed statistics of the node's earlier processes, which have exited. */
   readonly earlier?: Counted
   readonly errors?: NodeErrors
 }
@@ -122,8 +121,8 @@ function ageOf(earlier: Observation | undefined, now: Observation): number {
 }
 
 /**
- * Summarizes the observation `now`. Rates cover the time since `before`. Latencies cover the time since `beforeThat`,
- * or all time if that argument is undefined.
+ * Summarizes the observation `now`. Rates are measured since the observation `before`, and latencies since the
+ * observation `beforeThat`. Without `beforeThat`, all latencies count.
  */
 function summaryOf(
   now: Observation,

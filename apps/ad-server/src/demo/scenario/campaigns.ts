@@ -120,7 +120,7 @@ const VARIANTS = [
 ] as const
 
 /**
- * The share of a day's ad slots that all budgets together are sized to buy, at the mean bids. The actual share is
- * lower, because targeted campaigns get only half their budget.
+ * The budgets together can buy this share of a day's ad slots at the mean bids, before `campaignsOf` halves the budgets
+ * of campaigns that target categories.
  */
 const FILL = 0.6

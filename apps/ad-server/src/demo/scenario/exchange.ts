@@ -8,7 +8,6 @@ export interface Exchange {
   readonly id: string
   /** Price of 1,000 impressions, in micro-dollars. */
   readonly cpmMicros: TimeSeries
-  /** Share of impressions that were clicked. */
   readonly clickRate: TimeSeries
 }
 

@@ -7,8 +7,8 @@ export interface Sample {
  * Evenly spaced recorded values, repeated endlessly.
  *
  * A recording of up to six days is padded to whole days. A longer recording is padded to whole weeks, so that weekdays
- * stay aligned. Each padded value is copied from a week earlier, or from a day earlier if the recording is too short.
- * Any other missing value repeats the value before it.
+ * stay aligned. The padding copies the value from a week earlier, or else from a day earlier. A value that is still
+ * missing, as in a gap within the recording, repeats the previous value.
  */
 export class TimeSeries {
   readonly #firstMs: number

@@ -22,7 +22,6 @@ export interface Traffic {
   readonly volumeAt: (scenarioMs: number) => number
   /** Chooses the next page to view. `draw` is a random number in [0, 1). */
   readonly nextPage: (draw: number) => PagePlace
-  /** Returns the multiplier for an advertiser's click rates at a time. */
   readonly clickFactorAt: (advertiserId: string, scenarioMs: number) => number
 }
 

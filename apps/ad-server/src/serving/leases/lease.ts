@@ -5,9 +5,10 @@ import { OUTAGE_MS, Reserve } from './reserve.ts'
 /**
  * Manages this node's budget leases. A lease (`Block`) is a part of a campaign's budget that this node may spend.
  *
- * Ads are paid from open leases in shared memory, and then recorded here. The next lease is requested when the current
- * one is half spent or about to expire. Unspent money goes back to the campaign on expiry, idleness, `recall` and
- * shutdown. A lease's final spend report is sent once all its payments are recorded, and is resent until acknowledged.
+ * A thread pays for an ad from a lease's balance in shared memory, and `book` then records the payment. The next lease
+ * is requested when the current one is half spent or about to expire. Unspent money goes back to the campaign on
+ * expiry, idleness, `recall` and shutdown. A lease's final spend report is sent once all its payments are recorded, and
+ * is resent until acknowledged.
  *
  * A reserve is an extra lease that lasts for minutes and pays only when no ordinary lease can.
  *
@@ -146,8 +147,8 @@ export class Leases {
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
     if (request === purse.reserveRequest) {
-      // Campaign entities on release 0.2.0 grant reserves that expire too soon to cover a store outage. `isWhole` is
-      // false for these reserves too, which delays the next request.
+      // If the reserve is too small or too short-lived, wait longer before requesting another. Campaign entities on
+      // release 0.2.0 grant reserves that expire too soon to cover a store outage.
       const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
       replaceReserve(purse, block, isWhole, now)
     } else {
@@ -302,7 +303,7 @@ export class Leases {
    * five seconds), but should not tie up money for long.
    */
   #adapt(purse: Purse, now: number): void {
-    // The lease size adapts to the time since the previous grant, so the first grant leaves the size unchanged.
+    // The first lease has no predecessor to measure from, so use an interval that leaves the size unchanged.
     const sinceMs = purse.grantedAt === -Infinity ? LASTS_LEAST_MS : now - purse.grantedAt
     purse.grantedAt = now
     if (sinceMs < LASTS_LEAST_MS) {
@@ -386,7 +387,7 @@ export interface Block {
   readonly grantedMicros: number
   leftMicros: number
   readonly purse: Purse
-  /** The spend per creative and site. Lines are replaced, not mutated. */
+  /** The spend per creative and site. The array's elements are replaced, never mutated. */
   readonly lines: Line[]
   readonly linePositions: Map<string, number>
   lineBytes: number
@@ -419,7 +420,9 @@ interface Purse {
   reserveBlock: Block | undefined
   reserveRequest: Request | undefined
   wantMicros: number
-  /** The highest impression cost that no ordinary lease could pay. New ordinary leases must cover it. */
+  /**
+   * The minimum size of a new ordinary lease. `missed` raises it to the cost of an ad that no ordinary lease could pay.
+   */
   askedMicros: number
   isRefused: boolean
   lastUsedAt: number

@@ -117,9 +117,9 @@ class ServingDriver {
     const { leases, journal, clock } = this.#parts
     const spends = leases.spentByLease()
     const wallMs = this.#context.system.platform.clock.wallMs()
-    // Near midnight, write each lease's breakdown by creative and site to the spend journal. A campaign entity does not
-    // charge a running node's spend from a total alone. After a restart, the entity would wait for this node's report,
-    // and might charge the spend to the next day.
+    // Near midnight, journal each lease's spend by creative and site. While this node is a member, a campaign entity
+    // ignores journaled spend without that breakdown. An entity that has just restarted would therefore wait for this
+    // node's next report, and might charge the spend to the next day.
     const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
     journal.write('memory', spends)
     journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))
@@ -194,6 +194,7 @@ class ServingDriver {
 const TICK_MS = 50
 const REFRESH_MS = 1_000
 /**
- * The period before midnight in which all leases' detailed spend is journaled. It equals an ordinary lease's lifetime.
+ * How long before midnight the node starts journaling every lease's spend by creative and site. It equals an ordinary
+ * lease's lifetime.
  */
 const DAY_END_MS = 30_000

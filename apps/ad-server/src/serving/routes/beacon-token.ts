@@ -35,8 +35,8 @@ export class BeaconTokens {
   }
 
   /**
-   * Returns the prefixes of a response's impression and click tokens. The caller appends an ad's digest to the
-   * impression prefix, and its payload to the click prefix. `digests` concatenates the ads' digests from `describeAd`.
+   * Signs one response, and returns its impression and click tokens without the final `ad` field, which the caller
+   * appends for each ad. `digests` concatenates the ads' digests from `describeAd`.
    */
   sign(responseId: string, digests: string, now: number): Record<BeaconEvent, string> {
     const signed = `${Math.floor(now / 1_000)}.${responseId}.${digests}`

@@ -16,9 +16,8 @@ export function usedBeacons(): UsedBeacons {
 }
 
 /**
- * Records a beacon, and returns whether it is new. If two threads get the same beacon at once, one thread detects the
- * replay, because both atomically swap the beacon's fingerprint into the same array element. About one new beacon in
- * 100 million is mistaken for a replay.
+ * Records a beacon, and returns whether it is new. If two threads record the same beacon at once, the atomic swaps
+ * ensure that only one sees it as new. Hash collisions make about one new beacon in 100 million look like a replay.
  */
 export function isFirstUse(used: Int32Array, requestId: string): boolean {
   const digest = hash('sha256', requestId, 'buffer')

@@ -180,7 +180,7 @@ const MINUTES = 60
 const SHARED_MINUTES = 5
 /** How many minutes another node's clock may be ahead. */
 const AHEAD_MAX = 2
-/** The cells per minute: this node's impressions and clicks, then those of the other nodes. */
+/** The number of counters per minute: this node's impressions and clicks, then those of the other nodes. */
 const CELLS = 4
 const OTHERS = 2
 const IMPRESSIONS = 0

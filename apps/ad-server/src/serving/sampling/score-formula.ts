@@ -16,7 +16,7 @@ export interface ScoreFormula {
  */
 export function powerScore(alpha: number = 0.5): ScoreFormula {
   return {
-    // Kept small so that V8 inlines it, since it runs for every candidate.
+    // `weightOf` runs for every candidate, so keep it small enough for V8 to inline.
     weightOf:
       alpha === 0.5
         ? (cpmMicros) => Math.sqrt(dollarsOf(cpmMicros))

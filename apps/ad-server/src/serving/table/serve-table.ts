@@ -35,8 +35,8 @@ export interface TableCampaign {
   readonly hash: number
   readonly data: CampaignData
   /**
-   * The numeric ids of the campaign's creatives. Ids are never reused, so a removed creative's candidate row cannot
-   * point to another creative.
+   * The numeric ids of the campaign's creatives. Ids are never reused, so an outdated `Row` cannot refer to the wrong
+   * creative.
    */
   readonly creatives: readonly number[]
 }

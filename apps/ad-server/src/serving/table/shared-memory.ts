@@ -15,8 +15,8 @@ export interface SharedMemory {
    */
   readonly missedMicros: Int32Array
   /**
-   * The money left in each cell's budget lease, or -1 once the lease is withdrawn. A campaign has `CELLS` cells. Both
-   * threads subtract.
+   * The money left in each budget lease, or -1 once the lease is withdrawn. Each campaign has `CELLS` elements, called
+   * cells. Both threads subtract their payments.
    */
   readonly leftMicros: BigInt64Array
   /** Each lease cell's monotonic expiry time; 0 if empty. */
@@ -64,8 +64,8 @@ export const Status = { stopped: 0, exhausted: 1, active: 2 } as const
 export const CAMPAIGNS_MAX = 8_192
 export const CREATIVES_MAX = 524_288
 /**
- * The number of cells per campaign. A cell holds one budget lease. Three cells are for ordinary leases, and two for
- * reserves, which cover store outages. Both numbers include a cell for a lease that is being closed.
+ * How many budget leases per campaign fit in shared memory: three ordinary leases, and two reserves for store outages.
+ * For each kind, that includes room for one lease that is being closed.
  */
 export const CELLS = 5
 export const FIRST_RESERVE_CELL = 3

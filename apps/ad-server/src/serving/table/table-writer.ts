@@ -100,7 +100,10 @@ function keyOf(campaignId: string, creative: CreativeData): string {
 export class Numbers {
   readonly #capacity: number
   #byKey = new Map<string, number>()
-  /** The items' string ids, keyed by numeric id modulo the capacity. Includes removed items not yet freed. */
+  /**
+   * Maps `number % capacity` to the item's string id. A removed item stays until the function that `replace` returned
+   * is called.
+   */
   readonly #ids = new Map<number, string>()
   #next = 0
 

@@ -14,7 +14,7 @@ export class AdRing {
   readonly memory: Int32Array
   readonly #capacity: number
   /**
-   * The `STEP` value when the last `drain` began. That call read the ads of every decision that had already finished.
+   * The value of `STEP` when the last `drain` began. The ads of all decisions that had finished by then have been read.
    */
   #bookedStep = 0
   readonly #waiting: { readonly step: number; readonly action: () => void }[] = []
