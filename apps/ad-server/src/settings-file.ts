@@ -22,7 +22,7 @@ export interface Settings {
   readonly pacing?: PacingSettings
   /** Where the serving thread listens. Default: no serving thread. */
   readonly serve?: ServeAddress | undefined
-  /** Whether a node that is cut off from its cluster reports ready. Default: true. */
+  /** Default: true. */
   readonly readyWhenCutOff?: boolean
 }
 
@@ -36,7 +36,7 @@ export function readyWhenCutOff(): boolean {
   throw new AdServerError('NODE_FAILED', `AD_READY_WHEN_CUT_OFF must be true or false, got ${text}`)
 }
 
-/** Reads the settings from the environment variables. Only the traffic simulator sets `AD_CLOCK`. */
+/** Reads the environment variables. Only the traffic simulator sets `AD_CLOCK`. */
 export async function readSettings(): Promise<Settings> {
   const { AD_ADMIN_TOKEN: token, AD_CLOCK: clock } = process.env
   const candidates = process.env['AD_CANDIDATES_MAX'] || String(CANDIDATES_MAX)

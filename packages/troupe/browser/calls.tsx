@@ -30,7 +30,7 @@ export function useCallHistory(cluster: ClusterReport | undefined): readonly Int
     })
     if (before === undefined) return
     const methods = Array.from(counts, ([key, now]) => {
-      // A method or message missing from this node's previous report had no calls then.
+      // If a node's previous report lacks this method or message, its count was zero.
       const old = before.counts.get(key) ?? (before.uids.has(key.split(' ')[0]) ? NONE : now)
       return {
         type: now.type,

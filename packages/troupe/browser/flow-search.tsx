@@ -4,16 +4,16 @@ import type { TimelinePage } from '../src/entity/timeline/text.ts'
 import { api, type ApiError } from './api.ts'
 import { Problem } from './parts.tsx'
 
-/** A copy of the causes and effects of timeline entry `seq`. A busy timeline may drop the originals. */
+/** The causes and effects of timeline entry `seq`, copied because a busy timeline soon drops old entries. */
 export interface FoundFlow {
   readonly seq: number
   readonly page: TimelinePage
 }
 
 /**
- * Finds a flow: the causes and effects of a recent timeline entry. That entry must match `search` and have caused
- * replicated writes. The flow must contain all `names`. Flows are preferred if they have the names in order, and
- * involve only one entity of that entry's type.
+ * Finds a recent timeline entry that matches `search` and caused replicated writes. The entry's flow (its causes and
+ * effects) must contain all `names`. Prefers a flow that has the names in order, and involves no second entity of the
+ * entry's type.
  */
 export function FlowSearch(props: {
   search: string

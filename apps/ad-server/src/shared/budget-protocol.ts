@@ -46,7 +46,7 @@ export interface LeaseRequest {
   readonly wantMicros: number
   /** The smallest useful lease, such as one impression's cost. At most `wantMicros`. */
   readonly leastMicros: number
-  /** The number of serving nodes, including the requester. */
+  /** The number of `Up` cluster members, at least 1. */
   readonly servingNodes: number
   /**
    * Requests a reserve lease, which lasts longer to cover store outages. All reserves together get at most about half

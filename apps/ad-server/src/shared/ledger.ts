@@ -47,9 +47,8 @@ export class Ledger {
   }
 
   /**
-   * Returns the state to store. If no batch is pending, this may first move waiting lines into a new batch. That
-   * happens if `isDue` is true or the lines fill a batch. `number` must increase between batches. Store a batch before
-   * sending it.
+   * Returns the state to store. If no batch is pending, first creates one from the unsent charges, provided that
+   * `isDue` is true or they fill a batch. `number` must increase between batches. Store a batch before sending it.
    */
   state(number: number, isDue: boolean = true): LedgerState {
     if (this.batch === undefined && this.#lines.size >= (isDue ? 1 : BATCH_LINES_MAX)) {
@@ -79,7 +78,7 @@ export function ledgerOf(days: readonly DaySpend[], number: number): Ledger {
 
 type Addend = Charge & { readonly clicks?: number }
 
-/** Adds two report lines. It lists each field because object spreads are slow, and this is a hot path. */
+/** Lists each field because object spreads are slow, and this is a hot path. */
 export function sumOf(line: Addend, other: ReportLine | undefined): ReportLine {
   return {
     day: line.day,

@@ -9,7 +9,7 @@ export interface Candidate {
   readonly campaignId: string
   readonly advertiserId: string
   /**
-   * The campaign's epoch when the auction ran. Pausing or removing a campaign raises its epoch, which invalidates its
+   * The campaign's epoch when it bid. Pausing or removing a campaign raises its epoch, which invalidates its
    * candidates, including those from auctions still under way.
    */
   readonly campaignEpoch: number

@@ -8,9 +8,9 @@ import type { Line, Spend } from './budget-protocol.ts'
  * An in-memory map gets each lease's total every 50 ms. A durable map gets the totals once a second, to cover a crash
  * of all nodes, or a node downed during a partition.
  *
- * A line is a lease's spend for one creative and site. Nodes report lines directly to the campaign, and journal them
- * mainly when those reports may not arrive. A total without lines is charged only when the lease's node has left the
- * cluster.
+ * A `Line` is a lease's spend for one creative and site. Nodes report lines directly to the campaign, and journal them
+ * mainly when those reports may not arrive. If the journal has only a total, the campaign ignores it until the lease's
+ * node has left the cluster.
  *
  * | Map key | Value |
  * |---|---|
@@ -26,8 +26,8 @@ export class SpendJournal {
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
   /**
-   * How long a durable update has been unconfirmed, counted in durable `write` calls (one per second). Undefined after
-   * a successful update, and Infinity after a failed one.
+   * Roughly how many seconds the durable map has waited for a confirmation; each durable `write` call counts as one
+   * second. Undefined after a successful update, and Infinity after a failed one.
    */
   #unconfirmedCalls: number | undefined
   #forgotAt = 0
@@ -38,8 +38,8 @@ export class SpendJournal {
   }
 
   /**
-   * Returns a lease's journaled spend if it exceeds `knownMicros`. Ignores a total without lines, unless the lease's
-   * node has left the cluster (`isLost`).
+   * Returns a lease's journaled spend if it exceeds `knownMicros`. Ignores spend that is not broken down by creative
+   * and site, unless the lease's node has left the cluster (`isLost`).
    */
   spendOf(leaseId: string, knownMicros: number, isLost: boolean = false): Spend | undefined {
     let spend: Spend | undefined
@@ -121,14 +121,14 @@ export class SpendJournal {
     // back.
     if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
-    // Dropping tombstones needs a full scan, so do it only in the first seconds of each minute. Repeat it during those
-    // seconds, because a slower node may resend tombstones, or the replicator may overwrite the cutoff set below.
+    // Dropping tombstones needs a full scan, so do it only in the first seconds of each minute. One scan is not enough:
+    // a slower node may resend tombstones, or the replicator may overwrite the time given to `compareRemovalsSince`.
     if (minuteAt === this.#forgotAt && wallMs - minuteAt > REPEAT_MS) return
     this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
       void this.#data.update(key, (map) => {
-        // Stop comparing tombstones between nodes a minute before forgetting the tombstones. Otherwise a slower node
-        // would replicate them back.
+        // Exclude tombstones from replica comparisons a minute before forgetting them. Otherwise a node that forgets
+        // them later would send them back.
         map.compareRemovalsSince(minuteAt - MINUTE_MS)
         map.forgetTombstones(minuteAt - 2 * MINUTE_MS)
       })
@@ -155,8 +155,8 @@ export class SpendJournal {
 
   #omitsLines(to: keyof typeof KEYS): boolean {
     const members = this.#members
-    // Release 0.3.0 ignores an in-memory total that lacks spend lines, so omit the lines only once all nodes run 0.4 or
-    // later.
+    // Release 0.3.0 ignores an in-memory total without its breakdown by creative and site, so omit that breakdown only
+    // once all nodes run 0.4 or later.
     if (to === 'memory') return members.allReadClientSessions
     // Include spend lines after a write fails or stays unconfirmed for several seconds. Tolerate shorter delays,
     // because writing lines adds load.
@@ -187,7 +187,10 @@ interface Written {
   latestMicros?: number
   totalMicros?: number
   lineCount: number
-  /** The impression total of each group of 32 lines. Counts only rise, so an equal total means an unchanged group. */
+  /**
+   * The impressions last written for each group of 32 `Line`s. Counts only rise, so an equal sum means an unchanged
+   * group.
+   */
   readonly groups: number[]
 }
 

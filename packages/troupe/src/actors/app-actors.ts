@@ -18,9 +18,9 @@ import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
 /**
- * The supervision strategy of app actors. `isDefault` means that the user did not choose it, which has two effects.
- * First, tests report each failure. Second, the backoff resets once the actor handles a message; with `defaults:
- * '0.10'` or later, `RestartPace` controls the backoff instead.
+ * The supervision strategy of app actors. `isDefault` marks it as not chosen by the user, so tests report each failure.
+ * The flag also changes the backoff. With `defaults: '0.10'` or later, `RestartPace` controls the backoff. Otherwise,
+ * the backoff resets once the actor handles a message.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
@@ -96,8 +96,8 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
-    // Only descendants are busy, so extend the top-level actors' deadline. Otherwise, a child that never goes idle
-    // would use up their time.
+    // Only descendants are busy. Do not count this wait against the top-level actors' `DRAIN_MS`, or an always busy
+    // child would use it all.
     drainedAt += POLL_MS
     return false
   }

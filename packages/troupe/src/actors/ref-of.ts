@@ -54,7 +54,7 @@ export function refOf<Methods, Deps, S extends Shape>(
   id: string,
   options?: CallOptions<S['caller']>,
 ): Handle<Methods>
-// The next overload omits `EntityClient`'s call signature, which would break type inference in `request(refOf(…), …)`.
+// The next overload's return type is not callable, as that would break type inference in `request(refOf(…), …)`.
 /**
  * Lists, finds and watches the entities of an {@link entity} type.
  *
@@ -110,8 +110,8 @@ export type Directory = (definition: Named, id?: string, options?: CallOptions) 
 export const directories: WeakMap<object, Directory> = new WeakMap()
 
 /**
- * Creates a node's `Directory`, which implements `refOf`. It looks up definitions by name and kind instead of identity,
- * so that a definition from another app release also works.
+ * Creates a node's implementation of `refOf`. It looks up definitions by name and kind instead of identity, so that a
+ * definition from another app release also works.
  */
 export function directoryOf(
   { name: node, client }: AppNode,

@@ -131,7 +131,10 @@ export interface App<E = Entities, Deps = unknown> {
   readonly durableKeys?: readonly string[]
   /** Opens replicated keys to `troupe/edge` clients. Default: closed. */
   readonly edge?: EdgeOptions<AppNode<NoInfer<E>, NoInfer<Deps>>>
-  /** How many reminders and incoming `self.send` calls a node runs at once. Default 256. */
+  /**
+   * How many reminders and incoming `self.send` calls a node runs at once. Reminders that run ahead of a waiting call
+   * are not counted. Default 256.
+   */
   readonly workConcurrency?: number
   /** The logger, tracing, limits and other settings of every node. */
   readonly settings?: AppSettings
@@ -193,16 +196,18 @@ export function defineApp<
   // oxlint-disable-next-line typescript/no-explicit-any
   E extends Readonly<Record<string, any>> = Entities,
   Deps extends RequiredDeps<E> = RequiredDeps<E>,
-  // The names of the options passed. The default, which `Parameters<typeof defineApp>` uses, makes `entities` required.
+  // The option names that the caller passes. `Parameters<typeof defineApp>` gets the default, and so requires
+  // `entities`.
   Given extends keyof App = keyof App,
 >(
   app: Omit<App<E, Deps>, 'entities'> &
-    // This type is always `unknown`. It mentions `App` because TypeScript cannot infer `Deps` exactly through `Omit`.
+    // This always evaluates to `unknown`, but lets TypeScript infer `Deps` from `App`. Inference through `Omit` is
+    // inexact.
     (Given extends never ? App<E, Deps> : unknown) & {
       readonly [K in Given]?: unknown
     } & ('entities' extends Given ? { readonly entities: E } : unknown) & {
-      // Keep this constraint outside the conditional type above, or TypeScript adds the constraint to `E` when a
-      // generic function calls `defineApp`.
+      // Inside the conditional type above, `ListedEntities` would become part of the inferred `E` when a generic
+      // function calls `defineApp`.
       readonly entities?: ListedEntities
     } & (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
 ): App<'entities' extends Given ? E : Record<never, never>, Deps> {

@@ -286,8 +286,8 @@ export interface EntityOptions<
   /** The version of the state's shape. Stored state with a higher version is refused. Default 1. */
   readonly version?: number
   /**
-   * Indexes are rebuilt when this number changes. Set it to the last `version` whose `migrate` changed an index entry,
-   * so that `find` keeps working during other deploys. Default: `version`.
+   * When this number changes, the indexes are rebuilt, and `find` fails meanwhile. To avoid needless rebuilds, set it
+   * to the last `version` whose `migrate` changed an index entry. Default: `version`.
    */
   readonly indexVersion?: number
   /** Converts stored state of an earlier version. Required when `version` is above 1. */
@@ -309,11 +309,10 @@ export interface EntityOptions<
    */
   readonly keepsFailures?: boolean
   /**
-   * Whether an overloaded entity of this type rejects nested calls that would finish too late. Suppose that a client
-   * calls method A, which reaches this entity with `self.call`. If the client would time out first, A ends without a
-   * commit. The client's call is then retried, or fails with `OVERLOADED`. Nothing is rejected if A may have run
-   * before, has changed another entity, or has read `self.callId`. Default: `false`, with a warning when nested calls
-   * pile up.
+   * Whether an overloaded entity of this type rejects a `self.call` that would finish after the original client's
+   * timeout. The calling method then ends without a commit, and the client's call is retried or fails with
+   * `OVERLOADED`. Nothing is rejected if the calling method may have run before, may have changed another entity, or
+   * has read `self.callId`. Default: `false`, with a warning when nested calls pile up.
    */
   readonly shedsNestedCalls?: boolean
 }

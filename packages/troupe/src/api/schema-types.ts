@@ -107,8 +107,8 @@ type Checked<Entry> = {
 }
 
 /**
- * The arguments that a call accepts. This is `Given` if it is wider than `Args` only at positions with a schema.
- * Otherwise it is `Args`, so that compiler errors show the declared types.
+ * The arguments that a call accepts. If `Given` is wider than `Args`, and each wider argument has a schema, the result
+ * is `Given`. Otherwise it is `Args`, so that compiler errors show the declared types.
  *
  * @typeParam Given - The arguments of a call.
  * @typeParam Args - The method's parameters after `self`.
@@ -200,9 +200,9 @@ type Extra<Entry, Index> = Index extends unknown
 type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceType(): unknown }
 
 /**
- * The input type of a schema that converts its value, else `never`. An `unknown` input proves nothing, because every
- * `ZodType<T>` declares it. In that case, conversion is assumed only for `z.preprocess`, or if the output is a
- * primitive or a `Date`.
+ * The input type of a schema that converts its value, else `never`. Every `ZodType<T>` declares an `unknown` input,
+ * even if it converts nothing. So a schema with that input counts as converting only if it uses `z.preprocess`, or
+ * outputs a primitive or a `Date`.
  */
 type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never

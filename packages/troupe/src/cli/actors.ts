@@ -58,8 +58,8 @@ export async function inspectAny(
     report = await clientOf(options)
       .request<ActorsReport>(withQuery('actors', { name, id }))
       .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
-    // During a deploy, only other nodes may know this entity() type. Fail in that case, because `report` omits stored
-    // entities that are not running.
+    // During a deploy, the contacted node may lack an entity() type that other nodes have. Fail, because `report` would
+    // list only that type's running entities.
     if (report.groups.some(({ kind }) => kind === 'entity')) throw error
   }
   const result = inspected(report, name, id)

@@ -22,8 +22,8 @@ export class BackfillRun {
   /** The visits that come after the resume point, in id order. */
   readonly #window: { readonly id: string; isDone: boolean }[] = []
   /**
-   * Reports a timed-out visit as failed. Since a timeout might mean an outage, this is called only once another visit
-   * gets a reply, or no other visit can run.
+   * The postponed failure report for an entity that timed out. A timeout might mean an outage, so the report waits
+   * until another entity replies, or no other can be visited.
    */
   #reportTimeout: (() => void) | undefined
   readonly #steps: BackfillSteps

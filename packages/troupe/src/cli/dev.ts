@@ -77,7 +77,7 @@ function holdersOf(texts: readonly string[]): Record<string, number[]> {
 function defaultInspectPort(inspect = false): number | undefined {
   const own = inspectorPort()
   if (own === undefined && !hasInspectFlag()) return inspect ? INSPECT_PORT : undefined
-  // If `own` is undefined despite an inspect flag, npm's process probably took port 9229.
+  // If this process has an inspect flag but no debugger port, npm's process probably took port 9229.
   return (own ?? INSPECT_PORT) === INSPECT_PORT ? INSPECT_PORT + 1 : 0
 }
 
@@ -160,6 +160,5 @@ function isFromRuntime({ actor }: Record<string, unknown>): boolean {
 
 const LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR']
 const INSPECT_PORT = 9_229
-/** Matches the debugger messages that Node.js prints for each new process. */
 const INSPECTOR_NOTICE =
   /^(Debugger (listening|ending) on ws:|For help, see: https:\/\/nodejs\.org)/

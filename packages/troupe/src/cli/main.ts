@@ -120,8 +120,8 @@ program
   .addOption(fromEnv('--tls-key <file>', 'its private key'))
   .addOption(fromEnv('--tls-ca <file>', 'the authority that signs the certificates of all nodes'))
   .addOption(
-    // The maximum keeps startup within its 120 s timeout. After a crash, startup waits 1.1 times this value for old
-    // node leases to expire.
+    // After a crash, startup waits 1.1 times this value for old node leases to expire. The 90 s maximum keeps that wait
+    // within the 120 s startup timeout.
     fromEnv(
       '--acceptable-pause-ms <ms>',
       'how long a node may pause before it is evicted; failover grows with it',

@@ -81,7 +81,8 @@ export class ServingThread {
       this.#node.serving.memory.control[Control.isReady] = 0
       this.#tell('Drain')
     })
-    // Stop the thread before the next phase returns this node's unspent budget, so that all spend is recorded first.
+    // The next shutdown phase gives back this node's unspent budget. Stop the thread first, so that all spend is
+    // recorded.
     shutdown.addTask('service-requests-done', 'stop the serving thread', () => this.#stop())
     await this.#spawn().catch((error: unknown) => {
       if (!this.#skipsPreloads || this.#stage !== 'Starting') throw error
