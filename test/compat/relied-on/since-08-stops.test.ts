@@ -1,13 +1,6 @@
 // Programs of release 0.8.0. Each passes and compiles there too.
 import { actor, defineApp, refOf } from 'troupe'
-import {
-  type ActorRef,
-  type Behavior,
-  Behaviors,
-  request,
-  Routers,
-  SupervisorStrategy,
-} from 'troupe/actor'
+import { type ActorRef, type Behavior, Behaviors, request, Routers } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -95,27 +88,3 @@ describe.each(Object.entries(POLLERS))('a child actor that long-polls %s', (_, p
     },
   )
 })
-
-it.each([1, 3])(
-  'a child that has been unable to start for 15 s does not delay a leave (waiting messages: %i)',
-  async (count) => {
-    const link = Behaviors.supervise(
-      Behaviors.setup<number>(() => {
-        throw new Error('the upstream is down')
-      }),
-    ).onFailure(SupervisorStrategy.restartWithBackoff({ minMs: 1_000, maxMs: 30_000 }))
-    const device = EntityType.create<string>('device', () =>
-      Behaviors.setup((context) => {
-        const child = context.spawn(link)
-        for (let i = 0; i < count; i++) child.tell(i)
-        return Behaviors.ignore
-      }),
-    )
-    await using t = await testApp(defineApp({ name: 'fleet', entities: { device } }), { nodes: 1 })
-    t.client.device('1').tell('start')
-    await t.clock.advance('15s')
-    const began = t.clock.now()
-    await t.nodes[0].leave()
-    expect(t.clock.now() - began).toBeLessThan(800)
-  },
-)

@@ -40,15 +40,17 @@ function isWorking(cell: ActorCell): boolean {
   if (hasJobs(cell) || extras?.persistent?.isWriting === true) return true
   // An actor that is about to run may pass on work. A pending system message may be its `Start`.
   if (extras?.held === 'Awaiting') return false
-  return cell.signals !== null || (mailboxSize(cell) > 0 && !isInLongOutage(cell))
+  return cell.signals !== null || (mailboxSize(cell) > 0 && !restartsTooLate(cell))
 }
 
-/** Whether the actor is in a backoff, and has been failing for so long that it is unlikely to recover during a stop. */
-function isInLongOutage({ extras }: ActorCell): boolean {
-  return (extras?.restarting?.decision.outageMs ?? 0) > OUTAGE_MS_MAX
+/** Whether the actor is in a backoff that outlasts a graceful stop, so that waiting for it would save no message. */
+function restartsTooLate({ extras, system }: ActorCell): boolean {
+  const restartAt = extras?.restarting?.decision.restartAt
+  return restartAt !== undefined && restartAt - system.platform.clock.monotonicMs() > STOP_WAIT_MS
 }
 
-const OUTAGE_MS_MAX = 10_000
+/** How long a graceful stop waits for children by default. */
+const STOP_WAIT_MS = 5_000
 
 /** Whether the actor is busy. Without `defaults`, work that may be an endless poll does not count. */
 function hasJobs(cell: ActorCell): boolean {
@@ -57,8 +59,7 @@ function hasJobs(cell: ActorCell): boolean {
     return false
   }
   if (cell.system.switches.awaitsChildResults) return true
-  // An actor that cannot start may stay in its backoff for the whole stop.
-  if (cell.extras?.restarting?.hasFailedToStart === true && isInLongOutage(cell)) return false
+  if (cell.extras?.restarting?.hasFailedToStart === true && restartsTooLate(cell)) return false
   if (usedPools.has(cell.parent as ActorCell)) return true
   // A single waiting message may be the next poll.
   if (backlogOf(cell) > 1) backlogged.add(cell)

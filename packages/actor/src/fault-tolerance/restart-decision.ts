@@ -19,7 +19,6 @@ export class RestartDecision {
   #restarts = 0
   #windowEndsAt = 0
   #lastRestartAt = 0
-  #firstFailureAt = 0
 
   constructor(strategy: SupervisorStrategy) {
     this.#strategy = strategy
@@ -35,9 +34,9 @@ export class RestartDecision {
     return this.#strategy.type === 'Backoff' && this.#strategy.limit === undefined
   }
 
-  /** The time from the first failure of the current series of backoffs to the end of its latest pause. */
-  get outageMs(): number {
-    return this.#lastRestartAt - this.#firstFailureAt
+  /** When the latest backoff ends, on the monotonic clock; 0 if there was none. */
+  get restartAt(): number {
+    return this.#lastRestartAt
   }
 
   /** Resets the restart count, because the actor has handled a message since its restart. */
@@ -89,7 +88,6 @@ export class RestartDecision {
         if (this.#restarts > 0 && now - this.#lastRestartAt >= quietMs) this.#restarts = 0
         if (this.#restarts >= (strategy.limit ?? Infinity)) return stop
         const pauseMs = backoffMs(strategy, this.#restarts, random)
-        if (this.#restarts === 0) this.#firstFailureAt = now
         this.#restarts++
         this.#lastRestartAt = now + pauseMs
         const { criticalAfter = Infinity, criticalLogLevel = 'error' } = strategy
