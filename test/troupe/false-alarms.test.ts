@@ -408,7 +408,7 @@ it(
       open++,
       { [Symbol.asyncDispose]: () => realSleep(closeMs).then(() => void open--) }
     )
-    const app = defineApp({ name: 'shop', defaults: '0.9', deps: { pool } })
+    const app = defineApp({ name: 'shop', defaults: '0.10', deps: { pool } })
     await (await testApp(app, { nodes: 2 })).stop()
     await vi.waitUntil(() => open === 0, 30_000)
 

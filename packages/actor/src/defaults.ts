@@ -37,6 +37,8 @@ export interface Switches {
   readonly probesTakeUndefined: boolean
   /** A node disposes its dependencies one at a time, the last one first. */
   readonly disposesInReverse: boolean
+  /** After a dependency's disposer has hung, later tests wait only briefly for it. */
+  readonly skipsHungDisposers: boolean
   /** A reply that does not fit into a full link fails its ask at once. */
   readonly reportsDroppedReplies: boolean
   /** `data` is an enumerable field of a sharded actor's context. An older program may send a copy of that context. */
@@ -67,6 +69,7 @@ const NONE: Switches = {
   checksLocalMessages: false,
   probesTakeUndefined: false,
   disposesInReverse: false,
+  skipsHungDisposers: false,
   reportsDroppedReplies: false,
   enumeratesData: false,
   expectsFaultErrors: false,
@@ -98,6 +101,7 @@ const SINCE_0_10: Switches = {
   checksLocalMessages: true,
   probesTakeUndefined: true,
   disposesInReverse: true,
+  skipsHungDisposers: true,
   reportsDroppedReplies: true,
   enumeratesData: true,
   expectsFaultErrors: true,

@@ -172,8 +172,8 @@ function objectToJson(object: Record<string, unknown>, walk: Walk): unknown {
     if (json === object) json = { ...object }
     json[key] = converted
   }
-  if (walk.bytes === bytesBefore && NOT_DATA in object)
-    throw new TroupeError('INVALID_VALUE', `${pathOf(walk)} is ${String(object[NOT_DATA])}`)
+  if (walk.bytes === bytesBefore && NOT_DATA in object && typeof object[NOT_DATA] === 'string')
+    throw new TroupeError('INVALID_VALUE', `${pathOf(walk)} is ${object[NOT_DATA]}`)
   return isTagLike ? tagged(walk, 'Object', Object.entries(json)) : json
 }
 

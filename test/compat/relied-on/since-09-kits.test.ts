@@ -11,7 +11,7 @@ import { MessageLog } from 'troupe/testkit/cluster'
 import 'troupe/testkit/vitest'
 import { describe, expect, it, onTestFinished } from 'vitest'
 
-const { fetch: capturedFetch } = globalThis
+const { fetch: capturedFetch, setTimeout: realTimeout } = globalThis
 
 async function slowMock() {
   const server = createServer((_, response) => setTimeout(() => response.end('420'), 50))
@@ -55,6 +55,21 @@ describe.each([undefined, '0.9'] as const)('a test with defaults: %s', (defaults
     await t.settled()
     expect(await t.client.item('2').get()).toBe('420')
     expect(await price()).toBe('420')
+  })
+
+  it('waits for a disposer that hung in an earlier test', { tags: 'long' }, async () => {
+    let [hangs, closed] = [true, 0]
+    const pool = () => ({
+      async [Symbol.asyncDispose]() {
+        await new Promise((resolve) => hangs || realTimeout(resolve, 50))
+        closed++
+      },
+    })
+    const app = defineApp({ ...base, deps: { pool } })
+    await (await testApp(app, { nodes: 2, disposeDeps: true })).stop()
+    hangs = false
+    await (await testApp(app, { nodes: 2, disposeDeps: true })).stop()
+    expect(closed).toBe(2)
   })
 
   it("uses a probe's matchers in a generic helper, and with not and soft", async () => {

@@ -36,38 +36,48 @@ describe.each([undefined, '0.9'] as const)('an app with defaults: %s', (defaults
     ['a child with three waiting jobs', 3, false],
     ['a routee with three waiting jobs', 3, true],
   ])('during a leave, %s', (_, count, isPool) => {
-    it.each(['start', 'handler'])('finishes after one failure of its %s', async (place) => {
-      const done: unknown[] = []
-      let failures = 0
-      const failOnceIn = (here: string) => {
-        if (here === place && failures++ === 0) throw new Error('the connection was reset')
-      }
-      const worker: Behavior<unknown> = Behaviors.supervise(
-        Behaviors.setup<unknown>(() => {
-          failOnceIn('start')
-          return Behaviors.receive((job) => {
-            if (job === 'connect') failOnceIn('handler')
-            else done.push(job)
-            return Behaviors.same
-          })
-        }),
-      ).onFailure(SupervisorStrategy.restartWithBackoff({ minMs: 1_000, maxMs: 30_000 }))
-      const jobs = Array.from({ length: count }, (_job, i) => i)
-      const mailer = EntityType.create<Echo>('mailer', () =>
-        Behaviors.setup((context) => {
-          const child = context.spawn(isPool ? Routers.pool(1, worker) : worker)
-          if (place === 'handler') child.tell('connect')
-          return replying(() => jobs.forEach((job) => child.tell(job)))
-        }),
-      )
-      await using t = await testApp(defineApp({ ...base, entities: { mailer } }), {
-        nodes: 1,
-        strict: false,
-      })
-      await request(refOf(t.nodes[0], mailer, '1'), { type: 'Echo' })
-      await t.nodes[0].leave()
-      expect(done).toEqual(jobs)
-    })
+    it.each([
+      ['start', 2_000],
+      ['start', 15_000],
+      ['handler', 2_000],
+    ])(
+      'finishes if its %s has failed, and its backoff of %i ms ends in 2 s',
+      async (place, minMs) => {
+        const done: unknown[] = []
+        let failures = 0
+        const failOnceIn = (here: string) => {
+          if (here === place && failures++ === 0) throw new Error('the connection was reset')
+        }
+        const worker: Behavior<unknown> = Behaviors.supervise(
+          Behaviors.setup<unknown>(() => {
+            failOnceIn('start')
+            return Behaviors.receive((job) => {
+              if (job === 'connect') failOnceIn('handler')
+              else done.push(job)
+              return Behaviors.same
+            })
+          }),
+        ).onFailure(
+          SupervisorStrategy.restartWithBackoff({ minMs, maxMs: 30_000, randomFactor: 0 }),
+        )
+        const jobs = Array.from({ length: count }, (_job, i) => i)
+        const mailer = EntityType.create<Echo>('mailer', () =>
+          Behaviors.setup((context) => {
+            const child = context.spawn(isPool ? Routers.pool(1, worker) : worker)
+            if (place === 'handler') child.tell('connect')
+            return replying(() => jobs.forEach((job) => child.tell(job)))
+          }),
+        )
+        await using t = await testApp(defineApp({ ...base, entities: { mailer } }), {
+          nodes: 1,
+          strict: false,
+        })
+        await request(refOf(t.nodes[0], mailer, '1'), { type: 'Echo' })
+        await t.clock.advance(minMs - 2_000)
+        await t.nodes[0].leave()
+        expect(done).toEqual(jobs)
+      },
+    )
   })
 
   it.each([1_000, 3_000])(
@@ -93,8 +103,14 @@ describe.each([undefined, '0.9'] as const)('an app with defaults: %s', (defaults
 
   it('sends and stores an empty Proxy that has a default for every key', async () => {
     await using t = await testApp(app)
+    expect(await t.client.counter('1').echo(new Proxy({}, { has: () => true }))).toEqual({})
     for (const fallback of [[], 'unknown']) {
-      const value = new Proxy({}, { get: (target, key) => Reflect.get(target, key) ?? fallback })
+      const value = new Proxy(
+        {},
+        {
+          get: (target, key) => Reflect.get(target, key) ?? fallback,
+        },
+      )
       const Labels = LWWRegisterKey.create<object>('labels')
       expect(await t.client.counter('1').echo(value)).toEqual({})
       for (const node of t.nodes)

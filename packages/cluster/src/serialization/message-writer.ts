@@ -283,7 +283,7 @@ class MessageWriter {
       this.#tagged([REGEXP, [value.source, value.flags]], context, depth)
     else if (types.isArrayBuffer(value)) this.#bytes(new Uint8Array(value), ARRAY_BUFFER)
     else if (types.isPromise(value) || types.isBoxedPrimitive(value)) throw opaque(value)
-    else if (NOT_DATA in value) throw new NotData(value)
+    else if (NOT_DATA in value && typeof value[NOT_DATA] === 'string') throw new NotData(value)
     else this.#record(value, context, depth)
   }
 

@@ -148,7 +148,8 @@ function writeBigint(writer: ByteWriter, data: bigint): void {
 /** Throws `NOT_ENCODABLE` for a proxy that only looks like an empty object, and says so with this symbol. */
 function refuseIfNotData(data: object): void {
   const mark = Symbol.for('troupe.notData')
-  if (mark in data) throw notEncodable(`expected plain data, got ${String(data[mark])}`)
+  if (mark in data && typeof data[mark] === 'string')
+    throw notEncodable(`expected plain data, got ${data[mark]}`)
 }
 
 function notPlain(data: unknown): Error {

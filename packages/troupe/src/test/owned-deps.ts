@@ -40,10 +40,10 @@ export class OwnedDeps {
     )
   }
 
-  async #dispose({ name, dep, factory }: CreatedDep): Promise<void> {
+  async #dispose({ name, dep, factory, node }: CreatedDep): Promise<void> {
     try {
       if (!(await this.#take(dep))) return
-      if (await finishes(factory, Promise.resolve(disposerOf(dep)?.()))) return
+      if (await finishes({ factory, node }, Promise.resolve(disposerOf(dep)?.()))) return
       warn(
         `the disposer of ${name} did not finish within ${WAIT_MS} ms`,
         'A handler of a crashed node may still hold a connection, and its locks. See docs/real-io.md#a-real-database',
@@ -73,7 +73,7 @@ async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
     if (second !== dep) await disposerOf(second)?.()
   }
   await finishes(
-    factory,
+    { factory, node },
     again().catch(() => {}),
   )
   if (second !== dep) freshFactories.add(factory)
@@ -84,9 +84,12 @@ async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
  * Returns whether `work` finishes in time. If `factory` is in `slowFactories`, the timeout is short, so that a factory
  * that hangs does not slow down every run.
  */
-async function finishes(factory: object, work: Promise<unknown>): Promise<boolean> {
+async function finishes(
+  { factory, node }: Pick<CreatedDep, 'factory' | 'node'>,
+  work: Promise<unknown>,
+): Promise<boolean> {
   const isDone = await isDoneWithin(work, slowFactories.has(factory) ? BRIEF_WAIT_MS : WAIT_MS)
-  if (!isDone) slowFactories.add(factory)
+  if (!isDone && (node.system as SystemCore).switches.skipsHungDisposers) slowFactories.add(factory)
   // If `work` ever finishes, it did not hang, so give the factory its full timeout again.
   void Promise.allSettled([work]).then(() => slowFactories.delete(factory))
   return isDone
@@ -104,7 +107,7 @@ const printed = new Set<string>()
 const factoryOf = new WeakMap<object, object>()
 /** The factories assumed to create a new object on each call. */
 const freshFactories = new WeakSet<object>()
-/** The factories that timed out while creating a dependency, or whose dependency timed out while being disposed. */
+/** With `skipsHungDisposers`, the factories that timed out, or whose dependency's disposer did. */
 const slowFactories = new WeakSet<object>()
 const WAIT_MS = 1_000
 const BRIEF_WAIT_MS = 10
