@@ -103,7 +103,7 @@ it('wrappers of EntityType.create compile, and accept a context that was built b
   const ids: string[] = []
   const logged: typeof EntityType.create = (name, factory, options) =>
     EntityType.create(name, (context) => (ids.push(context.id), factory(context)), options)
-  const factory = (_: EntityContext): Behavior<string> => Behaviors.ignore
+  const factory: (context: EntityContext) => Behavior<string> = () => Behaviors.ignore
   const context: EntityContext = { id: '1', typeName: 'cart', shard: 0, epoch: 1, passivate() {} }
   BehaviorTestKit.create(logged('cart', factory).behavior(context))
   expect(ids).toEqual(['1'])

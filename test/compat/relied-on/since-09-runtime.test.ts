@@ -92,7 +92,7 @@ describe.each([undefined, '0.9'] as const)('an app with defaults: %s', (defaults
         echo,
         '1',
       )
-      await owner.crash()
+      owner.crash()
       const restarted = owner.restart()
       await t.clock.advance(300)
       const options = { attempts: 30, timeoutMs, retryTimeouts: false }
