@@ -170,8 +170,8 @@ export class Budget {
   }
 
   /**
-   * Checks whether the heap is running out, by estimate or by measurement. Estimates omit app data, and measurements
-   * omit the young generation.
+   * Checks whether the heap is running out, by estimate or by measurement. Estimates omit the app's own allocations,
+   * and measurements omit the young generation.
    */
   #isHeapShort(): boolean {
     const { heapBytes, heapUsed } = this.#resources

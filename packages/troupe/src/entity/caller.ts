@@ -314,9 +314,8 @@ export class Caller {
   /**
    * Resends unanswered calls, because messages can be lost silently.
    *
-   * Normally, a probe first asks the entity whether it already has the call. A needless resend would not reorder calls,
-   * but it would force the entity to store a receipt. During a shard handoff, it could also run a read-only method
-   * twice.
+   * Normally, a probe first asks the entity whether it already has the call. A needless resend keeps the order of
+   * calls, but forces the entity to store a receipt, and can run a read-only method twice during a shard handoff.
    */
   async #resend(): Promise<void> {
     this.#isResending = true
@@ -351,7 +350,7 @@ export class Caller {
   }
 
   /**
-   * Checks whether any member runs a release before 0.4.0, and so ignores `#probe`. Those releases lack the
+   * Checks whether any member ignores `#probe`. Releases before 0.4.0 do, and are recognized by their lack of the
    * `ClientSessions` feature.
    */
   #hasOldMember(): boolean {
@@ -544,8 +543,8 @@ export class Caller {
 }
 
 /**
- * Rebuilds the method's error. An OVERLOADED error is wrapped, because clients would conclude that the method never
- * started.
+ * Rebuilds the method's error. An OVERLOADED error is wrapped, because clients would otherwise conclude that the method
+ * never started.
  */
 function thrownBy(failure: Failure): Error {
   const error = toError(failure)

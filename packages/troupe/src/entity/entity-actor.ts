@@ -107,8 +107,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** An operator's repair in progress, which blocks loads and calls. */
   #repairing: Promise<Reply> | undefined
   /**
-   * After a purge, retried calls without a receipt are rejected until this time. They may already have run, because the
-   * purge erased their receipts.
+   * Until this time, retried calls without a receipt are rejected, because they may have run before a purge erased the
+   * entity's receipts.
    */
   #purgedUntil = 0
   #driver: WorkDriver | undefined
@@ -167,8 +167,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged into that call. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // An entity with a queued call cannot be evicted, so its memory estimate can wait until the call ends. Do not wait
-    // if the budget has no estimate yet.
+    // An entity with a queued call cannot be evicted, so an existing memory estimate need not be updated until the call
+    // ends.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
@@ -725,8 +725,8 @@ const STARTING = busy('the node is still in the setup of the app')
 const FULL = busy('too many calls are waiting for the entity')
 const BACKLOG = busy('too much stored work is waiting on the node')
 /**
- * The limit on the total length of an entity's queued arguments. Queries are counted separately. Further calls must be
- * retried.
+ * Once an entity's queued arguments reach this total length, new calls get a `Retry` reply. Queries are counted
+ * separately.
  */
 const MAILBOX_CHARACTERS = 64 * 1024 * 1024
 /** A waiting query's memory besides its arguments. */

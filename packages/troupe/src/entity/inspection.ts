@@ -9,7 +9,7 @@ import type { StoredTask } from '../record/work/stored-task.ts'
 
 /** A view of one entity, for tests and operators. Mailbox size and timers are reported only for sharded behaviors. */
 export interface Inspection extends DataSamples, Partial<ActorInspection> {
-  /** The name of the node that runs it. */
+  /** The name of the node that runs the entity. */
   readonly node: string
   /** Whether the entity has stored state. Undefined if a persistent behavior does not know yet. */
   readonly isStored: boolean

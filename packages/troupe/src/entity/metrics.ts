@@ -112,8 +112,8 @@ function histogramOf({ buckets, totalMs }: MethodMetrics): [string, number][] {
 }
 
 /**
- * Sums failures by code across methods. These totals are exported for all `FAILURE_CODES`, even at zero. Doing that for
- * each method would multiply the number of time series.
+ * Sums failures by code across methods. Only these totals list all `FAILURE_CODES` even at zero, because zeros for each
+ * method would multiply the number of time series.
  */
 function failuresOf({ methods }: AppMetrics): Map<string, number> {
   const totals = new Map<string, number>()

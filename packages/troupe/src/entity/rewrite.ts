@@ -34,8 +34,8 @@ export function shapeOf({ version, defaults }: Definition): string {
 }
 
 /**
- * Writes the entity with its index entries. Returns a failure if the entry for `index` cannot be computed. If `index`
- * is omitted, checks all entries.
+ * Writes the entity with its index entries. Returns a failure if an entry cannot be computed. If `index` is given,
+ * errors in other indexes are ignored.
  */
 async function write(
   entity: StoredEntity,

@@ -12,7 +12,7 @@ import type { Cause } from './causes/cause.ts'
 
 /**
  * Commits or discards the method's changes. For a call or send, add the returned outcome to the call history before any
- * `await`.
+ * `await`, so that one write stores both.
  */
 export type Settle = () => Run
 

@@ -235,8 +235,8 @@ export class StoredEntity {
         'CALL_ENDED',
         `${this.storeId} has lost its store or moved, so the call will be retried`,
       )
-    // Without a node lease, these rows may come from a newer owner. Force a write: if a newer owner exists, the write
-    // fails and the reply is withheld.
+    // While this node is fenced, these rows may come from a newer owner. Force a write: if a newer owner exists, the
+    // write fails and the reply is withheld.
     if (this.owner.environment.cluster.isFenced) this.changed()
     return value as T
   }
@@ -388,8 +388,8 @@ export class StoredEntity {
 export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Loaded' }> {
   const { persistence, keepsRows, mayUseRows } = owner.environment
   const id = qualified(owner.definition.name, owner.id)
-  // Nodes on release 0.2.0 are not stopped by fencing their shard. If the cluster may include such nodes, also fence
-  // this entity individually.
+  // Fencing a whole shard does not stop nodes on release 0.2.0. If the cluster may include such nodes, also fence this
+  // entity individually.
   const fence = keepsRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
   const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
   if (loaded.type === 'Loaded') return loaded
@@ -423,7 +423,7 @@ export async function readIndexPage(
   return [index, keys.length === 0 ? [] : await persistence.getRows(id, keys)]
 }
 
-/** Names the entity's shard for the store, which stops the shard's earlier owners from creating entities. */
+/** Names the entity's shard. The store uses this name to stop the shard's earlier owners from creating entities. */
 export function groupOf({ definition, shard }: Owner): string {
   return qualified(definition.name, String(shard))
 }

@@ -35,8 +35,8 @@ export class CallCause implements Cause {
   failureEndedAt: number | undefined
 
   /**
-   * `earlier` is the stored reply of an earlier attempt. If the access rule allows the call, `invoke` returns that
-   * reply without running the method.
+   * `earlier` is the stored reply to an earlier attempt of a user's call. If the access rule allows the call, `invoke`
+   * repeats that result or error without running the method.
    */
   constructor(entity: StoredEntity, call: Call, earlier?: Reply) {
     this.#entity = entity

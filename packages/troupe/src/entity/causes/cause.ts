@@ -14,8 +14,8 @@ export interface Cause {
   /** The id that all attempts of this transaction share, so that the crash guard recognizes retries. */
   readonly attemptId: string
   /**
-   * If this transaction belongs to a reminder, send or task that can retry it indefinitely, identifies that work.
-   * Receipts of nested calls are kept until the work finishes.
+   * The reminder, send or task that can retry this transaction indefinitely, if any. Receipts of nested calls are kept
+   * until that work finishes.
    */
   readonly holder: Pick<CallKey, 'holder' | 'work'> | undefined
   /**
@@ -38,8 +38,8 @@ export interface Cause {
   /** If this call or an enclosing call has an idempotency key, the hash of that call's method and arguments. */
   readonly fingerprint?: string | undefined
   /**
-   * If a failure is stored under this call's key, the time when it expires. After that time, a retry runs the method
-   * again. The time is added to the ids of nested calls, so that they are not skipped as duplicates.
+   * When the failure stored under this call's key expires, if there is one. A later retry reruns the method, and
+   * includes this time in the ids of nested calls, so that those calls are not skipped as duplicates.
    */
   readonly failureEndedAt?: number | undefined
   /** A call's client deadline, and whether the client has disconnected. */

@@ -22,7 +22,7 @@ export class ReminderCause implements Cause {
     this.name = reminder.name
     this.callId = reminder.callId
     // A reminder can schedule a callback that crashes the process after the reminder has finished. All occurrences
-    // share this id, so that the crash guard blames the next one.
+    // share this id, so that the crash guard blames the next occurrence.
     this.attemptId = `reminder/${reminder.key}`
     this.holder = { holder: entity.storeId, work: reminder.callId }
   }

@@ -94,8 +94,8 @@ async function readStored(
       bytesMax: PAGE_BYTES,
     }
     const rows = await persistence.rowRange(storeId, range)
-    // A concurrent trim or deletion may have removed the first rows. Without `request.after`, start at the first
-    // remaining row. With it, `page` stays empty, and the next iteration throws.
+    // A concurrent trim or deletion may have removed the first rows. If `request.after` is set, `page` then stays
+    // empty, and the next iteration throws. Otherwise, start at the first remaining row.
     const [first] = rows
     const after = request.after === undefined && first ? seqOf(first.key) - 1 : window.after
     const gap = rows.findIndex(({ key }, i) => seqOf(key) !== after + 1 + i)

@@ -9,8 +9,8 @@ export type FillStep =
   | { readonly type: 'Wait' }
 
 /**
- * Plans one round of filling an index: scans for entities that the index lacks, and has each write its entries. The
- * round succeeds once all have done so. Scanning pauses while too many entities are failing.
+ * Plans one round of filling an index: scans for entities that the index lacks, and asks them to write their entries.
+ * The round succeeds once all entries are written. Scanning pauses while too many entities are failing.
  */
 export class Fill {
   readonly round: string

@@ -59,7 +59,8 @@ export async function readFindPage(
     }
     if (hits !== undefined && stale.length === 0)
       return { found, hasMore: found.length === limit || bytes >= PAGE_BYTES }
-    // The `stale` entities have index entries that do not match their migrated state. Ask them to store both again.
+    // Migration changed the index keys of the `stale` entities. Ask them to store their migrated state and index
+    // entries.
     await Promise.all(stale.map((id) => filler.visit(index, id, true)))
     if (attempt < ATTEMPTS_MAX && (hits !== undefined || (await filler.wait(known)))) continue
     let problem = hits

@@ -12,7 +12,7 @@ export interface IndexState {
   readonly type: string
   readonly name: string
   readonly index: string
-  /** Why the index is not known to be complete. Undefined if it is complete. */
+  /** Why the index is not known to be complete. Undefined if it was complete when last checked. */
   problem: string | undefined
   /** The number of entities that this node's background fills have indexed. */
   filled: number

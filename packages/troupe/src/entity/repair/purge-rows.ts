@@ -39,7 +39,7 @@ export async function purgeRows(
       expiresAt: Math.floor(timers.now()),
       rows: ranges.map((each) => ({ type: 'DeleteRange', ...each })),
     })
-    // Leave it to the caller's final write to detect and report the problem.
+    // The caller's final write will detect and report why this write failed.
     if (outcome.type !== 'Written') return revision
     from = to
   }

@@ -19,9 +19,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
   #seen = 0
   #sent = 0
   #acked = 0
-  /**
-   * The sequence number of the last non-empty update. The next non-empty update waits for this update's acknowledgment.
-   */
+  /** The sequence number of the last non-empty update. Until it is acknowledged, only empty updates are sent. */
   #awaited = 0
   #owesReply = false
   #ended: [number, Failure][] = []

@@ -94,7 +94,7 @@ export class Publisher {
       this.#tell(feed, LOST)
       this.flushSoon()
     }
-    // Retry if subscribers await admission, or if a failure or a lost node lease prevented publishing.
+    // Retry if subscribers await admission, or if publishing stopped after a failure or while this node was fenced.
     if (
       this.#joining.size > 0 ||
       this.#published === undefined ||

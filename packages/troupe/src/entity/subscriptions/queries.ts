@@ -42,7 +42,7 @@ export function serveQuery(entity: StoredEntity, call: Call): Reply | Promise<Re
     const { committed, failure } = entity
     if (failure !== undefined) return failure
     if (committed === undefined) return entity.durable().then(() => answer(values))
-    // Without a node lease, the state may be stale, because a new owner may have changed it.
+    // While this node is fenced, a new owner may have changed the state.
     if (environment.cluster.isFenced) return busy('the node has no lease')
     const use: Use = { ...execution, values }
     if (!reader.allows(use, committed.state)) return toFailure(forbidden(use.name))

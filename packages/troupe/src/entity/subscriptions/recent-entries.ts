@@ -15,7 +15,7 @@ export class RecentEntries {
     if (dropped > 0) this.#entries = this.#entries.slice(dropped)
   }
 
-  /** Returns the entries after sequence number `after`, or `[]` if any of them was evicted. */
+  /** Returns the entries after sequence number `after`, or `[]` if any of them is not buffered. */
   since(after: number): readonly string[] {
     const count = this.#last - after
     if (count === this.#entries.length) return this.#entries

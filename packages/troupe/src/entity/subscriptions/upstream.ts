@@ -37,7 +37,7 @@ export class Upstream {
   #sent = 0
   #received = 0
   #owesAck = false
-  /** When the reply to the pending request is due. No other request is sent meanwhile. */
+  /** When the reply to the pending request is due. While this is set, `request` returns undefined. */
   #replyBy: number | undefined
   #renewAt = 0
   #startedAt = -Infinity

@@ -229,7 +229,7 @@ export class TaskAttempt {
 /** Identifies a task's code to the crash guard. */
 export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
   // A task run can schedule a callback that crashes the node after the run has finished. All runs with the same key
-  // share this id, so that the crash guard blames the next one.
+  // share this id, so that the crash guard blames the next run.
   const attemptId = `task/${task.key}`
   // If nodes have repeatedly crashed while running this task, the crash guard tracks the task's callbacks for longer,
   // because the crash may come late in an attempt.

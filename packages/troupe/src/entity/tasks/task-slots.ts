@@ -58,7 +58,7 @@ export class TaskSlots {
 
   /**
    * Occupies a reserved slot for an entity state of size `bytes`. Returns a function that frees the slot, or undefined
-   * if the state does not fit.
+   * if other attempts leave too little of `bytesMax`.
    */
   take(bytes: number, now: number): ((now: number) => void) | undefined {
     if (this.#bytes > 0 && this.#bytes + bytes > this.#bytesMax) return undefined
@@ -80,8 +80,8 @@ export class TaskSlots {
   }
 
   /**
-   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is based on how long attempts
-   * take. It is capped, because process pauses inflate that measurement. The cap grows with the backlog's age.
+   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay follows the measured duration
+   * of attempts. Process pauses inflate that duration, so the delay has a cap, which grows with the backlog's age.
    */
   book({ now, jitter }: Moment): number {
     const gapMs = Math.max(this.#heldMs, now - this.#lastTakenAt) / this.#concurrency

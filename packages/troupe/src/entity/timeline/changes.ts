@@ -113,7 +113,9 @@ function* differences(path: string, before: unknown, after: unknown): Generator<
   }
 }
 
-/** Diffs two arrays, skipping their common prefix and suffix, so that an insertion or removal is one change. */
+/**
+ * Diffs two arrays, skipping their common prefix and suffix, so that inserting or removing one element is one change.
+ */
 function* ofArrays(path: string, before: unknown[], after: unknown[]): Generator<EncodedChange> {
   const isSame = (i: number, j: number): boolean =>
     JSON.stringify(before[i]) === JSON.stringify(after[j])
