@@ -9,8 +9,8 @@ export const VALUE_BYTES_MAX: number = 1024 * 1024
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
 /**
- * A property that marks an otherwise empty object as not encodable, also for the message and CRDT encoders. Its value
- * explains what to send instead.
+ * A property that marks an otherwise empty object as not encodable, also for the message and CRDT encoders. The
+ * property's text explains what to send instead.
  */
 export const NOT_DATA: unique symbol = Symbol.for('troupe.notData')
 
@@ -63,7 +63,7 @@ export function decodeArguments(text: string): unknown {
 interface Walk {
   readonly path: (string | number)[]
   readonly bytesMax: number
-  /** A lower bound of the encoded size so far. It stays close to the true size, so that oversized values fail early. */
+  /** A lower bound of the encoded size so far. The walk fails as soon as this bound exceeds `bytesMax`. */
   bytes: number
   readonly isCheck: boolean
 }

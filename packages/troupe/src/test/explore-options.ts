@@ -16,8 +16,8 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
   readonly faults?: readonly ExploredFault[]
   /**
    * Selects the messages that get faults. Accepts the same filters as `intercept`. By default, `crash` applies to every
-   * message that an actor receives. `lose`, `delay` and `duplicate` apply only to messages between actors that could
-   * cross the network. A predicate can check `isDefault` to narrow that selection.
+   * message that an actor receives. `lose`, `delay`, `duplicate` and `overtake` apply only to messages between actors
+   * that could cross the network. A predicate can check `isDefault` to narrow that selection.
    */
   readonly messages?:
     | MessageFilter

@@ -171,8 +171,8 @@ class Search {
 
   /**
    * Tries `runs`, and returns how many were left out because of `runsMax`. An `overtake` fault first holds a message
-   * until one other message passes it. It is then retried with two, three and so on, until it times out or reaches
-   * `PASSES_MAX`.
+   * until one other message passes it. Further runs let two messages pass, then three, up to `PASSES_MAX` or until the
+   * fault times out.
    */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()

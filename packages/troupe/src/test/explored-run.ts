@@ -43,8 +43,8 @@ export interface RunPlan {
   readonly onRequest?: ((request: SocketRequest) => number) | undefined
   readonly deepDeps?: boolean
   /**
-   * Whether `clock.advance` skips idle time when advancing by a second or more. Normally the duration must exceed a
-   * minute.
+   * Whether `clock.advance` skips idle time when advancing by a second or more. By default, only advances over a minute
+   * do.
    */
   readonly skipsIdleTime?: boolean
 }

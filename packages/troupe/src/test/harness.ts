@@ -243,8 +243,8 @@ class Router implements Transport {
   readonly #preferred: (() => App) | undefined
 
   /**
-   * If `preferred` is given, the router favors nodes that run the app that it returns, and retries calls when a node
-   * stops.
+   * With `preferred`, the router favors nodes running the release `preferred()`. With `preferred` or under
+   * `exploreApp`, the router retries calls whose node stops.
    */
   constructor(
     backend: Backend,

@@ -34,8 +34,8 @@ export async function heapFigures(): Promise<Figures> {
     return fieldsOf(heap, node, 'property', (each) => `${name}.${each} (${basename(script)})`)
   }
   /**
-   * Adds the bytes reachable from one variable or field to its total. Closure variables and fields of the app's classes
-   * get their own totals, so they are skipped. Inside a collection, they count toward that collection.
+   * Adds the bytes reachable from one variable or field to its total. Skips closure variables and fields of the app's
+   * classes, which get their own totals, unless they are reached through a collection.
    */
   const charge = ([label, start]: Holder): void => {
     let bytes = 0

@@ -48,10 +48,7 @@ export class Invariants {
     this.#checks.clear()
   }
 
-  /**
-   * Runs `scenario`. If a check fails, throws that check's error instead of any other, even if the scenario caught the
-   * error.
-   */
+  /** Runs `scenario`. If a check fails, throws the check's error, even if the scenario caught it or threw another. */
   async during(scenario: () => unknown): Promise<void> {
     try {
       await scenario()

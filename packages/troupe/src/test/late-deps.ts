@@ -44,8 +44,8 @@ export class LateDeps {
    */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
   /**
-   * The dependencies whose factory returned a promise. Such a factory might use a database client only to load initial
-   * data. So using its result does not count as using that client.
+   * The dependencies whose factory returned a promise. An async factory might use a database only to load initial data,
+   * so holding its dependency does not count as holding the database client.
    */
   readonly #loaded = new Set<string>()
   /** The query builders and clients that are inside a transaction. */

@@ -5,7 +5,7 @@ import { type CreatedDep, disposerOf } from '../node/disposer.ts'
 
 /**
  * Implements `disposeDeps`. A test ends by crashing its nodes, which leaves their dependencies' connections open. This
- * class disposes each such dependency, unless other tests may share it.
+ * class disposes the crashed nodes' dependencies, except those that tests may share.
  */
 export class OwnedDeps {
   readonly #open = new Map<object, CreatedDep>()

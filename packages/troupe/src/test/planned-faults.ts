@@ -44,8 +44,8 @@ export function faultsAt(
     }
   }
   if (fault !== 'lag-one') return [planned()]
-  // `lag-one` delays replication for one node. For a `WriteLocal`, that is the writing node. Other writes get one fault
-  // for each other node. Three nodes are needed, so that a majority does not lag.
+  // `lag-one` delays replication for one node. For a `WriteLocal`, delay the writing node. For a stronger write, try
+  // each node except the writer. Require at least three nodes, so that the undelayed nodes form a majority.
   const isLocal = traced.type === 'WriteLocal'
   return nodes
     .filter((node) => nodes.length > 2 && (node === traced.node) === isLocal)

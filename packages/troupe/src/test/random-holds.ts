@@ -80,7 +80,7 @@ export class RandomHolds {
       (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
     )
     // The caller may ignore `late` if the dependency handles its own errors, so suppress unhandled rejections. The
-    // non-random runs of `exploreApp` still report real ones.
+    // non-random runs of `exploreApp` still report unhandled rejections.
     late.catch(() => {})
     return late
   }

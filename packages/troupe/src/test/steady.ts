@@ -206,7 +206,7 @@ function risesEachDay({ name, values }: Growth): boolean {
 
 /**
  * Returns whether a measurement grows in the first interval, and at least 70% as fast in the second, which is twice as
- * long. This excludes caches, whose growth slows as they fill.
+ * long. This excludes a cache whose growth slows as it fills.
  */
 function keepsItsPace({ values: [a = 0, b = 0, c = Infinity] }: Growth): boolean {
   return b - a >= HEAP_BYTES_MIN && c - b >= 1.4 * (b - a)
@@ -221,8 +221,8 @@ const DAY_MS = 86_400_000
 /** The minimum and maximum number of daily measurements in the first comparison. */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
 /**
- * The maximum days of the comparison without deploys, in addition to `warmUpDays`. It gives data that is kept for a
- * month time to level off.
+ * The maximum days of the comparison without deploys, in addition to `warmUpDays`. Data with a month's retention can
+ * level off within this time.
  */
 const UNDEPLOYED_DAYS_MAX = 33
 /**
@@ -232,7 +232,8 @@ const UNDEPLOYED_DAYS_MAX = 33
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
 /**
  * How many times, at most, `withoutExpiring` waits for the longest timer's duration. An idle actor is passivated within
- * five periods of sharding's idle timer. A sixth wait is added, because the measured duration may be a day short.
+ * five periods of sharding's idle timer. A sixth wait is added, because timers are sampled daily, so a measured
+ * duration may be a day short.
  */
 const TIMER_PERIODS = 6
 /** The smallest daily growth in bytes that counts as a leak. Smaller growth may come from numbers gaining digits. */

@@ -156,8 +156,8 @@ export class TestRecord implements TimelineSink {
 
   /**
    * Prints a warning once, unless it reports an error that a fault or deploy explains. A warning marked `isSuspicion`
-   * is printed only under `strict: 'warnings'`. That mode also adds warnings to `errors`, except for advice and
-   * warnings that a fault may explain.
+   * is printed only under `strict: 'warnings'`. That mode also adds each warning to `errors`, unless it is marked
+   * `isAdvice` or a fault may explain it.
    */
   #warn(
     { fields, phrase, subject, mayFollowFault, isSuspicion, isAdvice }: Mistake,

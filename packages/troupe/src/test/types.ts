@@ -30,7 +30,7 @@ export interface TestAppOptions<Deps = unknown> {
   /**
    * Whether the store decides which side survives a partition, as under `troupe start`. Store faults then also affect
    * membership. With false, the downing strategy decides. Default: true if the app has `defaults` and its cluster
-   * settings allow it (for example, no `seeds` or `downing`). `expectSteady` also enables it for an app without
+   * settings allow it (for example, no `seeds` or `downing`). In `expectSteady`, the default is also true without
    * `defaults`.
    */
   readonly arbiter?: boolean
@@ -334,8 +334,8 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
   }
   /**
    * Runs the synchronous `check` after each message that an actor of the app handles, and after each change of a
-   * replica. If it throws or returns `false`, the next `clock.advance`, `clock.until` or `stop` rejects, naming that
-   * message or change. A check that reads a stopped node is skipped. Requires virtual time.
+   * replica. If `check` throws or returns `false`, the next `clock.advance`, `clock.until` or `stop` rejects, naming
+   * that message or change. A check that reads a stopped node is skipped. Requires virtual time.
    *
    * @example
    * ```ts

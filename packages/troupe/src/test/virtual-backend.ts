@@ -23,7 +23,7 @@ export const STORE_TRAVEL_MS = 0.5
  */
 const BLOCKED_MS = 500
 
-/** The release deployed to each node. Other nodes run the initial app. */
+/** The release deployed to each node. A node without an entry runs the initial app. */
 const deployed = new WeakMap<SimulatedNode, Release>()
 
 export function clusterOptions(options: TestAppOptions, app?: App): TestClusterOptions {
@@ -179,7 +179,8 @@ export async function virtualBackend(
 }
 
 /**
- * Rethrows `error` unless it reports a node crash. A crash is harmless, because the fault injector restarts the node.
+ * Rethrows `error` unless it reports a node crash. An injected crash is harmless, because the fault injector restarts
+ * the node.
  */
 export function unlessCrashed(error: unknown): void {
   if (!(error instanceof TestKitError && error.code === 'NODE_IS_DOWN')) throw error
