@@ -96,7 +96,7 @@ export class Transaction implements Self<unknown> {
     if (this.#draft !== UNREAD) return this.#draft
     this.#draft = this.#entity.stateCache.decode(this.#base)
     // `watchKeptState` detects changes to the state after the commit. Exempt a task's commits, because the task may
-    // keep using objects that they return.
+    // keep using objects that a commit returns.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
     // After a migration, the store keeps the old state until a method changes it, so that the previous release can
@@ -462,8 +462,8 @@ export class Transaction implements Self<unknown> {
   }
 
   /**
-   * Passes the client's remaining time to a nested call, so that an overloaded target can drop it. A drop aborts the
-   * calling method. So it is allowed only while that method has had no effect outside its entity.
+   * Passes the client's remaining time to a nested call, so that an overloaded target can drop the call. A drop aborts
+   * the calling method, so drops are allowed only while that method has had no effect outside its entity.
    */
   #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
     const { arrival } = this.#cause

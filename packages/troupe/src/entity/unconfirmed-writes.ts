@@ -1,9 +1,9 @@
 /**
- * Tracks this node's entities that have a write with an unknown outcome. When such an entity next loads, it writes
- * again, so that the store rejects the old write if it arrives late. Pure.
+ * Tracks this node's entities that have a write with an unknown outcome. A tracked entity writes again when it next
+ * loads. This raises its stored revision, so the store rejects the old write if that arrives late. Pure.
  *
- * The store already rejects writes from a shard's earlier owners. That does not help here, because passivating an
- * entity leaves the shard's owner unchanged.
+ * The store already rejects writes from a shard's earlier owners. That does not help here, because an entity can stop
+ * and reload under the same owner.
  */
 export class UnconfirmedWrites {
   readonly #ids = new Set<string>()

@@ -18,8 +18,8 @@ export class Debugging {
   readonly #report: (child: Child, message: string) => void
   #grant = firstGrant(hostMs())
   /**
-   * No node counts as idle before this time. This lets calls that a breakpoint delayed start before the nodes' wall
-   * clock jumps to real time (see `nextGrant`).
+   * No node counts as idle before this time. Calls delayed by a breakpoint can thus start before the nodes' wall clock
+   * jumps to real time (see `nextGrant`).
    */
   #busyUntil = -Infinity
   #ticking: NodeJS.Timeout | undefined

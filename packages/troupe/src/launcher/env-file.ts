@@ -5,11 +5,11 @@ import { decodeText } from './text-encoding.ts'
 import { CONTESTED } from './env-yield.ts'
 
 /**
- * Reads a `.env` file. Variables that another file, such as `.env.local`, overrides need special handling.
+ * Reads a `.env` file. A variable is contested if a file such as `.env.local` gives it a different value.
  *
- * If the app might load env files itself, the result omits them, because by default an env loader does not replace a
- * variable that is set. Otherwise they keep their `.env` values, and the result's `CONTESTED` variable names those that
- * the environment `given` does not set.
+ * If the app might load env files itself, the result omits contested variables, because by default an env loader does
+ * not replace a variable that is set. Otherwise the result includes their `.env` values, and lists their names under
+ * `CONTESTED`, except names already set in `given`.
  */
 export function readEnvFile(
   path: string | undefined,

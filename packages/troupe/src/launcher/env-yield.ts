@@ -5,8 +5,7 @@ import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /**
- * The name of an environment variable. Its value lists the `.env` variables that a file such as `.env.local` overrides,
- * grouped by file.
+ * Names the environment variable that lists, by file, the `.env` variables overridden in a file such as `.env.local`.
  */
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 

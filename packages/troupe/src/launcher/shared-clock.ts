@@ -1,7 +1,7 @@
 /**
  * Under a debugger, the nodes of a local cluster share one clock. The launcher sends each node a `Grant`, which limits
- * how far that clock may advance. It raises the limit only while every node responds. So a breakpoint stops time on all
- * nodes, and no timeout, lease or failure detector sees a pause. Pure.
+ * how far that clock may advance. The launcher raises the limit only while every node responds. So a breakpoint stops
+ * time on all nodes, and no timeout, lease or failure detector sees a pause. Pure.
  */
 export interface Grant {
   /** How far the shared clock is behind the host's monotonic time. */

@@ -45,7 +45,7 @@ export type LaunchEvent =
   | { readonly event: 'ready'; readonly url: string; readonly nodes: readonly LocalNode[] }
   /** One line of a node's output, or a launcher warning. For a warning, `node` is `launcher`. */
   | { readonly event: 'log'; readonly node: string; readonly line: string }
-  /** A node crashed, restarted or hit a breakpoint, or a fault was injected or healed. */
+  /** A node's event, such as a crash, restart, breakpoint or injected fault. */
   | { readonly event: 'node'; readonly node: string; readonly message: string }
   /** A reload failed. The last good version keeps running or is restarted. */
   | { readonly event: 'error'; readonly message: string }

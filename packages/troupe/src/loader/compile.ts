@@ -219,7 +219,7 @@ function finish(
       prologue += ` var require = ${REQUIRE_FOR}(import.meta.filename);`
   } else {
     // In a `"type": "module"` package, esbuild's default imports ignore the imported file's `__esModule` flag. Make
-    // them respect it for compiled files.
+    // imports of compiled files respect the flag.
     body = body.replace(
       /__toESM\((require\("(.*?)"\))(, 1)?\)/g,
       (call, load, specifier: string) => {
@@ -245,7 +245,8 @@ function finish(
 
 /**
  * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, returns false if the
- * importing file is `.mjs`, `.mts` or in a `"type": "module"` package. Also returns false for an installed package.
+ * importing file is `.mjs`, `.mts` or in a `"type": "module"` package. Also returns false if `specifier` names an
+ * installed package.
  */
 function unwrapsDefault(path: string, specifier: string): boolean {
   if (/\.m[jt]s$/.test(path)) return false

@@ -112,8 +112,8 @@ export class Linker {
   }
 
   /**
-   * Returns the first of the `export *` statements in `stars` whose target appears to export `name`. Only one may
-   * re-export the name, or it would be ambiguous.
+   * Returns the first of the `export *` statements in `stars` whose target appears to export `name`. A name that two
+   * statements re-export would be ambiguous.
    */
   #providerOf(
     name: string,

@@ -42,7 +42,7 @@ export async function scan(
     return await scanExcept([], statements, folder, stamps)
   } catch (error) {
     // If esbuild rejects a linked package's JavaScript, retry without scanning that package, because Node.js may accept
-    // it.
+    // the code.
     const refused = ((error as Partial<BuildFailure>).errors ?? []).flatMap(({ location, text }) =>
       location &&
       /\.[cm]?js$/.test(location.file) &&

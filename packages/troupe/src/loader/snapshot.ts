@@ -19,10 +19,7 @@ export type Snapshot = Record<string, Source>
 /** Each file's inode, size and modification time when compiled, by path. */
 export type Stamps = Record<string, string>
 
-/**
- * Files compiled together: either the whole app, or the files that a node compiled at run time for a computed import
- * path.
- */
+/** The compiled app, the files that a node compiled for a computed import path, or just a data file's stamp. */
 export interface Addition {
   readonly snapshot: Snapshot
   readonly stamps: Stamps

@@ -182,9 +182,9 @@ export function pathOf(url: string | undefined): string {
 }
 
 /**
- * Returns false if other module hooks resolved an import to a file (`url`) other than the compiler's (`found`), such as
- * a second copy of Troupe. Those hooks get the original specifier, because monitoring agents recognize packages by
- * name.
+ * Returns false if the next resolve hook chose a different file (`url`) than the compiler (`found`), such as a second
+ * copy of Troupe. That hook gets the original specifier instead of `found`, because monitoring agents recognize
+ * packages by name.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)

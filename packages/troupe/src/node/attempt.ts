@@ -31,8 +31,8 @@ export function checkDeadline(deadline: number, timeoutMs: number, now: number):
  * the past.
  *
  * The key must outlive every attempt, so it is kept for at least `3 * SKEW_MS` after the deadline. An attempt's timeout
- * can end `SKEW_MS` after the deadline. The entity accepts the attempt for a second `SKEW_MS`. The third allows for
- * clock skew between nodes.
+ * can end `SKEW_MS` after the deadline. The entity accepts the attempt for another `SKEW_MS`. The last `SKEW_MS` allows
+ * for clock skew between nodes.
  */
 export function withAttempt(request: Request, attempt: Attempt, now: number): Request {
   const { callId, isRetry, deadline } = attempt
@@ -43,8 +43,7 @@ export function withAttempt(request: Request, attempt: Attempt, now: number): Re
     if (timeoutMs < 1) throw expired(`was ${now - deadline} ms ago`)
     until = Math.max(until, deadline + 3 * SKEW_MS)
   }
-  // Keep a retry's key longer, because an earlier attempt may still be in flight, and its deadline may be missing or
-  // wrong.
+  // Keep a retry's key longer, because an earlier attempt may still be in flight with a missing or wrong deadline.
   if (isRetry) until = Math.max(until, now + KEY_RETENTION_MS)
   const key = { id: CLIENT_KEY + (request.user?.scope ?? '') + callId, until }
   const lostMs = deadline === undefined ? 0 : Math.max(now + timeoutMs - deadline, 0)

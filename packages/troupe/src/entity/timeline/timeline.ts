@@ -49,7 +49,7 @@ interface History {
 }
 
 export class Timeline {
-  /** The number of entries evicted here, plus events dropped by nodes. */
+  /** The number of entries evicted here or dropped by nodes. */
   dropped = 0
   readonly #runs = new Map<string, Run>()
   readonly #entities = new Map<string, History>()

@@ -22,9 +22,9 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
 }
 
 /**
- * Erases a page of expired receipts. If a receipt is kept for another entity's reminder, send or task, asks that entity
- * whether the work has finished, and if so calls `release` with the receipt's id. `asking` resolves once those entities
- * have replied.
+ * Erases a page of expired receipts. Some receipts are kept for a reminder, send or task of another entity, the holder.
+ * Asks each holder which work has finished, and passes that work's receipt ids to `release`. `asking` resolves after
+ * the last request.
  */
 export async function sweepReceipts(
   entity: StoredEntity,

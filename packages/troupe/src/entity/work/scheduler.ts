@@ -15,14 +15,14 @@ import { DUE_TAG } from '../../record/tags.ts'
  * unable to reach the store, or might not know a new entity type during a rolling deploy.
  *
  * Full scans can be slow, because PostgreSQL keeps dead index entries while any long transaction is open. So most scans
- * resume at the due time where the previous scan ended. They miss a new entry with an earlier due time. The entity that
- * wrote the entry is still loaded, and runs the work itself. In case its node crashes, a full scan runs after each
- * membership change and every 30 seconds.
+ * resume at the due time where the previous scan ended. A resumed scan misses a new entry with an earlier due time, but
+ * the entity that wrote the entry is still loaded and runs the work itself. In case that entity's node crashes, a full
+ * scan runs after each membership change and every 30 seconds.
  */
 export class Scheduler {
   readonly #environment: Environment
   readonly #log: SparingLog
-  /** When an entity replies that it is busy, waking pauses for its whole type. Holds the end of each type's pause. */
+  /** When waking may resume, by entity type. A busy reply from one entity pauses waking for its whole type. */
   readonly #pausedTypes = new Map<string, number>()
   #waking = 0
 

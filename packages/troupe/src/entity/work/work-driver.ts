@@ -429,8 +429,8 @@ export class WorkDriver {
   }
 
   /**
-   * `suspectLimit` must let work that keeps crashing nodes run only one at a time. A `WorkLimit` allows every type at
-   * least one permit, so all such work uses one type name.
+   * `suspectLimit` limits work that keeps crashing nodes to one permit in total. A `WorkLimit` allows every type at
+   * least one permit, so for `suspectLimit` all entities use the same type name.
    */
   #typeIn(limit: WorkLimit): string {
     return limit === this.#actor.environment.workLimit ? this.#actor.definition.name : ''
