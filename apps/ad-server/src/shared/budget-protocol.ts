@@ -26,7 +26,7 @@ export interface DaySpend {
 /** A lease: part of a campaign's budget that one node may spend. */
 export interface LeaseState {
   readonly leaseId: string
-  /** The node that holds the lease. Its id changes on restart. */
+  /** The node that holds the lease. A node's id changes on restart. */
   readonly nodeId: string
   readonly requestId: string
   readonly grantedMicros: number
@@ -49,8 +49,8 @@ export interface LeaseRequest {
   /** The number of `Up` cluster members, at least 1. */
   readonly servingNodes: number
   /**
-   * Requests a reserve lease, which lasts longer to cover store outages. All reserves together get at most about half
-   * the remaining budget.
+   * Requests a reserve lease, which lasts longer to cover store outages. Each reserve gets at most half the remaining
+   * budget, divided by `servingNodes`.
    */
   readonly isReserve?: boolean
 }

@@ -47,8 +47,9 @@ export class Ledger {
   }
 
   /**
-   * Returns the state to store. If no batch is pending, first creates one from the unsent charges, provided that
-   * `isDue` is true or they fill a batch. `number` must increase between batches. Store a batch before sending it.
+   * Returns the state to store. If no batch is pending, first creates one from the unsent charges and clicks. Unless
+   * `isDue` is true, only a full batch is created. `number` must increase between batches. Store a batch before sending
+   * it.
    */
   state(number: number, isDue: boolean = true): LedgerState {
     if (this.batch === undefined && this.#lines.size >= (isDue ? 1 : BATCH_LINES_MAX)) {

@@ -110,14 +110,14 @@ export class SpendJournal {
   }
 
   /**
-   * Forgets the tombstones of settled leases after two to three minutes. If a removed entry then reappears, it is
-   * harmless, because a closed lease stays closed. Call it every second on every node.
+   * Forgets the tombstones of settled leases after two to three minutes. A removed entry may then reappear harmlessly,
+   * because a closed lease stays closed. Call this method every second on every node.
    */
   forgetSettled(wallMs: number): void {
     const mark = markOf(this.#members.self)
     if (!this.#data.read(KEYS.memory)?.has(mark))
       void this.#data.update(KEYS.memory, (map) => map.put(mark, 1))
-    // Keep tombstones while any node runs an older release, because that node would replicate forgotten tombstones
+    // Keep tombstones while any node runs a release before 0.7, because that node would replicate forgotten tombstones
     // back.
     if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
@@ -127,16 +127,16 @@ export class SpendJournal {
     this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
       void this.#data.update(key, (map) => {
-        // Exclude tombstones from replica comparisons a minute before forgetting them. Otherwise a node that forgets
-        // them later would send them back.
+        // Exclude tombstones from replica comparisons a minute before forgetting them. Otherwise a node that still has
+        // them would send them back.
         map.compareRemovalsSince(minuteAt - MINUTE_MS)
         map.forgetTombstones(minuteAt - 2 * MINUTE_MS)
       })
   }
 
   /**
-   * Removes entries that already existed at the previous sweep, except the `node|UID` entries of current members. Such
-   * old entries presumably belong to crashed nodes. Call it hourly.
+   * Removes entries that already existed at the previous sweep, except the `node|UID` entries of current members. Call
+   * this method hourly: hour-old entries presumably belong to crashed nodes.
    */
   sweep(): void {
     const old = this.#seenAtLastSweep

@@ -19,8 +19,8 @@ import type { Timers } from '../timers.ts'
 
 /**
  * The supervision strategy of app actors. `isDefault` marks it as not chosen by the user, so tests report each failure.
- * The flag also changes the backoff. With `defaults: '0.10'` or later, `RestartPace` controls the backoff. Otherwise,
- * the backoff resets once the actor handles a message.
+ * With `defaults: '0.10'` or later, the flag also makes `RestartPace` control the backoff. With earlier defaults, the
+ * flag makes the backoff reset once the actor handles a message.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),

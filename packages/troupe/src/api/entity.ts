@@ -58,7 +58,7 @@ export interface Self<
   readonly data: DistributedData
   /** This node's dependencies, from `defineApp`. */
   readonly deps: Deps
-  /** Aborts when this transaction cannot commit: after a timeout, a throw or a failover. */
+  /** Aborts when this transaction cannot commit, for example after a timeout, a throw or a failover. */
   readonly signal: AbortSignal
   /** Returns the time in epoch milliseconds. */
   now(): number
@@ -112,7 +112,7 @@ export interface TaskDefinition<State, Reminder extends string, Deps, P extends 
   readonly timeout?: Duration
   /** How many attempts of this task a node runs at once. Default 256. */
   readonly concurrency?: number
-  /** Runs the task. After a throw or failover, it restarts with the current state, if attempts remain. */
+  /** Runs the task. After a throw or failover, the task restarts with the current state, if attempts remain. */
   // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
   readonly run: (task: Task<State, Reminder, Deps, P>) => any
   /** The handler that runs, as a transaction, after the last attempt has failed. */

@@ -201,8 +201,8 @@ type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceT
 
 /**
  * The input type of a schema that converts its value, else `never`. Every `ZodType<T>` declares an `unknown` input,
- * even if it converts nothing. So a schema with that input counts as converting only if it uses `z.preprocess`, or
- * outputs a primitive or a `Date`.
+ * even if it converts nothing. So a schema with an `unknown` input counts as converting only if it uses `z.preprocess`,
+ * or outputs a primitive or a `Date`.
  */
 type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never

@@ -23,7 +23,7 @@ export class BackfillRun {
   readonly #window: { readonly id: string; isDone: boolean }[] = []
   /**
    * The postponed failure report for an entity that timed out. A timeout might mean an outage, so the report waits
-   * until another entity replies, or no other can be visited.
+   * until another entity replies, or no further visit can start.
    */
   #reportTimeout: (() => void) | undefined
   readonly #steps: BackfillSteps

@@ -321,8 +321,8 @@ function lazy<Args extends unknown[]>(
 }
 
 /**
- * Creates the `call` or `watch` action, which accepts `TYPE ID` or `TYPE/ID`. Ambiguous arguments are tried as `TYPE
- * ID` first, because type names may contain slashes.
+ * Creates the `call` or `watch` action, which accepts `TYPE ID` or `TYPE/ID`. Type names may contain slashes, so
+ * ambiguous arguments are tried as `TYPE ID` first.
  */
 function onEntity(action: 'call' | 'watch') {
   return async (

@@ -91,7 +91,7 @@ export class ServingThread {
     if (this.#stage === 'Starting') this.#stage = 'Serving'
   }
 
-  /** Sends pending updates to the thread, or restarts it if it has exited. Call it every 50 ms. */
+  /** Sends pending updates to the thread, or restarts it if it has exited. Call this every 50 ms. */
   tick(): void {
     this.#running?.feed.tick()
     const now = this.#node.system.platform.clock.monotonicMs()
