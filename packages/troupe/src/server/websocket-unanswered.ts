@@ -23,9 +23,9 @@ export function closeIfUnanswered(request: IncomingMessage, socket: Duplex): voi
 }
 
 /**
- * Runs after each HTTP response. A response on a connection with an upgrade request may belong to an earlier pipelined
- * request, so the upgrade may still be unhandled. Closes such a connection unless the app reads from it within
- * `READ_MS`.
+ * Closes a connection that has requested an upgrade, unless the app reads from it within `READ_MS` of an HTTP response.
+ * The response alone does not prove that the upgrade was handled, because it may belong to an earlier pipelined
+ * request.
  */
 function afterReply(message: unknown): void {
   const socket = upgraded.get((message as { socket: Socket }).socket)

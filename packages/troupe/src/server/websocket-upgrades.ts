@@ -62,8 +62,8 @@ export function checkServer(server: Server, name: string): void {
 }
 
 /**
- * Applies the `exclusive` option, and ignores anything else in `options`. Existing programs reuse `serveGateway`'s
- * options for `serveLive` and `serveEdge`. Others pass those functions to `forEach`, so that `options` is an index.
+ * Applies the `exclusive` option, and ignores anything else in `options`. Some programs pass `serveGateway`'s options
+ * to `serveLive` or `serveEdge`, and some call them through `forEach`, which passes an index as `options`.
  */
 export function applyUpgradeOptions(server: Server, options: UpgradeOptions | undefined): void {
   const exclusive = options?.exclusive ?? false
@@ -138,7 +138,7 @@ function routesOn(server: Server): Routes {
  * suppresses the 400 response that a `ws` server sends for the missing key.
  */
 function hideHandshake(request: IncomingMessage, socket: Duplex): void {
-  // If the client sent an invalid key, change nothing, so that it gets the 400.
+  // If the client sent an invalid key, change nothing, so that `ws` replies with 400.
   if (!/^[+/\dA-Za-z]{22}==$/.test(request.headers[KEY] ?? '')) return
   delete request.headers[KEY]
   const end = socket.end.bind(socket) as (...args: unknown[]) => Duplex

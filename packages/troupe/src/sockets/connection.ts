@@ -1,7 +1,7 @@
 import type { ClientSocket, Frame, SocketPlatform } from './platform.ts'
 
 /**
- * Why a connection ended: a WebSocket close code, a failure to connect, get a token or handle a frame, or a heartbeat
+ * Why a connection ended: a WebSocket close code; a failure to connect, get a token or handle a frame; or a heartbeat
  * timeout.
  */
 export type Problem = 'Dial' | 'Token' | 'Frame' | 'Silence' | number

@@ -17,8 +17,8 @@ interface Options {
 
 /**
  * Stops the cluster if its store is restored to an earlier state. It watches one record whose version keeps rising, so
- * a lower version proves a restore. A restore interrupts store calls. So if a store call fails, or the record has not
- * been read for a second, loads and writes wait until the record has been read again.
+ * a lower version proves a restore. A restore causes errors or delays. So after a failed load, write or access to the
+ * record, loads and writes wait until the record is read again. They also wait if the last read is over a second old.
  */
 export class StoreWatch {
   readonly #records: Records
@@ -147,9 +147,8 @@ export class StoreWatch {
     if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
     this.#distrust()
     const { id, after, fence } = write
-    // The stored revision is lower than the write expected, which suggests a restore. It proves nothing if the write
-    // has no `fence`, because the expected revision may never have been stored. Nor does revision 0, because the entity
-    // may have been removed.
+    // The stored revision is lower than the write expected, which suggests a restore. Two cases prove nothing. Without
+    // a `fence`, the expected revision may never have been stored. At revision 0, the entity may have been removed.
     if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
     const examined = store.peek(id).then(({ revision, generation }) => {
       // A higher `generation` means that the entity was erased and recreated, which explains the low revision.

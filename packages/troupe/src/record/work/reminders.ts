@@ -18,9 +18,9 @@ export type ReminderChanges = ReadonlyMap<string, Reminder | undefined>
 /**
  * One entity's reminders, in the order in which they run. Pure.
  *
- * A few reminders are stored in the entity's record. If there are many, each gets its own row, and an entry in an index
- * by due time. The index is read in pages as reminders fall due. Replacing a reminder that is not yet loaded leaves a
- * stale index entry, which is deleted when its page is read.
+ * If there are few reminders, they are stored in the entity's record. Otherwise each gets its own row, and an entry in
+ * an index by due time. The index is read in pages as reminders fall due. Replacing a reminder that is not yet loaded
+ * leaves a stale index entry, which is deleted when its page is read.
  *
  * `Tasks` also uses this class, to hold the runs of one task.
  */
@@ -168,8 +168,8 @@ export class Reminders {
   }
 
   /**
-   * Loads one index page. `values` are the reminder rows that the page's entries point to. They must have been read
-   * after the entity was loaded, but may have changed since.
+   * Loads one index page. `values` are the reminder rows that the page's entries point to. These rows must have been
+   * read after the entity was loaded, but may be outdated by now.
    */
   read(page: Page, index: readonly Row[], values: readonly (Uint8Array | undefined)[]): void {
     const queue = this.#queues.find((each) => each.number === page.queue)

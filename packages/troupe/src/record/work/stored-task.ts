@@ -58,7 +58,7 @@ export function begun(task: StoredTask, attempts: number, node: string, now: num
 }
 
 /**
- * Records that `run` or the `failed` handler threw. If `run` has used its last attempt, the handler becomes due
+ * Records that `run` or the `failed` handler threw. If this failure uses up the last attempt, the handler becomes due
  * immediately.
  */
 export function failed(
@@ -137,10 +137,7 @@ export function streakOf({ crashes, streak }: StoredTask): number {
   return crashes === undefined ? 0 : (streak ?? crashes)
 }
 
-/**
- * Checks whether the run may be causing the crashes. That is unlikely with fewer than `FAILING_STREAK` consecutive
- * crashes.
- */
+/** Checks whether the run has had enough consecutive crashes to be suspected of causing them. */
 export function keepsCrashing(task: StoredTask): boolean {
   return streakOf(task) >= FAILING_STREAK
 }

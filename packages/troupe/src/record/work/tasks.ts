@@ -117,7 +117,7 @@ export class Tasks {
     this.#isAnswered = true
   }
 
-  /** Checks whether a write has an unknown outcome. Ignores the first `writes` writes since this object was created. */
+  /** Checks whether a write with an unknown outcome has started since `this.writes` equaled `writes`. */
   isInDoubt(writes: number): boolean {
     return this.writes > writes && !this.#isAnswered
   }
@@ -136,8 +136,8 @@ export class Lane {
   isInherited: boolean
   isWaiting = false
   /**
-   * No run starts before this time. Set when too many entities wait for a task slot, or running tasks have too little
-   * memory left for this entity's state.
+   * No run starts before this time. Set when too many entities wait for a task slot, or this entity's state would
+   * exceed the task's memory limit.
    */
   deferredUntil = 0
   /** When a run of this task last tried to commit, on any node. */

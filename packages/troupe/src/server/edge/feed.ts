@@ -30,8 +30,8 @@ export class Feed {
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
     // Append layout metadata, such as key order, after the state, where older clients ignore it.
     writer.raw(writer.layout())
-    // `changes` is the number of the last change written. It never reaches `value.changes` if the newest changes were
-    // pruned, so also stop when it no longer advances.
+    // `changes` is the number of the last change written. If the newest changes were pruned, that number never reaches
+    // `value.changes`, so also stop when it no longer advances.
     const isLast = changes >= value.changes || changes === (since ?? 0)
     this.#cursor = isLast
       ? { epoch, changes: value.changes, digest }

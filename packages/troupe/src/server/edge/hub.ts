@@ -100,8 +100,8 @@ export class Hub {
     if (reply.type === 'ModifyFailure') throw reply.cause
     if (reply.type !== 'UpdateSuccess')
       throw new Unavailable(`too few nodes stored a write (${reply.type})`)
-    // The update replicated only the writes that changed this node's counter. Other nodes may still lack the remaining
-    // writes. So follow with an empty update, which replicates the whole value.
+    // The update did not replicate the writes that this node's counter already contained, and other nodes may lack
+    // them. So follow with an empty update, which replicates the whole value.
     if (changed > 0 && changed < writes.length) await this.#store(key, [])
   }
 }

@@ -101,8 +101,8 @@ export async function keyReport(
       `no node has the key "${shortened(name)}"; the keys are: ${keys}`,
     )
   }
-  // Also compare the `content` hashes. If app code mutates a value in place, `digest` stays the same, and a node that
-  // later receives the mutated value does not report `changedInPlace`.
+  // Comparing the `content` hashes detects values that app code mutated in place. Such a mutation leaves `digest`
+  // unchanged, and a node that merely received the mutated value does not report `changedInPlace`.
   const contents = new Set(replicas.flatMap((each) => each?.content ?? []))
   return {
     agree:

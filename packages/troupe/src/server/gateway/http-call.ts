@@ -174,8 +174,8 @@ function percentDecoded(text: string): string {
 
 const PLAIN_CALL = /^\/_troupe\/entities\/([\w-]+)\/([\w:-][\w.:-]*)\/(\w+)$/
 /**
- * Matches the call ids of clients up to release 0.3.0. They do not retry after OVERLOADED, so they get a 503 without an
- * error code, which they retry.
+ * Matches the call ids of clients up to release 0.3.0. Those clients do not retry after OVERLOADED, so they get a
+ * retryable 503 without an error code.
  */
 const RELEASED_CALL_ID = /^[0-9a-z]{28}$/
 const UTF_8 = new TextDecoder('utf-8', { fatal: true })

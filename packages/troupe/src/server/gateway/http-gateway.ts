@@ -1,4 +1,4 @@
-/** The routes under `/_troupe/`: probes, metrics, entity calls, and the dashboard with its API. */
+/** The routes under `/_troupe/`, such as probes, metrics, entity calls, and the dashboard with its API. */
 import { getRequestListener } from '@hono/node-server'
 import { type Context, Hono } from 'hono'
 import type { IncomingMessage } from 'node:http'

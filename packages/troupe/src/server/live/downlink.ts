@@ -17,10 +17,10 @@ interface Waiting {
 /**
  * Schedules the frames for one client.
  *
- * Replies are sent immediately. Subscription events wait while the socket is backed up, or about a second's worth of
- * traffic is unacknowledged. This keeps kernel and proxy buffers short, so that watches can skip stale results and
- * replies can overtake events. If the client supports it, large frames are split, so that a slow link does not look
- * dead.
+ * Replies are sent immediately. Subscription events wait while the socket is backed up, or while a client that sends
+ * acknowledgments is about a second behind. Waiting keeps kernel and proxy buffers short, so that watches can skip
+ * stale results and replies can overtake events. If the client supports it, large frames are split, so that a slow link
+ * does not look dead.
  */
 export class Downlink {
   /** Whether the client acknowledges frames and reassembles split ones. Clients up to release 0.3.0 do not. */

@@ -37,16 +37,13 @@ export class Session implements Channel, Member {
    * because open subscriptions still use the old data.
    */
   #user: string | undefined
-  /**
-   * The deadlines of unanswered `check` frames, oldest first. With such a frame, the client asks which user a token
-   * belongs to.
-   */
+  /** The deadlines of unanswered `check` frames, oldest first. A `check` asks which user a token belongs to. */
   readonly #checks = new Set<{ readonly until: number }>()
   /** The `ref` of the `check` frame whose token now determines `self.caller`, or -1. */
   #adoptedRef = -1
   #userId: string | undefined
   #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
-  /** When the current `#status` times out. In status `Open`, the node then requests a new token. */
+  /** When the current `#status` times out. When `Open` times out, the node requests a new token. */
   #statusUntil: number
   #heardAt: number
   #pingedAt: number
@@ -132,8 +129,8 @@ export class Session implements Channel, Member {
     else if (head.t === 'check') void this.#check(head, this.#requests)
     else {
       this.#requests.receive(head, value)
-      // An overloaded node can refuse only requests that the client will retry. That excludes subscriptions, and calls
-      // from older clients. After such a request, slow the client down by not reading its socket.
+      // An overloaded node can refuse only requests that the client will retry. After any other request, such as a
+      // subscription or an older client's call, slow the client down by not reading its socket.
       const isCall = head.t === 'call' || head.t === 'page'
       if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
       this.#slowedUntil = this.#now + SLOWED_MS
@@ -255,8 +252,7 @@ export class Session implements Channel, Member {
     const { ref, token, isNewer } = head
     const check = { until: this.#now + TOKEN_MS }
     this.#checks.add(check)
-    // Without `isNewer`, the token may have expired, which can make `authenticate` throw. That must not close the
-    // session.
+    // Unless `isNewer` is set, the token may be old and expired. If `authenticate` then throws, keep the session open.
     const encoded = await this.#identify(token, isNewer)
     this.#checks.delete(check)
     const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined

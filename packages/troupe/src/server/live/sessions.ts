@@ -18,7 +18,7 @@ export interface Member {
   abort(reason: string): void
 }
 
-/** The resources that one user occupies on a node. Calls count even after their connection has closed. */
+/** The resources that one user occupies on a node. Unfinished calls count even after their connection has closed. */
 export interface Usage {
   connections: number
   calls: number

@@ -1,6 +1,6 @@
 /**
- * Gives a `troupe dev` cluster exclusive use of its database. Its nodes find each other through the launcher, so other
- * nodes on that database would form a second cluster.
+ * Gives a `troupe dev` cluster exclusive use of its database. The cluster finds its members through the launcher, so
+ * outside nodes on that database would form a second cluster.
  */
 import { postgresClientClass, PostgresDatabase } from '@troupe/actor/spi'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -92,8 +92,8 @@ const KEY = 0x74_72_6f_75_70_65
 const TRY_LOCK = `pg_try_advisory_xact_lock(${KEY})`
 /**
  * Selects the coordination connections of running nodes. Skips connections that have been idle for 5 s, because a
- * pooler may keep them open after their node exits. Connections of other database roles are never skipped, because
- * PostgreSQL hides their idle time.
+ * pooler may keep them open after their node exits. A connection is never skipped if PostgreSQL hides its idle time, as
+ * it can for other roles.
  */
 const OTHER_NODES = `select from pg_stat_activity where datname = current_database()
   and application_name = 'troupe-coordination' and pid <> pg_backend_pid()

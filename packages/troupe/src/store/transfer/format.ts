@@ -1,9 +1,9 @@
 /**
- * Export format 1 is JSON Lines: a header line, a line per item, and an `end` line. An item's value is its
- * second-to-last field: `json` if the bytes are embeddable JSON, otherwise `base64`. For a large value that field is
- * `size`, and the bytes follow in `part` lines. The last field, `crc`, is the CRC-32 of the bytes before `,"crc"` in
- * this and all earlier lines. The checksum reveals where a line was changed, removed, repeated or moved. It ignores
- * line endings and blank lines.
+ * Export format 1 is JSON Lines: a header line, a line per item, and an `end` line. An item's `bytes`, if any, are its
+ * second-to-last field: `json` if they are embeddable JSON, otherwise `base64`. For a large value that field is `size`,
+ * and the bytes follow in `part` lines. The last field, `crc`, is the CRC-32 of the bytes before `,"crc"` in this and
+ * all earlier lines. The checksum reveals where a line was changed, removed, repeated or moved. It ignores line endings
+ * and blank lines.
  */
 import { indexRules } from '@troupe/persistence'
 import { crc32 } from 'node:zlib'

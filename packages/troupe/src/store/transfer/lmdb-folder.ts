@@ -18,8 +18,8 @@ export function slotsIn(folder: string): string[] {
 }
 
 /**
- * Opens the gate file, which serves as a lock between processes. A process must hold its write lock to open or commit
- * to `STATE_FILE`. See `lmdbStore`.
+ * Opens the gate file, which serves as a lock between processes. A process must hold this file's write lock to open or
+ * commit to `STATE_FILE`. See `lmdbStore`.
  */
 export function openGate(folder: string): RootDatabase {
   const path = join(folder, `${STATE_FILE}-gate`)

@@ -28,8 +28,8 @@ export class FolderSource implements Source {
 
   /**
    * Emits a consistent snapshot. Durable keys (stored replicated data) have their own files, but must be from the same
-   * moment as the entities. So their last changes are read under the gate lock (see `openGate`), which blocks entity
-   * commits.
+   * moment as the entities. So the keys' last changes are read under the gate lock (see `openGate`), which blocks
+   * entity commits.
    */
   async read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void> {
     const path = join(this.place, STATE_FILE)
@@ -56,8 +56,8 @@ export class FolderSource implements Source {
     for (let round = 0; round < 2; round++) await emitAll(this.#newKeys())
     if (hasState) {
       const gate = (this.#gate = openGate(this.place))
-      // If a node in another container has this process's id, the first read blocks for 10 s and then fails. Do that
-      // read before taking the gate lock, so that the node can commit meanwhile.
+      // If a node in another container has the same pid, the first read blocks for 10 s and then fails. Do that read
+      // before taking the gate lock, so that the node can commit meanwhile.
       firstLmdbRead(() => gate.useReadTransaction()).done()
       const last = gate.transactionSync(() => {
         this.#snapshot = this.#pin(path)
@@ -238,8 +238,8 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
 }
 
 /**
- * Yields the fully built indexes. If the last commit came from code that does not update indexes, such as release
- * 0.2.0, they may be stale, so none is yielded.
+ * Yields the fully built indexes. Yields none if they may be stale, because the last commit came from code that ignores
+ * indexes, such as release 0.2.0.
  */
 function* indexesOf({ pages, tables, commit, decode }: Snapshot): Generator<Item> {
   if (decode(pages.cursor(tables.get('index-marks')).take(encodedKey('commit'))) !== commit) return

@@ -157,8 +157,8 @@ export class PostgresTarget implements Target {
     const [app] = tables.has('coordination')
       ? await session.query<{ value: string }>(READ_RECORD, [APP])
       : []
-    // An unfinished import may still be running, and would block reads of the data tables. So check those only once
-    // this session holds the lock.
+    // An unfinished import may still be running, and would block reads of the data tables. So check those tables only
+    // once this session holds the lock.
     if (app?.value === UNFINISHED_IMPORT && !isLocked) return
     let refusal = refusalOfOwner(app?.value)
     for (const table of app === undefined ? [...DATA_TABLES, 'coordination'] : DATA_TABLES) {
