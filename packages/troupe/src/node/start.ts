@@ -135,8 +135,8 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // Without the store as arbiter, a joining node must prove that it shares this store, but only if it reports the
-    // same store identity. Apps with `entity()` types always need that proof, so they all report `'any'`. Their real
+    // Unless the store is the arbiter, a joining node that reports the same store identity must prove that it shares
+    // this store. Nodes with `entity()` types must always share one store, so they all report `'any'`. The store's real
     // identity is unsuitable, because an import can change it.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))

@@ -55,7 +55,7 @@ export class StoreCheck {
   readonly #limit: number
   readonly #findings = new Map<string, Finding & { lastId?: string }>()
   readonly #sampled = new Set<string>()
-  /** The `era` of each entity that is still erasing deleted rows. Only rows with that id in their key are live. */
+  /** For each entity that is still erasing deleted rows, the id (`era`) that the keys of its live rows contain. */
   readonly #eras = new Map<string, string | undefined>()
   readonly #prefixes = new Set<string>()
 
@@ -103,7 +103,7 @@ export class StoreCheck {
     return !this.#definitions.has(unqualified(id).type) && !isEntityRecord(bytes)
   }
 
-  /** Ids are arbitrary, so at most `PREFIXES_MAX` id prefixes get a finding of their own. */
+  /** Groups persistent behaviors by id prefix. Their ids are arbitrary, so `PREFIXES_MAX` limits the groups. */
   #noteUnchecked({ id, deleted, revision }: Entity): void {
     if (deleted || revision === 0) return
     const target = unqualified(id)

@@ -14,7 +14,7 @@
  * | `t/NAME/ID`, `u/NAME/QUEUE/TIME/ORDER` | as `r` and `q`, for the runs of a task: `[order, StoredTask]` |
  * | `s/NUMBER` | a `StoredParcel` of sends to one target |
  * | `c/ID` | a `Receipt` |
- * | `x/TIME/ID` | expiry of that receipt: its id if it has a holder, else empty |
+ * | `x/TIME/ID` | the expiry index: the receipt's id if the receipt has a `holder`, else empty |
  */
 import type { Encoded } from '@troupe/persistence'
 import { format } from 'node:util'
@@ -31,14 +31,14 @@ export interface EntityRecord {
   readonly outbox?: readonly StoredSend[] | undefined
   readonly sessions?: readonly StoredSession[] | undefined
   /**
-   * The latest call deadline among the expired `sessions`. If a retry's deadline is no later, the call may already have
-   * run. The retry is then refused, unless its reply is known.
+   * The latest call deadline among the expired `sessions`. If a retry's deadline is at or before this time, the call
+   * may already have run. The retry is then refused, unless its reply is known.
    */
   readonly forgotten?: number | undefined
   /**
    * The receipts of clients that number their calls. Releases up to 0.3.0 ignore this field, and would rerun those
-   * calls. So `forgotten` is raised until those releases refuse the retries. `clients.forgotten` keeps its original
-   * value.
+   * calls. To make the old releases refuse retries instead, `forgotten` is stored with a later time. The true time is
+   * in `clients.forgotten`.
    */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined

@@ -1,8 +1,8 @@
 /**
- * A large JSON text split into parts of a few kilobytes, each kept both as text and as parsed values. Pure. Copying the
- * parsed values is several times faster than parsing the text, and comparing them with a new state is faster than
- * serializing that state. The values come only from `JSON.parse` and are never exposed, so they cannot differ from the
- * text.
+ * A large JSON text split into parts of a few kilobytes, each kept both as text and as parsed values. Pure. For most
+ * states, copying the parsed values is several times faster than parsing the text, and comparing them with a new state
+ * is faster than serializing that state. The values come only from `JSON.parse` and are never exposed, so they cannot
+ * differ from the text.
  */
 export class SplitJson {
   readonly text: string

@@ -7,7 +7,7 @@ import { qualified } from './record.ts'
 /** Marks entities with pending work in a store that has no due-time index. */
 export const DUE_TAG = '|due'
 
-/** Marks entities whose reminders, sends or tasks may have failed, so that the metrics can skip other entities. */
+/** Marks entities whose reminders, sends or tasks may have failed, so that the metrics can find them. */
 export const FAILING_TAG = '|failing'
 
 export function tagsOf({ name, tags }: Definition, state: unknown): readonly string[] {

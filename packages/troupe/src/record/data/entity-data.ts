@@ -34,7 +34,7 @@ export interface Garbage extends KeyRange {
 /**
  * The collections and streams of one entity. Pure.
  *
- * Apart from `cache`, memory holds only the row changes that are not yet durable.
+ * Outside `cache`, a row's value stays in memory only until it is durable.
  */
 export class EntityData {
   /** The random id that prefixes live row keys. Undefined until the first row, and after the entity's deletion. */

@@ -26,7 +26,7 @@ export const ERA_LENGTH = 12
 /** Limits a collection key, so that the full row key fits the stores' 1,024 bytes. */
 export const KEY_BYTES_MAX = 900
 
-/** Returns the key prefix of an entity's live rows. A key without this prefix is called a path. */
+/** Returns the key prefix of an entity's live rows. The rest of a key is called its path. */
 export function eraPrefix(era: string): string {
   return `d/${era}/`
 }

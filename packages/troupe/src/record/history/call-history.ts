@@ -199,9 +199,9 @@ export class CallHistory {
   }
 
   /**
-   * If a failure is stored under this call's key, returns when that failure expires. After that time, a retry runs the
-   * method again, and adds the time to the ids of its nested calls. Otherwise those calls could be skipped as
-   * duplicates, because their receipts last until any enclosing reminder, send or task finishes.
+   * If a failure is stored under this call's key, returns when that failure expires. After the expiry, a retry runs the
+   * method again, and includes the expiry time in the ids of its nested calls. With their old ids, the nested calls
+   * could be skipped as duplicates, because their receipts last until any enclosing reminder, send or task finishes.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
     const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
@@ -225,9 +225,9 @@ export class CallHistory {
   }
 
   /**
-   * Drops the log's expired receipts, and returns the receipts whose `checkAt` has passed. For each one, the caller
-   * must ask its `holder` entity whether a retry is still possible. Pass the result of `ReceiptRows.sweep` as
-   * `heldRows`, after loading those receipts.
+   * Drops the log's expired receipts, and returns the receipts whose `checkAt` has passed. The caller must ask each
+   * returned receipt's `holder` entity whether a retry is still possible. `heldRows` holds the ids from
+   * `ReceiptRows.sweep`, whose receipts must already be loaded.
    */
   sweep(heldRows: readonly string[], now: number): Receipt[] {
     const held: Receipt[] = []
@@ -284,9 +284,9 @@ export class CallHistory {
   }
 
   /**
-   * Returns the value for `EntityRecord.forgotten`, which makes an entity refuse unknown retries with deadlines up to
-   * that time. The value also covers the calls in `ClientSessions`. Releases up to 0.3.0 cannot read those receipts,
-   * and would otherwise run the calls again.
+   * Returns the time to store in `EntityRecord.forgotten`. An entity refuses unknown retries with deadlines up to this
+   * time. Releases up to 0.3.0 cannot read `ClientSessions`, and would rerun the calls recorded there. So the time is
+   * raised to cover their deadlines.
    */
   #forgottenByReleased(): number | undefined {
     const { forgotten } = this.#sessions
@@ -405,8 +405,8 @@ function resultId({ caller, sequence }: Call): string {
 }
 
 /**
- * The size limit of the receipt log. The replies in `Sessions` have a separate limit of the same size. Further entries
- * go into rows, if rows are available.
+ * The size limit of the receipt log. The replies in `Sessions` have a separate limit of the same size. Beyond these
+ * limits, receipts and large replies go into rows, if available.
  */
 export const INLINE_BYTES_MAX: number = 256 * 1024
 /** Results up to this length stay in `Sessions`, and never move to a row. */

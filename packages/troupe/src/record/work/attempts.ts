@@ -18,9 +18,9 @@ export function crashPauseMs(crashes: number): number {
  * Stops one entity's reminders and incoming sends from crashing node after node. Pure.
  *
  * A reminder that is overdue when the entity loads, or a retried send, may have crashed the previous node. So the
- * entity stores the call id before running such work, and removes it afterward. If the next load finds the id, it
- * counts a crash and marks the work as a suspect. After two crashes, a suspect is postponed for increasing periods. A
- * node runs such suspects one at a time, to identify the culprit.
+ * entity stores the work's call id before running it (see `mustStore`), and removes the id afterward. If the next load
+ * finds the id, it counts a crash and marks the work as a suspect. After two crashes, a suspect is postponed for
+ * increasing periods. A node runs such suspects one at a time, to identify the culprit.
  */
 export class Attempts {
   #running: string | undefined
@@ -48,9 +48,9 @@ export class Attempts {
   /**
    * Checks whether to store an attempt before it runs, to detect a crash. A retried send counts as overdue.
    *
-   * Normally, only the first overdue attempt is stored. A crash in a later attempt is still detected when it recurs.
-   * The next owner either finds the stored attempt and sets `#isCareful`, or runs the crashing work first and so stores
-   * it.
+   * Normally, only the first overdue attempt is stored. A crash in a later attempt is still detected when it recurs. If
+   * the first attempt's id is still stored, the next owner sets `#isCareful`. Otherwise, the crashing work eventually
+   * runs first, and so is stored.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
     return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))

@@ -44,8 +44,8 @@ export interface Release extends Target {
  * One entity's unconfirmed sends: a queue per target, each with at most one batch in flight. Pure.
  *
  * A small outbox is stored in the entity's record. The target then keeps one receipt per send, as release 0.2.0
- * expects. A large outbox is stored as rows, one per `Parcel`. New sends to a target then form a numbered series, for
- * which the target keeps a single receipt.
+ * expects. If rows are available, a large outbox stores each `Parcel` as a row. New sends to a target then form a
+ * numbered series, for which the target keeps a single receipt.
  */
 export class Outbox {
   count = 0
@@ -56,7 +56,7 @@ export class Outbox {
   #inFlight = 0
   readonly #slow = new Set<Batch>()
   /**
-   * A summary of the stored sends that are not yet loaded; undefined once they are. They are older than all sends in
+   * A summary of the stored sends that are not yet loaded; undefined after loading. These sends precede all sends in
    * memory.
    */
   #unread: OutboxSummary | undefined
