@@ -14,7 +14,10 @@ export interface ActorInspection {
   readonly stashSize: number
   /** The actor's next 50 timers, earliest first. */
   readonly timers: readonly InspectedTimer[]
-  /** The last stored state of a `DurableState` or `EventSourced` actor, as up to 10,000 characters of text. */
+  /**
+   * The last stored (or else initial) state of a `DurableState` or `EventSourced` actor, as up to 10,000 characters of
+   * text.
+   */
   readonly state?: unknown
   /** Whether a persistent actor has stored state. Undefined while unknown. */
   readonly isStored?: boolean | undefined

@@ -34,7 +34,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   #clockOffsetMs = 0
   /**
    * Whether this client sees the `Troupe-Time` header, which it needs to correct its deadlines. A proxy configured for
-   * release 0.2.0 may hide it. If a call expires before any reply had the header, the client assumes `'hidden'` and
+   * release 0.2.0 may hide the header. If a call expires before any reply had it, the client assumes `'hidden'` and
    * stops sending `Troupe-Deadline`.
    */
   #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
@@ -71,8 +71,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // Clients up to release 0.3.0 do not retry after OVERLOADED. The gateway recognizes them by their call id format,
-      // which has no hyphens.
+      // Clients up to release 0.3.0 do not retry after OVERLOADED. The gateway recognizes them by their call ids of 28
+      // letters and digits, so avoid that format.
       'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),

@@ -9,7 +9,7 @@ const PLACEHOLDER = '@id'
 const OLD_PLACEHOLDER = '-'
 /**
  * An `Accept` value that tells the gateway that this client uses `@id` as a placeholder (release 0.3 or later). Calls
- * need it only if they omit `Troupe-Deadline`, which signals the same. CORS always allows this header.
+ * need it only if they omit `Troupe-Deadline`, which signals the same. CORS always allows this `Accept` value.
  */
 export const ACCEPT_WITH_PLACEHOLDER = 'application/json; troupe=0.3, */*'
 const PLAIN_ID = /^(?!\.+$|@id$)[\w.:@-]+$/

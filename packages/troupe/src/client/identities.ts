@@ -4,7 +4,8 @@
 export interface Identity {
   readonly order: number
   /**
-   * The token that a synchronous token function returned, or empty after a sign-out. Undefined for other token sources.
+   * The token that a synchronous token function returned, or empty after a sign-out. Undefined before the first token,
+   * and for other token sources.
    */
   token: string | undefined
   /** The user's id, once a node has confirmed it. Empty for a service. */

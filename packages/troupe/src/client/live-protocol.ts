@@ -49,8 +49,8 @@ export type ToNode =
   /** Acknowledges received frames of this total length. */
   | { readonly t: 'got'; readonly length: number }
   /**
-   * Asks the node which user a token belongs to. If it is the connection's user and `isNewer` is set, later requests
-   * take `self.caller` from this token. If several checks qualify, the one with the highest `ref` applies.
+   * Asks the node which user a token belongs to. If it belongs to the connection's user and `isNewer` is set, later
+   * requests take `self.caller` from this token. Among such checks, the highest `ref` wins.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }
@@ -101,7 +101,7 @@ export type ToClient =
       readonly after: number
       readonly era?: string | undefined
     }
-  /** Fails a call or subscription. The frame's value holds a `UserError`'s details. */
+  /** Fails the request `ref`. The frame's value holds a `UserError`'s details. */
   | { readonly t: 'error'; readonly ref: number; readonly code: string; readonly message: string }
 
 export function frameOf(head: ToNode | ToClient, values: readonly string[] = []): string {

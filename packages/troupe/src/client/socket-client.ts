@@ -30,8 +30,8 @@ export interface LivePlatform extends SocketPlatform, DeviceClocks {
 }
 
 /**
- * The state of a client's WebSocket. It is `'offline'` when the node cannot be reached, and `'refused'` after a
- * sign-out or when the node has refused the client.
+ * The state of a client's WebSocket. It is `'offline'` while the node is unreachable or stopping, or a failed token
+ * fetch is being retried. It is `'refused'` after a sign-out or a permanent failure, such as a rejected token.
  */
 export type ConnectionStatus = 'connecting' | 'online' | 'offline' | 'refused'
 
@@ -49,7 +49,7 @@ interface OpenCall {
   readonly identity: Identity
   /** The call's deadline, on the monotonic clock. */
   deadline: number
-  /** Builds an attempt's frame header, or returns undefined if the call's deadline has passed. */
+  /** Builds an attempt's frame header. For a method call, returns undefined if the deadline has passed. */
   head(ref: number, leftMs: number, nodeNow: number): ToNode | undefined
   progressed(): void
   wasSent: boolean
@@ -346,8 +346,8 @@ export class SocketClient {
     if (welcome === undefined) return
     this.#sendCalls(welcome)
     if (this.#checks.size === 0) return
-    // Reconnect instead of sending a check if the node cannot check tokens (release 0.3.0), or if the latest token
-    // comes from an asynchronous function and so is not known here.
+    // A token check is impossible if the node runs release 0.3.0, or if the latest token is unknown because an
+    // asynchronous function supplies it. Reconnect instead.
     if (!welcome.checksTokens || this.#identities.latest.token === undefined)
       return this.#sent.size === 0 ? this.#reconnect() : undefined
     let open = 0
@@ -746,7 +746,7 @@ const SIGNED_OUT = 'userToken has no token any more'
 const OTHER_USER = "the token is now another user's"
 const REFUSED = 'the token is wrong or expired'
 /**
- * The number of failed token fetches after which a client that has never connected gives up. This takes about ten
+ * The number of failed token fetches after which a client that has never connected gives up. The backoffs total 6 to 11
  * seconds.
  */
 const TOKEN_ATTEMPTS = 7

@@ -24,8 +24,8 @@ export async function record(
 }
 
 /**
- * Opens the store's coordination records. Avoids `recordsOf`, whose module loads the runtime, because an exiting
- * process may be waiting for the write.
+ * Opens the store's coordination records. Importing `recordsOf` would load the whole runtime, while an exiting process
+ * may be waiting for the write.
  */
 async function recordsAt(store: string): Promise<Records> {
   if (isAbsolute(store)) return new FolderRecords(store)

@@ -30,7 +30,7 @@ export const FRAMES_PER_SECOND = 1_000
 export const FRAME_BURST = 5_000
 export const READS_MAX = 1_000
 export const WRITES_MAX = 200
-/** The highest count of one client replica in one key. Far below 2^53, so that sums stay exact. */
+/** The highest count of one client replica in one key. Even 512 such counts sum exactly. */
 export const COUNT_MAX: number = 2 ** 44
 
 export { Close } from '../sockets/platform.ts'

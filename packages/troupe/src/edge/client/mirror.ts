@@ -62,10 +62,7 @@ export class Mirror {
   #copy: Crdt | undefined
   #snapshot: Crdt | undefined
   #own: readonly (Slot & { readonly replica: string })[] = []
-  /**
-   * The replica ids under which this client's counts have reached the cluster. If `#copy` lacks one, the cluster has
-   * dropped those counts.
-   */
+  /** This client's replica ids that `#copy` should contain. If an id is missing, the cluster has dropped its counts. */
   #covered: readonly string[] = []
   #confirmedAtOpen: readonly string[] = []
   /** This client's counts that `#copy` does not include yet. */
@@ -107,8 +104,9 @@ export class Mirror {
   }
 
   /**
-   * Notes which of this client's replica ids have confirmed counts. Call it before subscribing. A subscription starts
-   * with a majority read, so if its value lacks such an id, the cluster has dropped those counts.
+   * Notes which of this client's replica ids have confirmed counts. Call it before subscribing. Confirmed counts are
+   * stored on a majority of nodes, and a subscription starts with a majority read. So if the downloaded counter lacks a
+   * noted id, the cluster has dropped that id's counts.
    */
   open(): void {
     this.#snapshot = undefined

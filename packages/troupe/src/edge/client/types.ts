@@ -13,7 +13,9 @@ export interface OpenEdgeOptions {
   readonly syncIntervalMs?: number | undefined
   /** Stays offline until `connect()`. Default false. */
   readonly offline?: boolean | undefined
-  /** Receives nodes' refusals, background storage failures and listener errors. Default `console.error`. */
+  /**
+   * Receives background errors, such as nodes' refusals, storage failures and listener errors. Default `console.error`.
+   */
   readonly onError?: ((error: unknown) => void) | undefined
 }
 
@@ -69,8 +71,8 @@ export interface Edge extends AsyncDisposable {
     options?: EdgeWaitOptions,
   ): Promise<View>
   /**
-   * Resolves when the updates and subscriptions made before this call are synced. Rejects if a node refuses any of
-   * them.
+   * Resolves when the updates and subscriptions made before this call are synced. Rejects if, for example, a node
+   * refuses one.
    */
   whenSynced(options?: EdgeWaitOptions): Promise<void>
   /**
