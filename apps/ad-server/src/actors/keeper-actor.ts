@@ -12,8 +12,8 @@ interface KeptNode {
 }
 
 /**
- * Creates the cluster singleton that starts an entity for each campaign and site in the catalog, and removes the
- * replicated data of departed nodes. It resends `Wake` periodically, because messages can be lost.
+ * Creates the cluster singleton that starts an entity for each campaign and site in the catalog, and removes outdated
+ * replicated data, such as departed nodes' statistics. It resends `Wake` periodically, because messages can be lost.
  */
 export function keeperActor(node: KeptNode): Behavior<never> {
   return Behaviors.setup<'Wake' | 'Sweep'>((context) => {

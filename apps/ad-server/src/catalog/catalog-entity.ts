@@ -33,8 +33,8 @@ export interface Head {
 /**
  * A pause or removal made by a catalog file, not by the API. `item` is a hash that identifies the catalog item.
  *
- * `node` is the node that made the change by reloading its file. When other nodes import their files at startup, they
- * must not undo the change, because those files may be outdated. If `node` is null, any node may undo it.
+ * `node` is the node that made the change by reloading its file. Another node's file may be outdated, so importing it
+ * at startup must not undo the change. If `node` is null, any node may undo the change.
  */
 export type FileTakedown = readonly [item: string, node: string | null]
 

@@ -30,8 +30,8 @@ export function reasonToSkip(
   node: string,
 ): 'Unchanged' | 'Outdated' | undefined {
   // The most recently imported file is normally skipped. Suppose, though, that this node paused or removed an item by
-  // reloading an earlier file. Another node's startup import may not undo that change, so this node must import the
-  // file itself.
+  // reloading an earlier file. Other nodes' startup imports are not allowed to undo that change, so this node must
+  // import the latest file itself.
   if (imported?.files.at(-1) === id)
     return fileTakedowns.some(([, origin]) => origin === node) ? undefined : 'Unchanged'
   // If a later import has superseded this file, the file is outdated. But if this same node made the latest import, the
@@ -128,7 +128,7 @@ function keepingTakedowns(
 
 /**
  * Performs a three-way merge: applies to `current` the differences between the imported files `previous` and `next`. So
- * changing a bid in the file does not undo a pause made through the API, and a removed item stays removed.
+ * changing a bid in the file does not undo a pause made through the API, and a removed item normally stays removed.
  */
 function merged(previous: unknown, next: unknown, current: unknown, field = ''): unknown {
   if (isDeepStrictEqual(previous, next)) return current

@@ -43,8 +43,8 @@ export class NodeCopies {
   }
 
   /**
-   * Does nothing until the node is ready. Then publishes this node's `NodeCopy`. Once all members have catalog
-   * `revision`, it also stops replicating the pauses and removals that this revision already includes.
+   * Publishes this node's `NodeCopy`, if the node is ready. Once all members have catalog `revision`, also stops
+   * replicating the pauses and removals that this revision already includes.
    */
   async announce(revision: number): Promise<void> {
     const { name, cluster, data, flat, takedowns, isReady } = this.#node

@@ -40,8 +40,8 @@ export class AuctionMachine<Bids> {
   #nextPage = 0
   #deferredPages = 0
   /**
-   * The ids of campaigns whose price changes are delayed until the site's auctions have finished. While this field is
-   * undefined, a price change is written at once and creates the empty set.
+   * The ids of campaigns whose price changes wait for the site's auctions to finish. Undefined until the first price
+   * change, which is written at once. Reset when the auctions finish.
    */
   #waitingPrices: Set<string> | undefined
 

@@ -43,8 +43,8 @@ export interface AuctioneerParts {
 }
 
 /**
- * One site's auctioneer, keyed by site id. It stores nothing, and auctions the site's slots at startup, when the
- * catalog or a campaign changes, and every `REAUCTION_MS`.
+ * One site's auctioneer, keyed by site id. It stores nothing, and auctions the site's slots every `REAUCTION_MS`, and
+ * on events such as startup or a change to the catalog or a campaign.
  */
 export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer', (entity) =>
   Behaviors.setup<Message>((context) => {
@@ -126,8 +126,7 @@ function auctioneer(
   function collectBids(): void {
     if (catalog.data !== undefined) run({ type: 'RemoveDisallowed' })
     const site = catalog.site(entity.id)
-    // The site may be missing only because this node's catalog is stale, so `RunAuction` callers keep waiting for a
-    // later auction.
+    // This node's catalog may just be stale, so `RunAuction` callers keep waiting for a later auction.
     if (site === undefined) return drive({ type: 'SiteMissing' })
     const callers = waitingCallers.splice(0)
     const { hasAsked, bids: collected } = offers.collect(site, callers.length > 0)

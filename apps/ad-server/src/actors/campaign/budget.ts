@@ -224,8 +224,8 @@ export class Budget {
   }
 
   /**
-   * Returns the size limit of a node's reserve: a long lease that keeps the node serving during store outages. All
-   * reserves total at most about half the remaining budget.
+   * Returns the size limit of a node's reserve: a long lease that keeps the node serving during store outages. The
+   * limit is at most this node's share of half the remaining budget.
    *
    * A crashed node's reserve stays locked for minutes, so repeated crashes could lock the whole budget. To prevent
    * that, the limit is lower when other nodes hold more in reserves.

@@ -363,8 +363,8 @@ const TICK_MS = 500
 const LINGER_MS = 900_000
 /**
  * The largest fraction of the budget that one lease may take. It is small because a crashed node's lease stays locked
- * for minutes. A lease may exceed it to reach the request's `leastMicros` or the cost of 20 impressions. Reserve
- * leases, which cover store outages, are exempt.
+ * for minutes. A lease may exceed this fraction to reach the request's `leastMicros` or the cost of 20 impressions.
+ * Reserve leases, which cover store outages, are exempt.
  */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }

@@ -2,9 +2,9 @@ import type { Retired } from '../../catalog/retired.ts'
 import type { SpendInfo } from './campaign-protocol.ts'
 
 /**
- * Tracks a campaign's spend under its former advertisers. The campaign has a separate entity for each advertiser, and
- * those entities are queried. Only replies with the status `Ended` are used, because an ended entity grants no more
- * leases.
+ * Tracks a campaign's spend under its former advertisers. The campaign has one entity per advertiser, and the current
+ * entity asks the earlier ones for their spend. Only replies with the status `Ended` are used, because an ended entity
+ * grants no more leases.
  */
 export class FormerSpend {
   #formers: Former[] = []

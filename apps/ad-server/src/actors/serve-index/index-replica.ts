@@ -95,9 +95,8 @@ export class IndexReplica {
    * is not served if the catalog disallows it, and the next auction removes it again.
    */
   forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // Postpone pruning while a node runs a release before 0.7, because it would send pruned tombstones back. Do so
-    // while a node is unreachable, because it may have missed removals. Do so after a membership change, so that all
-    // nodes resume pruning together.
+    // Postpone pruning in three cases. A node on a release before 0.7 would send pruned tombstones back. An unreachable
+    // node may have missed removals. After a membership change, all nodes should resume pruning together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
     if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)
