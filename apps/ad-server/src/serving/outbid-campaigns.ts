@@ -28,8 +28,8 @@ export class OutbidCampaigns {
 
   /**
    * Yields one array per eligible campaign, highest `maxCpmMicros` first. The array holds up to five fitting creatives,
-   * in the `Row` layout. Skips a campaign if `bidOf` returns 0 or less than the floor price. Yields nothing if fewer
-   * than `#crowd` campaigns are eligible.
+   * in the `Row` layout. Skips a campaign whose `bidOf` is 0 or below the floor price. Yields nothing if fewer than
+   * `#crowd` campaigns are eligible.
    */
   *rowsFor(
     place: Place,

@@ -10,9 +10,9 @@ export interface PacingSettings {
 export const defaultPacingSettings: PacingSettings = { lead: 0.02 }
 
 /**
- * Spreads each campaign's budget over the day. A campaign at or behind its planned spend bids on every request. The
- * probability of bidding falls linearly, and reaches 0 when the campaign is `lead` ahead of its plan. Pacing uses the
- * cluster-wide spend, so a restarted node needs no local history.
+ * Spreads each campaign's budget over the day. A campaign at or behind its planned spend bids on every request. Ahead
+ * of the plan, its probability of bidding falls linearly, and reaches 0 at `lead`. Pacing uses the cluster-wide spend,
+ * so a restarted node needs no local history.
  */
 export class Pacing {
   readonly #settings: PacingSettings

@@ -19,8 +19,8 @@ import type { Book } from './thread/ad-ring.ts'
 
 /**
  * Chooses a page's ads synchronously, from one thread's `ServeTable` and the shared memory. For each slot, it drops
- * stopped or throttled campaigns, samples a winner, prices it, and pays from a budget lease. If a campaign cannot pay,
- * the next candidate is tried. A campaign appears at most once per page.
+ * ineligible or throttled candidates, samples a winner, prices it, and pays from a budget lease. If a campaign cannot
+ * pay, the next candidate is tried. A campaign appears at most once per page.
  */
 export class ServePath {
   readonly #parts: ServeParts
@@ -100,9 +100,9 @@ export class ServePath {
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
-        // Trying a campaign for which this node holds no money triggers a lease request. To limit such requests,
-        // `mayAsk` normally becomes false after the first group of candidates. It stays true while every campaign tried
-        // so far has refused its last lease request.
+        // While `mayAsk` is true, campaigns for which this node holds no money are also tried, which triggers lease
+        // requests. To limit those requests, clear `mayAsk` after the first group that includes a campaign whose last
+        // lease request was not refused.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)

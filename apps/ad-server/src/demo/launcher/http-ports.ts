@@ -38,7 +38,7 @@ export async function freePorts(
 
 /**
  * Listens on a free port. Tries to avoid the ephemeral range (from 32768 on Linux, 49152 on macOS and Windows), because
- * another socket could take such a port while a node restarts.
+ * another socket could take an ephemeral port while a node restarts.
  */
 async function listeningOnAny(host: string): Promise<Server> {
   for (let attempt = 0; attempt < 20; attempt++) {

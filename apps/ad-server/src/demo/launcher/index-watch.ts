@@ -1,6 +1,6 @@
 /**
  * Detects when the first auctions have filled the ad index: all nodes have the same, stable entry count. Traffic sent
- * before then would find empty slots.
+ * before then would get no ads.
  */
 export class IndexWatch {
   #entries = -1

@@ -25,8 +25,8 @@ export async function runMain(): Promise<number> {
 }
 
 /**
- * Returns an `AbortSignal` that aborts on the first termination signal. A further Ctrl-C forces an exit, but only after
- * one second, because npm may deliver the first signal twice.
+ * Returns an `AbortSignal` that aborts on the first termination signal. A further Ctrl-C forces an exit. It is ignored
+ * during the first second, because npm may deliver the first signal twice.
  */
 function signalled(): AbortSignal {
   const controller = new AbortController()

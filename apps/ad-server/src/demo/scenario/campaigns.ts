@@ -21,7 +21,7 @@ export interface Demand {
 /**
  * Creates two campaigns per advertiser: one targets certain categories, and the other targets any page.
  *
- * The budgets are small enough to run out, so that pacing has an effect (see `FILL`). The number of ad slots that an
+ * The budgets are meant to run out, so that pacing has an effect (see `FILL`). The number of ad slots that an
  * advertiser can afford is proportional to its mean bid.
  */
 export function campaignsOf(

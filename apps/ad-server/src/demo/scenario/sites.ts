@@ -13,8 +13,8 @@ export const SLOT_SIZES = [
 
 /**
  * Splits a recorded website into several sites, so that there are several auctioneers to distribute over the nodes. A
- * page's first path segment names its site: `/blog/…` belongs to `blog`. If the segment is rarely viewed or is not a
- * valid id, the page belongs to `others`. `places[i]` gives the position of `pages[i]` in `sites`.
+ * page's first path segment names its site: `/blog/…` belongs to `blog`, and `/` to `home`. If the segment is rarely
+ * viewed or is not a valid id, the page belongs to `others`. `places[i]` gives the position of `pages[i]` in `sites`.
  */
 export function sitesOf(pages: readonly PageViews[]): {
   readonly sites: readonly SiteData[]

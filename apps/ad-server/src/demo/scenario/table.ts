@@ -113,7 +113,10 @@ function recordsOf(lines: readonly string[], delimiter: string): [line: number, 
 export const TIME_NAMES = ['timestamp', 'time', 'datetime', 'date', 'ts', 'hour']
 export const TIME_FORM = 'a time such as 2024-01-31 13:00:00 or 2024-01-31T13:00:00+02:00'
 
-/** Parses ISO 8601, PostgreSQL, access log and Unix timestamps. Assumes UTC unless there is an offset. */
+/**
+ * Parses common timestamp formats, such as ISO 8601, PostgreSQL, access log and Unix time. Assumes UTC unless there is
+ * an offset.
+ */
 export function timeOf(text: string): number | undefined {
   if (/^1\d{9}(\d{3})?$/.test(text)) return Number(text.padEnd(13, '0'))
   const iso = text

@@ -8,7 +8,7 @@ export interface Drive {
   readonly traffic: Traffic
   /** The row counts of each replayed file; empty without recordings. */
   readonly rows: readonly RowCounts[]
-  /** Notes for the user about problems in the recordings, and adjustments made to them. */
+  /** Notes for the user about problems in the recordings, and how the data was adjusted. */
   readonly remarks: readonly string[]
 }
 

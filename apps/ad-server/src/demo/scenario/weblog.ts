@@ -16,8 +16,8 @@ export interface PageViews {
 }
 
 /**
- * Reads a log with the columns `time visitor method path status bytes agent`. Keeps human page views, and counts other
- * rows as refused, by reason.
+ * Reads a log with the columns `time visitor method path status bytes agent`. With a header row, only `time` and `path`
+ * are required. Keeps human page views, and counts other rows as refused, by reason.
  */
 export function readWeblog(text: string, tally: RowTally): Weblog {
   const views = new Map<string, number>()

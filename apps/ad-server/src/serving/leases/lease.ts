@@ -6,9 +6,9 @@ import { OUTAGE_MS, Reserve } from './reserve.ts'
  * Manages this node's budget leases. A lease (`Block`) is a part of a campaign's budget that this node may spend.
  *
  * A thread pays for an ad from a lease's balance in shared memory, and `book` then records the payment. The next lease
- * is requested when the current one is half spent or about to expire. Unspent money goes back to the campaign on
- * expiry, idleness, `recall` and shutdown. A lease's final spend report is sent once all its payments are recorded, and
- * is resent until acknowledged.
+ * is requested when the current one is half spent or about to expire. Unspent money goes back to the campaign when a
+ * lease closes, such as on expiry, idleness, `recall` or shutdown. A lease's final spend report is sent once all its
+ * payments are recorded, and is resent until acknowledged.
  *
  * A reserve is an extra lease that lasts for minutes and pays only when no ordinary lease can.
  *
@@ -345,8 +345,8 @@ export interface LeaseSettings {
   /** The minimum size of the first lease request, in impressions. */
   readonly impressionsFirst: number
   /**
-   * The requested lease size doubles when leases run out quickly, up to this limit. It is limited because leased money
-   * stays locked if the node crashes.
+   * The requested lease size doubles when leases run out quickly, up to this limit. A larger lease would lock up too
+   * much money if the node crashes.
    */
   readonly wantMicrosMax: number
   /** An ordinary lease's replacement is requested this long before the lease expires. */

@@ -117,9 +117,9 @@ class ServingDriver {
     const { leases, journal, clock } = this.#parts
     const spends = leases.spentByLease()
     const wallMs = this.#context.system.platform.clock.wallMs()
-    // Near midnight, journal each lease's spend by creative and site. While this node is a member, a campaign entity
-    // ignores journaled spend without that breakdown. An entity that has just restarted would therefore wait for this
-    // node's next report, and might charge the spend to the next day.
+    // Near midnight, journal each lease's spend by creative and site. Without that breakdown, a campaign entity ignores
+    // the journaled spend of a node that is still a member. A restarted entity would then wait for this node's next
+    // report, and might charge the spend to the next day.
     const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
     journal.write('memory', spends)
     journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))

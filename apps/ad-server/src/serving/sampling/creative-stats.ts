@@ -22,10 +22,7 @@ export class CreativeStats {
     this.#own(creativeId, minuteOf(now), IMPRESSIONS)
   }
 
-  /**
-   * Counts a click in the current minute. The minute of the ad's impression is not used, because it may have left the
-   * one-hour window.
-   */
+  /** Counts a click in the current minute, which may be later than the minute of its impression. */
   click(creativeId: string, now: number): void {
     this.#own(creativeId, minuteOf(now), CLICKS)
   }

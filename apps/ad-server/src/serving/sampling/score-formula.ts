@@ -42,7 +42,7 @@ export interface ClearingInput {
 }
 
 /**
- * Returns the quality-adjusted second price: the lowest CPM at which the winner still beats the runner-up, clamped
+ * Returns the quality-adjusted second price: the CPM at which the winner's score equals the runner-up's, clamped
  * between the floor and the bid.
  *
  * It uses expected click rates, because sampled rates would add noise. Without a runner-up, the price is the floor.

@@ -2,8 +2,8 @@ import type { CreativeCounts } from '../../shared/serve-view.ts'
 import type { OwnMinute } from './creative-stats.ts'
 
 /**
- * Sums one creative's counts over all nodes' maps, for the period that starts at `minute`. `place` is the map key from
- * `placeOf`. The same key is reused every hour, so entries with a different `minute` are skipped.
+ * Sums one creative's counts over the maps in `nodes`, for the period that starts at `minute`. `place` is the map key
+ * from `placeOf`. The same key is reused every hour, so entries with a different `minute` are skipped.
  */
 export function sumAt(
   place: string,

@@ -7,8 +7,8 @@ import { powerScore } from './score-formula.ts'
  * Chooses a creative by Thompson sampling, which balances proven creatives against new ones.
  *
  * Each candidate's click rate is sampled from Beta(clicks + 1, unclicked impressions + 1), and the highest `rate *
- * price weight` wins. A new creative's samples vary widely, so it sometimes wins until its rate is known. Without
- * impressions, the rate is sampled around the category score instead.
+ * price weight` wins. A new creative's samples vary widely, so it can win before its rate is known. Without
+ * impressions, the rate is sampled around the category score, which measures how well the page fits the ad's category.
  *
  * Candidates are numbered from 0 after each `clear`. Use one instance per thread.
  */
