@@ -17,7 +17,7 @@ export interface ServingParts {
   campaign(campaignId: string): { tell(command: CampaignCommand): void }
   /** Returns the number of cluster members that are `Up`, at least 1. */
   servingNodes(): number
-  /** Records the serving thread's ads, and any failed payments, in `leases`. */
+  /** Records in `leases` what the serving thread has spent, and the ad costs that no ordinary lease could cover. */
   collect(): void
   /**
    * Returns true if ads were requested since the last call, or if there is a serving thread. After it returns false,
