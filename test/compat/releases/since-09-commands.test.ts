@@ -36,6 +36,14 @@ start(app, { store: 'data' }).then(async (node) => {
 describe.each(Object.values(sidesOf('0.9.0')))(
   'scripts written for release 0.9.0, run on the $name code',
   ({ checkout, project }) => {
+    it('a project with @types/ws gets the types of Node.js by importing troupe', async () => {
+      writeFileSync(join(project, 'env.ts'), "import 'troupe'\nexport const { env } = process\n")
+      const flags = ['--noEmit', '--skipLibCheck', '--module', 'nodenext']
+      expect(
+        await succeed(project, [join(checkout, 'node_modules/.bin/tsc'), ...flags, 'env.ts']),
+      ).toBe('')
+    })
+
     describe.each(['undefined', "'0.9'"])('with defaults: %s', (defaults) => {
       let folder = ''
       beforeEach(() => {
