@@ -7,7 +7,7 @@ import { PayloadCodec } from '../../packages/cluster/src/serialization/payload-c
 
 export const TERMS: AttemptTerms = ['request-1', 2, 500, true]
 
-function endOfLink() {
+export function endOfLink() {
   const system = ActorSystem.create(Behaviors.empty, 'link', { platform: manualPlatform() })
   const local = (path: string, uid: number) => new DeadRef(system, path, uid)
   const [self, peer] = [

@@ -39,7 +39,7 @@ import { writeBareTotal, writeBooks } from './ad-books.ts'
 import { enterCampaigns, runAdServer } from './ad-server.ts'
 import { takeDown } from './ad-takedowns.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
-import { packAttempt } from './attempt-terms.ts'
+import { endOfLink, packAttempt } from './attempt-terms.ts'
 import { crashAgain } from './crashed-task.ts'
 import { fillDepot } from './depot.ts'
 import { contentAfter, type Format, NEXT_STEP, type Place } from './formats.ts'
@@ -57,6 +57,7 @@ import {
 import { withFaults } from './replayed.ts'
 import { fillShop } from './shop.ts'
 import { counterWithEstate, ID_MESSAGES } from './spent-ids.ts'
+import { STOP_NOTICES } from './stop-notices.ts'
 import { fillTill } from './till.ts'
 
 const [checkout, output] = process.argv.slice(2).map((path) => resolve(path))
@@ -168,6 +169,8 @@ saveExpected('spent-ids', {
 })
 
 saveExpected('attempt-terms', { message: hex(packAttempt()) })
+
+saveExpected('stop-notices', { messages: hex(endOfLink().codec.pack(STOP_NOTICES)) })
 
 saveExpected('crashed-task', crashAgain(crashAgain(crashAgain())))
 

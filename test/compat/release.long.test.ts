@@ -33,7 +33,7 @@ import {
   UPGRADED,
 } from './ad-books.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
-import { packAttempt, TERMS, unpackAttempt } from './attempt-terms.ts'
+import { endOfLink, packAttempt, TERMS, unpackAttempt } from './attempt-terms.ts'
 import { crashAgain } from './crashed-task.ts'
 import { expectCompatible, unpack } from './fixture.ts'
 import {
@@ -50,6 +50,7 @@ import {
 import { withFaults } from './replayed.ts'
 import { setsOf } from './sets.ts'
 import { counterOf, ID_FACTS, ID_MESSAGES } from './spent-ids.ts'
+import { STOP_NOTICES } from './stop-notices.ts'
 
 describe.each(['queue', 'crdts'] as const)('recorded files in the %s format', (format) => {
   it.each(setsOf(format))(
@@ -188,6 +189,15 @@ it.each(setsOf('attempt-terms'))(
     const bytes = Buffer.from(unpack(release, 'attempt-terms').expected.message, 'hex')
     expect(unpackAttempt(bytes)).toEqual(['Bid', '/temp/q1', TERMS])
     expect(Buffer.from(packAttempt())).toEqual(bytes)
+  },
+)
+
+it.each(setsOf('stop-notices'))(
+  "a stopping node's fields and the notices of failed asks are encoded and decoded as in release %s",
+  (release) => {
+    const bytes = Buffer.from(unpack(release, 'stop-notices').expected.messages, 'hex')
+    expect(endOfLink().codec.unpack(bytes)).toStrictEqual(STOP_NOTICES)
+    expect(Buffer.from(endOfLink().codec.pack(STOP_NOTICES))).toEqual(bytes)
   },
 )
 

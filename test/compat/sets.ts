@@ -35,6 +35,7 @@ export const FORMATS = {
   'crashed-task': ['0.5.0'],
   'spent-ids': ['0.7.0'],
   'attempt-terms': ['0.8.0'],
+  'stop-notices': ['0.10.0'],
 } as const satisfies Record<string, readonly string[]>
 
 export type Fixture = keyof typeof FORMATS

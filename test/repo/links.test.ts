@@ -33,7 +33,9 @@ const RELEASED_LINKS = [
   'docs/leaks.md', // since 0.7.0
   'docs/exploring.md#what-is-delayed', // since 0.8.0
   'docs/upgrading.md#defaults', // since 0.9.0
-  'docs/testing-apps.md#a-real-database', // since 0.9.0
+  'docs/testing-apps.md#a-real-database', // 0.9.0
+  'docs/one-page.md', // since 0.10.0
+  'docs/real-io.md#a-real-database', // since 0.10.0
 ]
 
 describe('the documentation pages', () => {
