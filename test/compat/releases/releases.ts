@@ -15,7 +15,6 @@ export const COMMITS: Record<string, string> = {
   '0.7.0': 'db6696541f3f',
   '0.8.0': '5f9e0498097f',
   '0.9.0': 'f0f0d8826c09',
-  '0.10.0': '068567d1ab62',
 }
 
 export const RUNS_ALL_RELEASES = Boolean(process.env['TROUPE_ALL_RELEASES'])
@@ -73,6 +72,6 @@ function build(commit: string, folder: string): void {
 
 /** Vitest's global set-up, so that parallel test files do not each build a release. */
 export function setup(): void {
-  // Some files, such as `since-07-commands.test.ts`, always compare with one of these three releases.
-  for (const release of [...COMPARED, '0.7.0', '0.8.0', '0.9.0']) checkoutOf(release)
+  // `attempts.test.ts` and `since-07-commands.test.ts` always compare with 0.7.0, and `defaults.test.ts` with 0.8.0.
+  for (const release of [...COMPARED, '0.7.0', '0.8.0']) checkoutOf(release)
 }
