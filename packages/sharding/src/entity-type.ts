@@ -1,6 +1,5 @@
 import type { ActorRef, Behavior } from '@troupe/actor'
 import { checkName, checkNames } from '@troupe/actor/spi'
-import type { DistributedData } from '@troupe/replicator'
 import { ShardingError } from './errors.ts'
 import { kafkaPartitionOf, type ShardId, shardOf } from './shard-id.ts'
 
@@ -96,8 +95,7 @@ export const EntityType: {
    * type, id)`.
    *
    * An actor starts with its first message. `behavior` runs then, and again after each passivation, move or
-   * failure, so state in memory starts empty. For stored state, use `entity()` or `DurableState`. `behavior` gets the
-   * {@link EntityContext}, and this node's replicated `data`.
+   * failure, so state in memory starts empty. For stored state, use `entity()` or `DurableState`.
    *
    * @example
    * ```ts
@@ -109,7 +107,7 @@ export const EntityType: {
    */
   create<M>(
     name: string,
-    behavior: (entity: EntityContext & { readonly data: DistributedData }) => Behavior<M>,
+    behavior: (entity: EntityContext) => Behavior<M>,
     options?: EntityTypeOptions<M>,
   ): EntityType<M>
 } = {
@@ -124,8 +122,7 @@ export const EntityType: {
     }
     return {
       name,
-      // `EntityContext` lacks `data`, so that a test can build one by hand. The region always passes it.
-      behavior: behavior as never,
+      behavior,
       stopMessage,
       shardOf: shardBy === undefined ? shardOfKey : (id, shards) => shardOfKey(shardBy(id), shards),
     }

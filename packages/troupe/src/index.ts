@@ -161,4 +161,5 @@ export {
   PNCounterMap,
   ResettableCounter,
 } from '@troupe/crdt'
-export { type EntityContext, EntityRef, EntityType } from '@troupe/sharding'
+export { type EntityContext, EntityRef } from '@troupe/sharding'
+export { EntityType } from './actors/entity-type.ts'

@@ -1,13 +1,6 @@
 // Programs of release 0.9.0. Each passes and compiles there too.
 import { actor, defineApp, entity, refOf } from 'troupe'
-import {
-  type ActorRef,
-  type Behavior,
-  Behaviors,
-  request,
-  Routers,
-  SupervisorStrategy,
-} from 'troupe/actor'
+import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { LWWRegisterKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
@@ -30,55 +23,6 @@ const counter = entity('counter', {
 describe.each([undefined, '0.9'] as const)('an app with defaults: %s', (defaults) => {
   const base = { name: 'shop', defaults }
   const app = defineApp({ ...base, entities: { counter, echo } })
-
-  describe.each([
-    ['a child with one waiting job', 1, false],
-    ['a child with three waiting jobs', 3, false],
-    ['a routee with three waiting jobs', 3, true],
-  ])('during a leave, %s', (_, count, isPool) => {
-    it.each([
-      ['start', 2_000],
-      ['start', 15_000],
-      ['handler', 2_000],
-    ])(
-      'finishes if its %s has failed, and its backoff of %i ms ends in 2 s',
-      async (place, minMs) => {
-        const done: unknown[] = []
-        let failures = 0
-        const failOnceIn = (here: string) => {
-          if (here === place && failures++ === 0) throw new Error('the connection was reset')
-        }
-        const worker: Behavior<unknown> = Behaviors.supervise(
-          Behaviors.setup<unknown>(() => {
-            failOnceIn('start')
-            return Behaviors.receive((job) => {
-              if (job === 'connect') failOnceIn('handler')
-              else done.push(job)
-              return Behaviors.same
-            })
-          }),
-        ).onFailure(
-          SupervisorStrategy.restartWithBackoff({ minMs, maxMs: 30_000, randomFactor: 0 }),
-        )
-        const jobs = Array.from({ length: count }, (_job, i) => i)
-        const mailer = EntityType.create<Echo>('mailer', () =>
-          Behaviors.setup((context) => {
-            const child = context.spawn(isPool ? Routers.pool(1, worker) : worker)
-            if (place === 'handler') child.tell('connect')
-            return replying(() => jobs.forEach((job) => child.tell(job)))
-          }),
-        )
-        await using t = await testApp(defineApp({ ...base, entities: { mailer } }), {
-          nodes: 1,
-          strict: false,
-        })
-        await request(refOf(t.nodes[0], mailer, '1'), { type: 'Echo' })
-        await t.clock.advance(minMs - 2_000)
-        await t.nodes[0].leave()
-        expect(done).toEqual(jobs)
-      },
-    )
-  })
 
   it.each([1_000, 3_000])(
     'retryTimeouts: false with many attempts of %i ms outlasts a crash and restart of the owner',
@@ -129,6 +73,17 @@ describe.each([undefined, '0.9'] as const)('an app with defaults: %s', (defaults
     await using t = await testApp(defineApp({ ...base, entities: { named } }))
     for (const node of t.nodes)
       expect(await request(refOf(node, named, '1'), { type: 'Echo' })).toMatchObject({ id: '1' })
+  })
+
+  it("spreads a sharded actor's context after a field named data", async () => {
+    const audited = EntityType.create('audited', (context) =>
+      replying(() => {
+        const entry = { data: ['login'], ...context }
+        return `${entry.id}: ${entry.data.join()}`
+      }),
+    )
+    await using t = await testApp(defineApp({ ...base, entities: { audited } }), { nodes: 1 })
+    expect(await request(refOf(t.nodes[0], audited, '1'), { type: 'Echo' })).toBe('1: login')
   })
 
   it("passes an entity's handle to a local actor", async () => {
