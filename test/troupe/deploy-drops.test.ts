@@ -236,29 +236,36 @@ describe('the report of unfinished actor messages that are dropped when a node l
   })
 })
 
-it.each([1, 3])(
-  "a child actor that keeps failing to start does not delay its node's departure (queued messages: %d)",
-  async (messages) => {
+it.each(['sharded', 'singleton', 'local'])(
+  "without defaults, a %s actor's child with one waiting message does not delay a leave if its backoff outlasts the stop",
+  async (kind) => {
     const failing = Behaviors.setup<string>(() => {
       throw new Error('the upstream is down')
     })
     const link = Behaviors.supervise(failing).onFailure(
       SupervisorStrategy.restartWithBackoff({ minMs: 10_000, maxMs: 30_000 }),
     )
-    const Device = actor('device', () =>
-      Behaviors.setup((context) => {
-        const child = context.spawn(link)
-        for (const _ of range(messages)) child.tell('subscribe')
-        return Behaviors.empty
-      }),
-    )
-    await using t = await testApp(defineApp({ name: 'plant', actors: [Device] }), {
+    let starts = 0
+    const create = () =>
+      Behaviors.setup<string>((context) => {
+        starts++
+        context.spawn(link).tell('subscribe')
+        return Behaviors.ignore
+      })
+    const device = EntityType.create('device', create)
+    const actors =
+      kind === 'sharded' ? [] : [actor('hub', create, { singleton: kind === 'singleton' })]
+    await using t = await testApp(defineApp({ name: 'plant', entities: { device }, actors }), {
       nodes: 1,
       logger: new CapturedLogs().logger,
     })
+    if (kind === 'sharded') t.client.device('1').tell('start')
+    await t.clock.advance(500)
+    expect(starts).toBe(1)
     const beganAt = t.clock.now()
     await t.nodes[0].leave()
-    expect(t.clock.now() - beganAt).toBeLessThan(1_000)
+    // The last node first gives all its sharded actors a second to finish.
+    expect(t.clock.now() - beganAt).toBeLessThan(kind === 'sharded' ? 1_500 : 500)
   },
 )
 

@@ -26,8 +26,6 @@ export interface SupervisionLayer {
   firstEntry?: unknown
   /** Under the default strategy with `defaults: '0.10'`: decides on the pause, in place of `firstEntry`. */
   pace?: RestartPace
-  /** Whether the last failure was one of the actor's start. */
-  hasFailedToStart?: boolean
   /** The behavior that a restart installs. */
   readonly initial: Kind
 }

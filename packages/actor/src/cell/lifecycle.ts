@@ -280,7 +280,6 @@ function beginRestart(
   { delayMs, stopChildren }: { readonly delayMs: number; readonly stopChildren: boolean },
 ): void {
   const extras = cell.extra()
-  layer.hasFailedToStart = !isStarted(cell)
   if (isStarted(cell)) signalQuietly(cell, { type: 'PreRestart' })
   cell.system.restarts++
   cell.system.restartsByActor.set(cell, cell.restartCount + 1)

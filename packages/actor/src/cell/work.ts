@@ -14,12 +14,15 @@ export function isBusy(cell: ActorCell): boolean {
   return extras !== null && (extras.held === 'Awaiting' || extras.pendingPipes > 0)
 }
 
-/** True while a descendant, such as a pool's routee, has work, or its result may be next in the actor's mailbox. */
-export function hasWorkingDescendant(cell: ActorCell): boolean {
+/**
+ * True while a descendant, such as a pool's routee, has work, or its result may be next in the actor's mailbox. A stop
+ * passes `withinMs`, the time for which it can still wait.
+ */
+export function hasWorkingDescendant(cell: ActorCell, withinMs: number = Infinity): boolean {
   if (cell.extras?.children === undefined) return false
   if (cell.system.switches.awaitsChildResults && queuedMessages(cell) > 0) return true
   // Visit all of them, so that each backlog is noted.
-  return descendantsOf(cell).filter(isWorking).length > 0
+  return descendantsOf(cell).filter((each) => isWorking(each, withinMs)).length > 0
 }
 
 /** Counts the messages that wait behind the current work of the actor's descendants. A child that only polls has none. */
@@ -35,22 +38,19 @@ export const usedPools: WeakSet<object> = new WeakSet()
 /** The actors that were seen with a backlog, and not idle since. Their last job is still awaited. */
 const backlogged = new WeakSet<ActorCell>()
 
-function isWorking(cell: ActorCell): boolean {
+function isWorking(cell: ActorCell, withinMs: number): boolean {
   const { extras } = cell
   if (hasJobs(cell) || extras?.persistent?.isWriting === true) return true
   // An actor that is about to run may pass on work. A pending system message may be its `Start`.
   if (extras?.held === 'Awaiting') return false
-  return cell.signals !== null || (mailboxSize(cell) > 0 && !restartsTooLate(cell))
+  return cell.signals !== null || (mailboxSize(cell) > 0 && runsWithin(cell, withinMs))
 }
 
-/** Whether the actor is in a backoff that outlasts a graceful stop, so that waiting for it would save no message. */
-function restartsTooLate({ extras, system }: ActorCell): boolean {
+/** False if the actor is in a backoff that lasts for more than another `ms`. */
+function runsWithin({ extras, system }: ActorCell, ms: number): boolean {
   const restartAt = extras?.restarting?.decision.restartAt
-  return restartAt !== undefined && restartAt - system.platform.clock.monotonicMs() > STOP_WAIT_MS
+  return restartAt === undefined || restartAt - system.platform.clock.monotonicMs() <= ms
 }
-
-/** How long a graceful stop waits for children by default. */
-const STOP_WAIT_MS = 5_000
 
 /** Whether the actor is busy. Without `defaults`, work that may be an endless poll does not count. */
 function hasJobs(cell: ActorCell): boolean {
@@ -58,9 +58,8 @@ function hasJobs(cell: ActorCell): boolean {
     backlogged.delete(cell)
     return false
   }
-  if (cell.system.switches.awaitsChildResults) return true
-  if (cell.extras?.restarting?.hasFailedToStart === true && restartsTooLate(cell)) return false
-  if (usedPools.has(cell.parent as ActorCell)) return true
+  if (cell.system.switches.awaitsChildResults || usedPools.has(cell.parent as ActorCell))
+    return true
   // A single waiting message may be the next poll.
   if (backlogOf(cell) > 1) backlogged.add(cell)
   // A pipe can outlive the backlog as a long poll, unless the actor stashes its messages meanwhile.

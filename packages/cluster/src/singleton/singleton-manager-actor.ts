@@ -460,8 +460,9 @@ class Driver<M> {
       // refill a mailbox endlessly.
       const requeues = isFirst && mailboxSize(cell) > 0
       isFirst = false
-      const hasWork = cell.extra().pendingPipes > 0 || hasWorkingDescendant(cell)
-      const awaitsResults = hasWork && this.#now() < this.#resultsDeadline
+      const leftMs = this.#resultsDeadline - this.#now()
+      const hasWork = cell.extra().pendingPipes > 0 || hasWorkingDescendant(cell, leftMs)
+      const awaitsResults = hasWork && leftMs > 0
       if (requeues) stopAfterMailbox(cell, { keeps })
       else
         this.#isStopPostponed = awaitsResults || (isBusy(cell) && cell.extras?.stash !== undefined)

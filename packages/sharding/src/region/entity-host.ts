@@ -656,7 +656,10 @@ export class EntityHost<M> {
   #end(entity: Entity, cause: StopCause): void {
     if (cause === 'Shard' && entity.ref.intake !== undefined) entity.ref.intake.isMoving = true
     if (entity.ending !== undefined) return
-    this.#entities.ends(entity, new GracefulStop(entity.ref, this.#type, cause, this.#now()))
+    this.#entities.ends(
+      entity,
+      new GracefulStop(entity.ref, this.#type, cause, this.#now(), this.#endTimeoutMs),
+    )
   }
 
   #stop({ ref, ending }: Entity, isAbandoned: boolean): void {

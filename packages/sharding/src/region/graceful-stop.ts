@@ -45,6 +45,7 @@ export class GracefulStop implements Gate {
   restarts: Restarts | undefined
   readonly #cell: EntityCell
   readonly #type: EntityType<never>
+  readonly #timeoutMs: number
   readonly #beganAt: number
   #progressAt: number
   #stopMessage: Special | undefined
@@ -59,7 +60,14 @@ export class GracefulStop implements Gate {
   #isCutPending = false
   #stashedMin = Infinity
 
-  constructor(cell: EntityCell, type: EntityType<never>, cause: StopCause, now: number) {
+  constructor(
+    cell: EntityCell,
+    type: EntityType<never>,
+    cause: StopCause,
+    now: number,
+    timeoutMs: number,
+  ) {
+    this.#timeoutMs = timeoutMs
     this.#cell = cell
     this.#type = type
     this.cause = cause
@@ -77,8 +85,10 @@ export class GracefulStop implements Gate {
 
   #postpones(): boolean {
     const cell = this.#cell
+    const leftMs = this.#progressAt + this.#timeoutMs - cell.system.platform.clock.monotonicMs()
     this.#awaitsResults =
-      (cell.extras?.pendingPipes ?? 0) > 0 || (!this.#ignoresChildren && hasWorkingDescendant(cell))
+      (cell.extras?.pendingPipes ?? 0) > 0 ||
+      (!this.#ignoresChildren && hasWorkingDescendant(cell, leftMs))
     // Requeue the stop marker, since a result may be behind it. Do so only once: timers can refill a mailbox endlessly.
     this.#wasRequeued = !this.#awaitsResults && !this.#wasRequeued && isBusy(cell)
     if (this.#wasRequeued) stopAfterMailbox(cell, this)

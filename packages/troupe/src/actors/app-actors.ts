@@ -95,7 +95,8 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   let drainedAt = childrenDeadline
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
-    if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
+    const leftMs = childrenDeadline - timers.elapsed()
+    if (leftMs <= 0 || !actors.some((actor) => hasWorkingDescendant(actor, leftMs))) return true
     // Only descendants are busy. Do not count this wait against the top-level actors' `DRAIN_MS`, or an always busy
     // child would use it all.
     drainedAt += POLL_MS
