@@ -93,7 +93,8 @@ function violationsIn(file: SourceFile): string[] {
   for (const request of importsOf(file)) checkImport(file, request, report)
   for (const { start, entries } of module.staticExports) {
     for (const { importName, exportName } of entries) {
-      const isAlias = file.path.startsWith('packages/troupe/src/layers/')
+      // `entity-type.ts` is no entry point, and needs `export *` to give a binding another type.
+      const isAlias = /^packages\/troupe\/src\/(layers\/|actors\/entity-type\.ts$)/.test(file.path)
       if (!isAlias && (importName.kind === 'AllButDefault' || importName.kind === 'All'))
         report(start, 'export * hides what is public; name the exports')
       if (exportName.kind === 'Default' && isShipped(file) && !file.path.endsWith('/app.ts'))

@@ -86,6 +86,7 @@ export {
   request,
   type RequestOptions,
   type Signal,
+  type Supervise,
   SupervisorStrategy,
 } from '@troupe/actor'
 export {
@@ -161,5 +162,5 @@ export {
   PNCounterMap,
   ResettableCounter,
 } from '@troupe/crdt'
-export { type EntityContext, EntityRef } from '@troupe/sharding'
+export { type EntityContext, EntityRef, type EntityTypeOptions } from '@troupe/sharding'
 export { EntityType } from './actors/entity-type.ts'
