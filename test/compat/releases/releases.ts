@@ -15,6 +15,7 @@ export const COMMITS: Record<string, string> = {
   '0.7.0': 'db6696541f3f',
   '0.8.0': '5f9e0498097f',
   '0.9.0': 'f0f0d8826c09',
+  '0.10.0': '795661dfd56c',
 }
 
 export const RUNS_ALL_RELEASES = Boolean(process.env['TROUPE_ALL_RELEASES'])
@@ -72,6 +73,6 @@ function build(commit: string, folder: string): void {
 
 /** Vitest's global set-up, so that parallel test files do not each build a release. */
 export function setup(): void {
-  // `attempts.test.ts` and `since-07-commands.test.ts` always compare with 0.7.0, and `defaults.test.ts` with 0.8.0.
-  for (const release of [...COMPARED, '0.7.0', '0.8.0']) checkoutOf(release)
+  // Some files, such as `since-07-commands.test.ts`, always compare with one of these three releases.
+  for (const release of [...COMPARED, '0.7.0', '0.8.0', '0.9.0']) checkoutOf(release)
 }
