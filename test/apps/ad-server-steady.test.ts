@@ -196,7 +196,8 @@ it("a deleted campaign's replicated record is removed once the record is from th
   const records = () => [0, 1, 2].map((i) => node(i).directory.size)
   await serveFor(ads, 1)
   await admin('DELETE /campaigns/shoes')
-  await wait(6)
+  // Wait for the entity's last write, which would publish its record again.
+  await wait(15)
   expect(records()).toEqual([1, 1, 1])
 
   // As if the campaign had ended yesterday.

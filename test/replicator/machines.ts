@@ -61,6 +61,7 @@ export class Node implements TimerService {
       sharesAges: () => this.sharesAges,
       dropsSpentIds: () => true,
       isCutOff: () => false,
+      hasLeft: () => false,
       soon: () => void (this.wantsFlush = true),
       next: (act) => void this.#next.push(act),
       settings: replicatorSettings(settings),

@@ -122,14 +122,6 @@ describe('a replicated write', () => {
     expect(a.put('apple', 1, writeMajority({ timeoutMs }))).toEqual([{ type: 'Success' }])
   })
 
-  it('fails with NotEnoughReplicas under writeMajority on a node that has not joined', () => {
-    const a = new Node('a')
-
-    expect(a.put('apple', 1, writeMajority({ timeoutMs }))).toEqual([
-      { type: 'Shortfall', reason: 'NotEnoughReplicas' },
-    ])
-  })
-
   it('with writeMajority that changes nothing succeeds only once an earlier local write to the key has reached a majority', () => {
     const { nodes, a } = three()
     const first = a.put('apple', 1, writeLocal)

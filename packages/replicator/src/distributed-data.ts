@@ -47,8 +47,8 @@ export interface UpdateOptions {
   /**
    * Reads at this level before calling `modify`, so that the update sees and supersedes those replicas' writes, despite
    * clock skew or missed messages. With `readMajority` here and `writeMajority` as `consistency`, removed entries stay
-   * removed. If too few replicas reply, the change is still applied locally, and the reply is `UpdateTimeout`. Default:
-   * no read.
+   * removed. If too few replicas reply, the reply is `UpdateTimeout`, and the change is still applied locally: at once,
+   * or on a starting node after its initial sync. Default: no read.
    */
   readonly readFirst?: ReadConsistency
 }
@@ -230,8 +230,16 @@ export class DistributedData {
   ): Promise<UpdateReply<T, View>> {
     const read = await this.get(key, { consistency: readFirst })
     if (read.type !== 'GetFailure') return this.update(key, modify, options)
-    const reply = await this.update(key, modify, { ...options, consistency: writeLocal })
-    if (reply.type !== 'UpdateSuccess') return reply
+    checkNames(options, UPDATE_OPTIONS, ReplicatorError)
+    const replicator = this.#replicator
+    const apply = (): Promise<UpdateReply<T, View>> => this.update(key, modify)
+    const isRefused = read.reason === 'StoreNotLoaded' || read.reason === 'KeyHasOtherType'
+    // Before the initial sync, `modify` would decide on an empty replica, and could undo a confirmed write.
+    if (isRefused || replicator.members.isComplete) {
+      const reply = await apply()
+      if (reply.type !== 'UpdateSuccess') return reply
+    } else if (!replicator.afterSync(key.name, () => void apply().catch(replicator.functionFailed)))
+      return { type: 'ModifyFailure', key, cause: new ReplicatorError('NOT_COMPLETE', NOT_SYNCED) }
     const reason = read.reason === 'NotEnoughReplicas' ? read.reason : 'Timeout'
     return { type: 'UpdateTimeout', key, reason }
   }
@@ -461,4 +469,6 @@ function consistencyOf<C>(
   return options.consistency ?? otherwise
 }
 
+const NOT_SYNCED =
+  'the update was not applied, because too many calls are waiting for the initial sync; await data.whenComplete() first'
 const UPDATE_OPTIONS: Record<keyof UpdateOptions, true> = { consistency: true, readFirst: true }

@@ -44,6 +44,8 @@ export interface Environment {
    * `Cluster.isCutOff`.
    */
   readonly isCutOff: () => boolean
+  /** Whether this node has handed over its last writes to other members, or knows that it was downed. */
+  hasLeft(): boolean
   /** Queues one `Replicator.flush` in the actor's mailbox. Further calls do nothing until it runs. */
   soon(): void
   /** Calls `act` right after the running code, before the event loop polls sockets and timers. */
@@ -59,11 +61,13 @@ export function notEncodable(env: Environment, key: string, error: unknown): voi
 export const REFUSED_REASONS = [
   'AwayTooLong',
   'FunctionFailed',
+  'NodeLeft',
   'NotEncodable',
   'OtherType',
   'StampTooFarAhead',
   'TooManyDeparted',
   'TooManyKeys',
+  'TooManyWaiting',
   'Undecodable',
   'UnknownNode',
   'UnknownType',

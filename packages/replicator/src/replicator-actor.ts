@@ -87,8 +87,9 @@ export class ReplicatorActor {
   #isFlushDue = false
   /** Whether the node is shutting down as the cluster's only member. */
   #isLast = false
-  /** Whether peers acknowledged all writes at shutdown. If that timed out, `#handOver` does not wait for them again. */
-  #hasDrained = false
+  /** The peers that did not acknowledge all writes in time at shutdown. `#handOver` does not wait for them again. */
+  #lagging: readonly string[] = []
+  #hasHandedOver = false
   /** The first attempt to load durable keys, which calls wait for. */
   #firstLoad: Promise<void> = Promise.resolve()
   /** The error of the last failed attempt to load durable keys. */
@@ -120,6 +121,8 @@ export class ReplicatorActor {
       dropsSpentIds: (node) => ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.SpentIds) !== 0,
       sharesAges: (node) => ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.ReplicaAges) !== 0,
       isCutOff: () => cluster.isCutOff,
+      // The last member has no peers, so its writes reach all replicas until its end.
+      hasLeft: () => (this.#hasHandedOver || cluster.isShutDown) && !this.#isLast,
       soon: () => {
         if (this.#isFlushDue) return
         this.#isFlushDue = true
@@ -164,16 +167,16 @@ export class ReplicatorActor {
     })
     if (this.loading === undefined) this.#membersChanged()
     system.coordinatedShutdown.addTask('before-cluster-shutdown', 'send the last changes', () =>
-      this.#drained(),
+      this.#drained().finally(() => (this.#lagging = replicator.laggingPeers)),
     )
-    // Hand over in step 2 of this shutdown phase, because singletons and app actors can write until they stop in steps
-    // 0 and 1.
+    // Hand over in step 2 of this shutdown phase, because singletons, app actors and disposers can write in the earlier
+    // steps.
     addShutdownStep(
       system.coordinatedShutdown,
       'cluster-exiting',
       2,
       'hand over replicated data',
-      () => this.#handOver(),
+      () => this.#handOver().finally(() => (this.#hasHandedOver = true)),
     )
     system.coordinatedShutdown.addTask('before-actor-system-terminate', 'close the store', () =>
       replicator.close(this.#isLast),
@@ -251,7 +254,6 @@ export class ReplicatorActor {
           'shutting down before all nodes acknowledged the last updates; updates that reached no other node may be lost',
         ),
     )
-    this.#hasDrained = true
   }
 
   /** Hands over housekeeping facts and counter rights. Runs after shard handoff, since entities use keys until then. */
@@ -265,7 +267,7 @@ export class ReplicatorActor {
       .toSorted((a, b) => b.upNumber - a.upNumber)
     const isDone = this.replicator.handOver(
       staying.map(({ node }) => node),
-      this.#hasDrained,
+      this.#lagging,
     )
     await this.when(
       isDone,

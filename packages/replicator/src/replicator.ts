@@ -25,6 +25,7 @@ import { RemovalMemory } from './housekeeping/removal-memory.ts'
 import { type AnyKey, LWWRegisterKey } from './key.ts'
 import type { MessageOf, ReplicatorMessage } from './protocol.ts'
 import { type ReadConsistency, writeAll, type WriteConsistency } from './quorum/consistency.ts'
+import { EarlyCalls } from './quorum/early-calls.ts'
 import { PendingReads, ReadReplies } from './quorum/pending-reads.ts'
 import { WatchedWrites } from './quorum/watched-writes.ts'
 import { PendingWrites } from './quorum/pending-writes.ts'
@@ -57,6 +58,7 @@ export class Replicator {
   readonly #env: Environment
   readonly #derivations: Derivations
   readonly #dissemination: Dissemination
+  readonly #early: EarlyCalls
   readonly #writes: PendingWrites
   #watched: WatchedWrites | undefined
   readonly #merging = new WriteMerging()
@@ -115,6 +117,7 @@ export class Replicator {
     const stale = new StaleDeletions(env, table, members, dissemination, durable)
     this.#staleDeletions = stale
     this.#recovery = durable && new Recovery(env, table, durable, dissemination, stale)
+    this.#early = new EarlyCalls(env)
     this.#writes = new PendingWrites(env, dissemination)
     this.#reads = new PendingReads(env, table, members, (name, part) => this.#merge(name, part))
     this.#readReplies = new ReadReplies(env, table)
@@ -294,15 +297,43 @@ export class Replicator {
       done({ type: 'Success' })
       return
     }
-    const { others, needed } = this.#quorumFor(consistency)
-    this.#reads.start({
-      name,
-      others,
-      needed,
-      timeoutMs: consistency.timeoutMs,
-      isMajority: consistency.type === 'ReadMajority',
-      done: (outcome) => done(resultOf(outcome)),
-    })
+    if (this.#env.hasLeft()) return done(NO_QUORUM)
+    const start = (timeoutMs: number): void => {
+      const { others, needed } = this.#quorumFor(consistency)
+      this.#reads.start({
+        name,
+        others,
+        needed,
+        timeoutMs,
+        isMajority: consistency.type === 'ReadMajority',
+        done: (outcome) => done(resultOf(outcome)),
+      })
+    }
+    const isReady = (): boolean => this.#canRead(consistency)
+    if (isReady()) start(consistency.timeoutMs)
+    else this.#early.addWithin(consistency.timeoutMs, isReady, start, () => done(NO_QUORUM))
+  }
+
+  /** Whether a quorum read can start. Until this node is complete, its peers alone must form the quorum. */
+  #canRead(consistency: ReadConsistency): boolean {
+    const { members } = this
+    if (members.isComplete) return true
+    const { others, needed } = members.quorumFor(consistency, () => 0, this.#env.now())
+    return members.hasJoined && needed > 0 && needed <= others.length
+  }
+
+  /** Calls `update` once the initial sync has finished. Returns false if too many calls are waiting. */
+  afterSync(name: string, update: () => void): boolean {
+    const drop = (): void => this.#reportTooLate(name)
+    if (!this.#env.hasLeft())
+      return this.#early.add({ isReady: () => this.members.isComplete, run: update, drop })
+    drop()
+    return true
+  }
+
+  #reportTooLate(key: string): void {
+    if (isRuntimeKey(key)) return
+    this.#env.limitedLog.warn({ key, count: this.counters.refuse('NodeLeft') }, TOO_LATE)
   }
 
   /** Under `strict: 'warnings'`, makes the reply throw a helpful error if it is mistaken for the value. */
@@ -341,6 +372,10 @@ export class Replicator {
       this.#env.tracer === undefined
         ? reply
         : this.#watch({ name: entry.name, from, upTo }, consistency, reply)
+    if (this.#isTooLate(entry.name, consistency)) {
+      this.#reportTooLate(entry.name)
+      return done(NO_QUORUM)
+    }
     // Wait for the local store only after the quorum. That costs no time, since the store's write runs meanwhile.
     const doneHere = (result: WriteResult): void => {
       if (this.durable === undefined) done(result)
@@ -355,18 +390,34 @@ export class Replicator {
       doneHere({ type: 'Success' })
       return
     }
-    const { others, needed } = this.#quorumFor(consistency)
-    this.#writes.start({
-      entry,
-      from,
-      upTo,
-      others,
-      needed,
-      timeoutMs: consistency.timeoutMs,
-      isMajority: consistency.type === 'WriteMajority',
-      done: (outcome) => doneHere(resultOf(outcome)),
-    })
-    this.#hurry()
+    const start = (timeoutMs: number): void => {
+      const { others, needed } = this.#quorumFor(consistency)
+      this.#writes.start({
+        entry,
+        from,
+        upTo,
+        others,
+        needed,
+        timeoutMs,
+        isMajority: consistency.type === 'WriteMajority',
+        done: (outcome) => doneHere(resultOf(outcome)),
+      })
+      this.#hurry()
+    }
+    const isReady = (): boolean => this.members.hasJoined
+    if (isReady()) return start(consistency.timeoutMs)
+    const startLater = (leftMs: number): void => {
+      // The peers were added after the write. Unless their backlogs include it, they would count as having it.
+      this.#dissemination.share(entry, from)
+      start(leftMs)
+    }
+    this.#early.addWithin(consistency.timeoutMs, isReady, startLater, () => doneHere(NO_QUORUM))
+  }
+
+  /** Whether a write would end with this process. After the leave, only the local store can still keep one. */
+  #isTooLate(name: string, { type }: WriteConsistency): boolean {
+    if (this.durable?.isClosed === true && this.durable.isDurable(name)) return true
+    return this.#env.hasLeft() && (type !== 'WriteLocal' || this.durable?.isDurable(name) !== true)
   }
 
   /** Reports a write to the timeline of `troupe dev`. Returns the function to call with its result. */
@@ -583,6 +634,7 @@ export class Replicator {
     // Skip this node's own comparison: the peer has already compared both replicas, and requested what it lacked.
     this.#dissemination.peer(node)?.wasCompared()
     this.#catchUp.goOn()
+    this.#early.release()
   }
 
   #deltaReceived(from: UniqueAddress, node: string, message: MessageOf<'Delta'>): void {
@@ -675,6 +727,7 @@ export class Replicator {
     this.subscriptions.endPreviews((name) => this.table.find(name) !== undefined)
     this.#housekeeping.recovered(before, outcome?.isTakenBack !== false)
     if (this.#housekeeping.succession.hasPredecessorEnded) void this.#succeed()
+    this.#early.release()
     this.#env.soon()
     if (outcome === undefined) return
     for (const _ of outcome.lost) this.counters.refuse('AwayTooLong')
@@ -781,6 +834,7 @@ export class Replicator {
       }
     }
     this.#catchUp.goOn()
+    this.#early.release()
     this.#env.soon()
   }
 
@@ -800,11 +854,17 @@ export class Replicator {
     return this.#dissemination.isDone
   }
 
+  /** The node keys of the peers that have not acknowledged all local writes. */
+  get laggingPeers(): readonly string[] {
+    const peers = this.#dissemination
+    return [...peers.nodeKeys].filter((node) => peers.peer(node)?.behind !== 0)
+  }
+
   /**
    * Passes this leaving node's housekeeping facts to its peers, and its counter rights to nodes in `staying`. Returns a
-   * completion check, which ignores members without a replicator.
+   * completion check, which ignores members without a replicator, and the writes that the peers in `lagging` lack.
    */
-  handOver(staying: readonly UniqueAddress[], awaitsWrites: boolean): () => boolean {
+  handOver(staying: readonly UniqueAddress[], lagging: readonly string[]): () => boolean {
     const housekeeping = this.#housekeeping
     const nodes = staying.map(nodeKey)
     const peerOf = (node: string): Peer | undefined => this.#dissemination.peer(node)
@@ -820,7 +880,8 @@ export class Replicator {
       nodes.every((node) => {
         const peer = peerOf(node)
         if (peer === undefined || peer.isNew) return true
-        return !housekeeping.inheritance.isSendingTo(node) && (peer.behind === 0 || !awaitsWrites)
+        const hasWrites = peer.behind === 0 || lagging.includes(node)
+        return hasWrites && !housekeeping.inheritance.isSendingTo(node)
       })
   }
 
@@ -836,6 +897,7 @@ export class Replicator {
 
   /** Stores the pending changes of durable keys, then closes the store. */
   async close(isLast: boolean): Promise<void> {
+    this.#early.dropAll()
     this.#housekeeping.close(isLast)
     this.#recovery?.stop()
     await this.durable?.drain()
@@ -871,6 +933,9 @@ const SETTINGS_DIFFER = {
   areNeighbours:
     'areNeighbours differs between two nodes; replication may take seconds. Use the same symmetric function on all nodes',
 } as const
+const TOO_LATE =
+  "replicated write is lost, because this node has left the cluster. Unless the node was downed, write earlier: in a shutdown task of the phase service-stop, or in a disposer with defaults: '0.11'"
+const NO_QUORUM = { type: 'Shortfall', reason: 'NotEnoughReplicas' } as const
 const NAMES_MAX = 20
 const Probe = LWWRegisterKey.create<number>('troupe/probe')
 const PROBED = writeAll({ timeoutMs: 5_000 })

@@ -22,6 +22,7 @@ import type { DurableSettings, DurableStore } from './durable-store.ts'
  * every failure at length, often to the disk that is full.
  */
 export class DurableKeys {
+  isClosed = false
   readonly #table: ReplicaTable
   readonly #env: Environment
   readonly store: DurableStore
@@ -211,7 +212,9 @@ export class DurableKeys {
   async close(): Promise<void> {
     // Block further writes to the closing store.
     this.#isWriting = true
+    this.isClosed = true
     this.#env.timers.cancel(this.#timer)
+    for (const { done } of this.#waiting.splice(0)) done(false)
     await this.store.close()
   }
 
@@ -220,6 +223,7 @@ export class DurableKeys {
       done(true)
       return
     }
+    if (this.isClosed) return done(false)
     this.#waiting.push({ entry, upTo, done })
     this.#dirty.set(entry.name, entry)
     this.#env.soon()

@@ -77,11 +77,11 @@ export class Dissemination {
     told(entry, from)
   }
 
-  /** Queues all the key's unsent changes for all neighbours, including changes received from other nodes. */
-  share(entry: Entry): void {
+  /** Queues all the key's unsent changes for all neighbours, including changes received from other nodes, and those after `from`. */
+  share(entry: Entry, from: number = entry.toldUpTo): void {
     const { name, changes, toldUpTo } = entry
     for (const peer of this.#peers.values()) {
-      if (peer.isNeighbour) peer.lacks(name, toldUpTo, changes)
+      if (peer.isNeighbour) peer.lacks(name, Math.min(from, toldUpTo), changes)
     }
     entry.toldUpTo = changes
   }

@@ -203,6 +203,11 @@ export class MemberView {
     return [...(this.#awaited ?? [])]
   }
 
+  /** Whether this node has been admitted to the cluster, and so knows the members that form a quorum. */
+  get hasJoined(): boolean {
+    return this.#awaited !== undefined || this.status === 'WeaklyUp'
+  }
+
   /** Whether this node counts for majorities. */
   get isMember(): boolean {
     return counts(this.#members.get(this.#self))

@@ -148,7 +148,8 @@ export function neededAnswers(
       return majoritySize(others + (isMember ? 1 : 0), kept, consistency) - own
     case 'WriteAll':
     case 'ReadAll':
-      return others
+      // If all members are exiting, no replica counts, and none can confirm.
+      return isMember ? others : Math.max(others, 1)
     default:
       return consistency satisfies never
   }

@@ -66,7 +66,7 @@ export class PendingWrites {
     this.#byName.set(entry.name, writes.add(pending))
     quorum.start()
     for (const node of others) {
-      if (this.#dissemination.hasArrived(node, entry.name, upTo)) quorum.answered(node)
+      if (this.#hasArrived(node, pending)) quorum.answered(node)
     }
     if (!quorum.isDone) this.#fresh.push(pending)
   }
@@ -97,7 +97,7 @@ export class PendingWrites {
       const reached = pending.reached?.get(node) ?? from
       const goesOn = sent.from <= reached
       const isIncluded = goesOn && sent.upTo >= upTo
-      if (isIncluded || this.#dissemination.hasArrived(node, name, upTo)) quorum.answered(node)
+      if (isIncluded || this.#hasArrived(node, pending)) quorum.answered(node)
       else if (goesOn && sent.upTo > reached) {
         pending.reached ??= new Map()
         pending.reached.set(node, sent.upTo)
@@ -106,11 +106,16 @@ export class PendingWrites {
   }
 
   #hasCaughtUp(node: string): void {
-    for (const [name, writes] of this.#byName) {
-      for (const { upTo, quorum } of writes) {
-        if (this.#dissemination.hasArrived(node, name, upTo)) quorum.answered(node)
-      }
+    for (const writes of this.#byName.values()) {
+      for (const pending of writes)
+        if (this.#hasArrived(node, pending)) pending.quorum.answered(node)
     }
+  }
+
+  #hasArrived(node: string, { entry, from, upTo }: Pending): boolean {
+    // During a peer's initial sync, its backlog may begin after older changes that it still lacks.
+    if (from === 0 && this.#dissemination.peer(node)?.isUpToDate !== true) return false
+    return this.#dissemination.hasArrived(node, entry.name, upTo)
   }
 
   /** Excludes `node` from the key's pending quorums after a refusal. */

@@ -53,6 +53,12 @@ export class Subscriptions {
     }
   }
 
+  /** Notifies the listeners of pending changes, and then ends all subscriptions. New ones remain possible. */
+  endAll(): void {
+    this.flush()
+    for (const all of [this.#byName, this.#byPrefix, this.#lengths]) all.clear()
+  }
+
   /** Yields each subscription's name or prefix. */
   *names(): Generator<string> {
     for (const [name, listeners] of [...this.#byName, ...this.#byPrefix])
