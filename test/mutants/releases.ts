@@ -55,8 +55,8 @@ const TABLE = [
   ['tasks get no drain time', 'node/running-node', "reason === 'SIGTERM'", 'false', APP],
   [
     'dependencies are disposed under an aborted task',
-    'node/running-node',
-    'await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())',
+    'node/dependencies',
+    'await node.taskRuns.whenAbortedHaveReturned()',
     '',
     APP,
   ],

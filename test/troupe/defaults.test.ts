@@ -72,7 +72,7 @@ it.each<[string, (options: object) => unknown]>([
   'an unknown `defaults` version is rejected with a list of the valid versions: %s',
   async (_, create) => {
     await expect(async () => create({ defaults: '1.0' })).rejects.toThrow(
-      "defaults must be '0.9', '0.10' or omitted, got '1.0'",
+      "defaults must be '0.9', '0.10', '0.11' or omitted, got '1.0'",
     )
     await expect(async () => create({ defaults: 0.9 })).rejects.toThrow('got the number 0.9')
   },

@@ -53,13 +53,17 @@ export interface PhaseReport {
   readonly unfinished: readonly string[]
 }
 
-/** Adds a task that runs after the phase's tasks with a lower `step`. Each step gets the phase's full timeout. */
+/**
+ * Adds a task that runs after the phase's tasks with a lower `step`. Each step gets the full timeout of the phase, or
+ * of the phase `timedAs` if its last task names one.
+ */
 export let addShutdownStep: (
   shutdown: CoordinatedShutdown,
   phase: ShutdownPhase,
   step: number,
   name: string,
   work: ShutdownTask,
+  timedAs?: ShutdownPhase,
 ) => () => boolean
 
 /** Keeps the phases that stop actors from ending until the returned function is called. The caller needs its own time limit. */
@@ -134,7 +138,13 @@ export class CoordinatedShutdown {
     delayShutdown = (shutdown) => shutdown.#delay()
   }
 
-  #addStep(phase: ShutdownPhase, step: number, name: string, work: ShutdownTask): () => boolean {
+  #addStep(
+    phase: ShutdownPhase,
+    step: number,
+    name: string,
+    work: ShutdownTask,
+    timedAs: ShutdownPhase = phase,
+  ): () => boolean {
     if (SHUTDOWN_PHASES.indexOf(phase) <= this.#at) {
       this.#log.warn(
         { phase, task: name },
@@ -142,7 +152,7 @@ export class CoordinatedShutdown {
       )
       return () => false
     }
-    const task: Task = { name, step, work }
+    const task: Task = { name, step, work, timedAs }
     const tasks = this.#tasks.get(phase) ?? []
     this.#tasks.set(phase, tasks)
     tasks.push(task)
@@ -261,14 +271,11 @@ export class CoordinatedShutdown {
     tasks: readonly Task[],
     reason: ShutdownReason,
   ): Promise<PhaseReport> {
-    const timeoutMs = Math.max(
-      this.#timeouts.get(phase) ?? this.#timeoutMs * (LONG_PHASES.has(phase) ? 2 : 1),
-      this.#timeoutsMin.get(phase) ?? 0,
-    )
+    const timeouts = new Map(tasks.map((task) => [task.step, this.#timeoutOf(task.timedAs)]))
     const startedAt = this.#platform.clock.monotonicMs()
     const unfinished = new Set(tasks)
     const failed: string[] = []
-    const run = async (task: Task): Promise<void> => {
+    const run = async (task: Task, timeoutMs: number): Promise<void> => {
       try {
         await task.work({ reason, timeoutMs })
       } catch (error) {
@@ -278,9 +285,9 @@ export class CoordinatedShutdown {
       unfinished.delete(task)
     }
     const names: string[] = []
-    for (const step of new Set(tasks.map((task) => task.step).sort((a, b) => a - b))) {
+    for (const [step, timeoutMs] of [...timeouts].sort(([a], [b]) => a - b)) {
       const due = tasks.filter((task) => task.step === step)
-      if (!(await this.#within(timeoutMs, Promise.all(due.map(run))))) {
+      if (!(await this.#within(timeoutMs, Promise.all(due.map((task) => run(task, timeoutMs)))))) {
         const late = due.filter((task) => unfinished.has(task)).map(({ name }) => name)
         this.#log.warn({ phase, timeoutMs, unfinished: late }, 'shutdown phase timed out')
         names.push(...late)
@@ -289,6 +296,13 @@ export class CoordinatedShutdown {
     }
     const tookMs = this.#platform.clock.monotonicMs() - startedAt
     return { phase, tookMs, failed: [...failed], unfinished: names }
+  }
+
+  #timeoutOf(phase: ShutdownPhase): number {
+    return Math.max(
+      this.#timeouts.get(phase) ?? this.#timeoutMs * (LONG_PHASES.has(phase) ? 2 : 1),
+      this.#timeoutsMin.get(phase) ?? 0,
+    )
   }
 
   #within(timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
@@ -307,6 +321,7 @@ interface Task {
   readonly name: string
   readonly step: number
   readonly work: ShutdownTask
+  readonly timedAs: ShutdownPhase
 }
 
 /** The phases that wait for other nodes or for all actors. */

@@ -49,6 +49,8 @@ export interface Switches {
   readonly runsExitListeners: boolean
   /** In a test, a mock server that a captured `fetch` calls has real timers. Only `'0.9'` has this. */
   readonly givesMocksRealTime: boolean
+  /** An app's actors and `setup` wait for the join and the replicated data, and its disposers run before the leave. */
+  readonly runsAppAsMember: boolean
 }
 
 const NONE: Switches = {
@@ -75,6 +77,7 @@ const NONE: Switches = {
   expectsFaultErrors: false,
   runsExitListeners: false,
   givesMocksRealTime: false,
+  runsAppAsMember: false,
 }
 
 const SINCE_0_9: Switches = {
@@ -113,6 +116,7 @@ const SWITCHES = new Map<unknown, Switches>([
   [undefined, NONE],
   ['0.9', SINCE_0_9],
   ['0.10', SINCE_0_10],
+  ['0.11', { ...SINCE_0_10, runsAppAsMember: true }],
 ])
 
 /** Returns the switches of `defaults`, or refuses an unknown value with the error of the caller's package. */

@@ -31,6 +31,9 @@ import {
   webSocketNetwork,
 } from './transport/websocket-network.ts'
 
+/** Returns why the node has not joined yet, or undefined if {@link Cluster.whenUp} would resolve. */
+export let joinProblem: (cluster: Cluster) => string | undefined
+
 /**
  * This node's cluster membership, one per actor system. Read {@link Cluster.state}, or subscribe to
  * {@link ClusterEvent}s.
@@ -72,6 +75,10 @@ export class Cluster {
     this.#arbiter =
       settings.arbiter &&
       new ArbiterDriver(remoting, settings.arbiter, settings.acceptablePauseMs, this.#node)
+  }
+
+  static {
+    joinProblem = (cluster) => (cluster.#isUp ? undefined : cluster.#obstacle)
   }
 
   /**
@@ -194,10 +201,7 @@ export class Cluster {
 
   /** Resolves when this node is Up; rejects with JOIN_TIMED_OUT or CLUSTER_SHUT_DOWN. */
   async whenUp({ timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
-    await this.#joined(
-      () => this.#hasBeenUp && this.#arbiter?.machine.own?.isMember !== false,
-      timeoutMs,
-    )
+    await this.#joined(() => this.#isUp, timeoutMs)
   }
 
   /**
@@ -225,22 +229,28 @@ export class Cluster {
     if (!isReached) throw clusterError('JOIN_TIMED_OUT', this.#whyNotUp(timeoutMs))
   }
 
-  get #hasBeenUp(): boolean {
+  get #isUp(): boolean {
     const status = this.#node.status
+    if (this.#arbiter?.machine.own?.isMember === false) return false
     return status === 'Up' || status === 'PreparingForShutdown' || status === 'ReadyForShutdown'
   }
 
   #whyNotUp(timeoutMs: number): string {
-    if (this.#arbiter !== undefined)
-      return `${this.self.address} has not joined after ${timeoutMs} ms: ${this.#arbiter.obstacle}`
+    const { address } = this.self
+    return this.#arbiter === undefined
+      ? `${address} is ${this.#node.status ?? 'not a member'} after ${timeoutMs} ms; ${this.#obstacle}`
+      : `${address} has not joined after ${timeoutMs} ms: ${this.#obstacle}`
+  }
+
+  get #obstacle(): string {
+    if (this.#arbiter !== undefined) return this.#arbiter.obstacle
     const failures = this.settings.seeds.flatMap((seed) => {
       const failure = this.remoting.failureOf(seed)
       return failure === undefined ? [] : [`${seed}: ${failure}`]
     })
     const { seeds } = this.settings
     return (
-      `${this.self.address} is ${this.#node.status ?? 'not a member'} after ${timeoutMs} ms; are the seeds ` +
-      `(${seeds.join(', ') || 'none'}) running and reachable?` +
+      `are the seeds (${seeds.join(', ') || 'none'}) running and reachable?` +
       (seeds.length > 1
         ? ' The first seed forms the cluster once a majority of the seeds is running.'
         : '') +

@@ -2,9 +2,10 @@ import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import { boundMailbox } from '../mailbox/mailbox.ts'
 import { type Gate, Special } from '../mailbox/special.ts'
-import { internal } from '../refs/internal-ref.ts'
+import { internal, type SystemMessage } from '../refs/internal-ref.ts'
 import type { ActorCell } from './actor-cell.ts'
 import type { Persistent } from './cell-extras.ts'
+import { HELD_READY } from './cell-status.ts'
 import { limitWait } from './lifecycle.ts'
 
 // Control over a running actor for sharding, singletons and persistence, through `spi.ts`.
@@ -12,6 +13,19 @@ import { limitWait } from './lifecycle.ts'
 /** Lets a behavior bound its own mailbox. A capacity given at spawn takes precedence. */
 export function limitMailbox(context: ActorContext<never>, capacity: number): void {
   boundMailbox(context as unknown as ActorCell, capacity)
+}
+
+/**
+ * Keeps an actor from starting until the returned function is called. Its messages wait in its mailbox, and it can be
+ * stopped. Call this right after spawning it, with a behavior other than a plain `receive`.
+ */
+export function postponeStart(ref: ActorRef<never>): () => void {
+  const cell = ref as unknown as ActorCell
+  const start = cell.signals as SystemMessage
+  cell.signals = null
+  // The spawn has queued the cell at the dispatcher.
+  cell.status = HELD_READY
+  return () => cell.tellSystem(start)
 }
 
 /** Sets the timeout of later async handlers, and returns the previous value. Undefined selects the system's setting. */

@@ -35,6 +35,8 @@ import { lastResource } from './resource.ts'
 export function handleSystemMessage(cell: ActorCell, message: SystemMessage): void {
   switch (message.type) {
     case 'Start':
+      // End the suspension of `postponeStart`.
+      if (cell.status === HELD_READY && cell.extras?.held === undefined) cell.status = READY
       if (cell.status !== DEAD && !isStarted(cell)) cell.install(message.detail as Kind)
       return
     case 'Stop':

@@ -38,7 +38,7 @@ export const ActorSystem: {
    *
    * @example
    * ```ts
-   * const system = ActorSystem.create(greeter, 'hello', { defaults: '0.10' })
+   * const system = ActorSystem.create(greeter, 'hello', { defaults: '0.11' })
    * ```
    */
   create<M>(guardian: Behavior<M>, name: string, options?: ActorSystemOptions): ActorSystem<M>

@@ -1,6 +1,6 @@
 import type { ActorRef, ActorSystem, Behavior, Extension } from '@troupe/actor'
 import { addShutdownStep, captureCarried, checkName, checkNames } from '@troupe/actor/spi'
-import { appSetups } from '../app-setups.ts'
+import { appSetups, startWithApp } from '../app-setups.ts'
 import { Cluster } from '../cluster.ts'
 import { differingOptions } from '../differing-options.ts'
 import { clusterError, ClusterError } from '../errors.ts'
@@ -172,7 +172,8 @@ export class ClusterSingleton {
       manager,
       location,
     })
-    if (manager !== undefined) this.#handOverAtExit(name, manager, stopTimeoutMs)
+    if (manager !== undefined)
+      startWithApp(system, manager, () => this.#handOverAtExit(name, manager, stopTimeoutMs))
     this.#flushAtExit(name, proxy as ActorRef<WhenFlushed>)
     return proxy as ActorRef<M>
   }

@@ -13,6 +13,7 @@ import {
   SystemMessage,
 } from '@troupe/actor/spi'
 import { ClusterSingleton } from '@troupe/cluster'
+import { startWithApp } from '@troupe/cluster/spi'
 import type { ActorDefinition } from '../api/actor.ts'
 import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
@@ -72,12 +73,16 @@ export function startActors(
         })
       : system.systemActorOf(behavior(), name)
     refs.set(name, ref)
-    if (!isSingleton) local.push(internal(ref) as ActorCell)
+    if (isSingleton) continue
+    const actor = internal(ref) as ActorCell
+    actor.dispatcher.appActors.add(actor)
+    // Messages can arrive while the actor waits for its start.
+    if (mailboxCapacity !== undefined) limitMailbox(actor, mailboxCapacity)
+    startWithApp(system, ref, () => local.push(actor))
   }
-  for (const actor of local) actor.dispatcher.appActors.add(actor)
   const { coordinatedShutdown: shutdown } = system
   // Shutdown step 1 runs after singletons stop (step 0) and before the replicator's last writes (step 2).
-  if (local.length > 0)
+  if (definitions.some(({ name, isSingleton }) => !isSingleton && refs.has(name)))
     addShutdownStep(shutdown, 'cluster-exiting', 1, 'stop the actors of the app', () =>
       stopInReverse(local, timers).finally(delayShutdown(shutdown)),
     )

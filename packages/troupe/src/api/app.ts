@@ -125,7 +125,10 @@ export interface App<E = Entities, Deps = unknown> {
    * reverse order of this list.
    */
   readonly actors?: readonly ActorDefinition<never>[]
-  /** A factory for each dependency, called once per node. Disposable dependencies are disposed when the node stops. */
+  /**
+   * A factory for each dependency, called once per node while it joins the cluster. To read replicated data, await
+   * `data.whenComplete` first. Disposable dependencies are disposed when the node stops.
+   */
   readonly deps?: { readonly [K in keyof Deps]: (node: NodeContext) => Deps[K] | Promise<Deps[K]> }
   /** Replicated keys that survive a restart of all nodes. A trailing `*` matches any suffix. */
   readonly durableKeys?: readonly string[]
@@ -146,7 +149,10 @@ export interface App<E = Entities, Deps = unknown> {
     credentials: { readonly token: string },
     node: AppNode<NoInfer<E>, NoInfer<Deps>>,
   ): CallerOf<NoInfer<E>> | undefined | Promise<CallerOf<NoInfer<E>> | undefined>
-  /** Runs on each node after the node has started its actors, and before the node takes its share of shards. */
+  /**
+   * Runs on each node after the node has started its actors, and before the node takes its share of shards. With
+   * `defaults: '0.11'`, the node has joined by then, and has the replicated data.
+   */
   setup?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): unknown
   /**
    * Returns the app's own HTTP routes. `troupe dev` and `troupe start` serve them, and pass `server` for a WebSocket
@@ -185,7 +191,7 @@ export type CallerOf<E> = {
  * ```ts
  * export default defineApp({
  *   name: 'ads',
- *   defaults: '0.10',
+ *   defaults: '0.11',
  *   entities: { auctioneer: Auctioneer }, // one for each id, from EntityType.create or entity()
  *   actors: [Mailer], // one on each node or one in the cluster, from actor()
  * })

@@ -1,6 +1,5 @@
 import { type ActorRef, type ActorSystem, askAgain, type Logger } from '@troupe/actor'
 import {
-  addShutdownStep,
   checkNames,
   type MessageTracer,
   oldGenerationLimit,
@@ -9,7 +8,7 @@ import {
   tracerOf,
 } from '@troupe/actor/spi'
 import { type Cluster, type ClusterSettings, ClusterSingleton } from '@troupe/cluster'
-import { appSetups, lacksServices } from '@troupe/cluster/spi'
+import { appSetups, lacksServices, waitingApps } from '@troupe/cluster/spi'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
@@ -33,11 +32,9 @@ import {
 } from '../api/app.ts'
 import { startActors } from '../actors/app-actors.ts'
 import { directories, directoryOf } from '../actors/ref-of.ts'
-import type { NodeContext } from '../api/node-context.ts'
 import { replicatorSettingsOf } from '../api/settings.ts'
 import { type NodeCall, withAttempt } from './attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
-import { depsBySystem } from '../api/deps.ts'
 import { Definition } from '../api/entity.ts'
 import { Budget, NODE_FULL, overloaded, type Resources } from '../entity/budget.ts'
 import { readStreamPage } from '../entity/data/stream-reader.ts'
@@ -76,7 +73,9 @@ import { AppMetrics } from '../entity/metrics.ts'
 import { Scheduler } from '../entity/work/scheduler.ts'
 import { UnconfirmedWrites } from '../entity/unconfirmed-writes.ts'
 import { WorkLimit } from '../entity/work/work-limit.ts'
-import { type CreatedDep, disposerOf, disposeWithin } from './disposer.ts'
+import { createDeps, type DepViews } from './dependencies.ts'
+import type { CreatedDep } from './disposer.ts'
+import { reportSlowStart, whenCaughtUp } from './start-wait.ts'
 import { MissingRoles } from './missing-roles.ts'
 import { explainTimeouts } from './timeout-hints.ts'
 import { RepairTools } from './repair-tools.ts'
@@ -122,6 +121,8 @@ export interface NodeOptions {
   readonly resources?: Partial<Resources> | undefined
   /** If true, `start` does not call `open`, so that its caller can do further setup first. */
   readonly opensLater?: boolean
+  /** Receives the node before any code of the app runs. */
+  readonly onCreated?: ((node: RunningNode) => void) | undefined
   /** Detects code that crashes nodes. Default `NO_GUARD`. */
   readonly guard?: CrashGuard | undefined
   readonly timeline?: TimelineSink | undefined
@@ -137,11 +138,6 @@ export interface NodeOptions {
    * log.
    */
   readonly mismatchLog?: Pick<Logger, 'warn'> | undefined
-}
-
-interface DepViews {
-  create(name: string, deps: object, factory: () => unknown): Promise<unknown>
-  viewOf(name: string, dep: unknown): unknown
 }
 
 export class RunningNode implements AppNode, Environment, Transport {
@@ -170,6 +166,8 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly client: Client<Entities> = {}
   readonly shards: Map<string, Shards<never>> = new Map()
   actors: ReadonlyMap<string, ActorRef<never>> = new Map()
+  /** The part of the app's code that the start is waiting for, such as `setup`. */
+  appStep: string | undefined
   readonly workLimit: WorkLimit
   readonly suspectLimit: WorkLimit = new WorkLimit(1)
   readonly eraseLimit: WorkLimit = new WorkLimit(16)
@@ -180,25 +178,44 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly hub: Hub = new Hub(this)
   readonly resultBytesMax: number = oldGenerationLimit() / 8 + 6 * 1024 * 1024
 
-  /** Starts the node and runs the app's `setup`. It may not have joined its cluster yet: see `isReady`. */
+  /** Starts the node and runs the app's `setup`. Without `runsAppAsMember`, it may not have joined yet: see `isReady`. */
   static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
     checkStore(app, options.store, options.mismatchLog ?? cluster.system.log)
     const node = new RunningNode(app, cluster, options)
-    appSetups.set(node.system, 'Running')
-    await node.#createDeps(options)
-    node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
-    node.actors = startActors(node, app.actors ?? [], node.timers)
-    const directory = directoryOf(node, app, node.actors)
-    directories.set(node.system, directory).set(node.deps, directory)
-    node.#drainTasks(options.drainMs ?? DRAIN_MS)
+    options.onCreated?.(node)
+    const endReports = reportSlowStart(node)
+    try {
+      await node.#startApp(options)
+    } finally {
+      endReports()
+    }
+    return node
+  }
+
+  async #startApp(options: NodeOptions): Promise<void> {
+    const { app, system } = this
+    appSetups.set(system, 'Running')
+    await createDeps(this, options.deps ?? {}, options.depViews?.(this), options.ownDep)
+    // Regions and refs exist during the wait, so that messages from peers and from dependencies are not dropped.
+    const starts: (() => void)[] = []
+    if ((system as SystemCore).switches.runsAppAsMember) waitingApps.set(system, starts)
+    this.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
+    this.actors = startActors(this, app.actors ?? [], this.timers)
+    const directory = directoryOf(this, app, this.actors)
+    directories.set(system, directory).set(this.deps, directory)
+    this.#drainTasks(options.drainMs ?? DRAIN_MS)
     // Bypass `persistence`. This check only warns, so its failure must not mark `persistence` unhealthy.
-    node.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})
+    this.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})
     // Read `mayUseRows` early, because its first read starts asking the other members whether they support rows. The
     // first entity can then use rows without waiting.
-    if (node.caller.types.size > 0) void node.mayUseRows
-    await app.setup?.(node)
-    if (options.opensLater !== true) node.open()
-    return node
+    if (this.caller.types.size > 0) void this.mayUseRows
+    if (waitingApps.has(system)) await whenCaughtUp(this)
+    waitingApps.delete(system)
+    for (const start of starts) start()
+    this.appStep = 'setup'
+    await app.setup?.(this)
+    this.appStep = undefined
+    if (options.opensLater !== true) this.open()
   }
 
   private constructor(app: App, cluster: Cluster, options: NodeOptions) {
@@ -402,52 +419,13 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.stop()
   }
 
-  async #createDeps({ deps, depViews, ownDep }: NodeOptions): Promise<void> {
-    const [replaced, views] = [deps ?? {}, depViews?.(this)]
-    const factories = (this.app.deps ?? {}) as Record<string, (node: NodeContext) => unknown>
-    checkNames(replaced, factories, TroupeError)
-    depsBySystem.set(this.system, Object.assign(this.deps, replaced))
-    let tasksEnded: Promise<void> | undefined
-    const { disposesInReverse } = (this.system as SystemCore).switches
-    for (const [index, [name, create]] of Object.entries(factories).entries()) {
-      if (Object.hasOwn(replaced, name)) continue
-      const created = views?.create(name, this.deps, () => create(this)) ?? create(this)
-      const dep: unknown = await created
-      this.deps[name] = dep
-      const owned =
-        disposerOf(dep) && ownDep?.({ name, dep: dep as object, factory: create, node: this })
-      const { coordinatedShutdown: shutdown } = this.system
-      // With `disposesInReverse`, later dependencies are disposed first, because they may use earlier ones. Each
-      // disposer then has its own timeout.
-      const step = disposesInReverse ? Object.keys(factories).length - index : 0
-      addShutdownStep(
-        shutdown,
-        'before-actor-system-terminate',
-        step,
-        name,
-        async ({ timeoutMs }) => {
-          const dispose = owned ?? disposerOf(dep)
-          if (dispose === undefined) return
-          await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
-          // If the app has tasks, `timeoutMs` was extended by `STOP_GRACE_MS` to wait for them. Do not give the
-          // disposer that extra time.
-          const limitMs =
-            disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
-          await disposeWithin(dispose, limitMs, this.timers)
-        },
-      )
-    }
-    if (views !== undefined)
-      for (const [name, dep] of Object.entries(this.deps)) this.deps[name] = views.viewOf(name, dep)
-  }
-
-  get #hasTasks(): boolean {
+  get hasTasks(): boolean {
     return [...this.taskSlots.values()].some(({ size }) => size > 0)
   }
 
   /** After SIGTERM, keeps this node's shards until its running tasks have finished, for at most `drainMs`. */
   #drainTasks(drainMs: number): void {
-    if (!this.#hasTasks) return
+    if (!this.hasTasks) return
     const { coordinatedShutdown: shutdown } = this.system
     shutdown.phaseTimeoutMin('service-unbind', drainMs + 1_000)
     shutdown.phaseTimeoutMin('before-actor-system-terminate', STOP_GRACE_MS + PHASE_MS)

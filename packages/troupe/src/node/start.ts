@@ -16,6 +16,7 @@ import { keyStoreOf, openAppStore } from '../store/open-store.ts'
 import { isPostgres, withPasswordFile } from '../store/store-setting.ts'
 import { awaitedTypesProblem } from './awaited-types.ts'
 import { durableKeysOf, LINK_SETTINGS, type NodeOptions, RunningNode } from './running-node.ts'
+import { READY_MS, reportSlowStart } from './start-wait.ts'
 
 /** Options of `start`. */
 export interface StartOptions<Deps = unknown> extends Pick<
@@ -56,17 +57,16 @@ export async function start<E, Deps>(
 
 interface Internals extends Pick<
   NodeOptions,
-  'opensLater' | 'timeline' | 'drainMs' | 'allocation'
+  'opensLater' | 'onCreated' | 'timeline' | 'drainMs' | 'allocation'
 > {
   readonly isDev?: boolean
-  readonly onSetUp?: (node: RunningNode) => void
 }
 
 /** Like `start`, but exposes the node's internals. */
 export async function startNode(
   app: unknown,
   options: StartOptions,
-  { isDev = false, onSetUp, ...internals }: Internals = {},
+  { isDev = false, ...internals }: Internals = {},
 ): Promise<RunningNode> {
   checkApp(app)
   checkNames(options, OPTIONS, TroupeError)
@@ -160,8 +160,7 @@ export async function startNode(
         ...internals,
       }),
     )
-    onSetUp?.(node)
-    await step(whenReady(node))
+    await step(whenReady(node)).finally(reportSlowStart(node))
     if (!hasWarned) reportConnections(system.log, limit, member.state.members.length, total)
     return node
   } catch (error) {
@@ -215,7 +214,6 @@ export async function whenReady(node: RunningNode): Promise<void> {
   }
 }
 
-const READY_MS = 120_000
 const OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
   store: true,
   storePasswordFile: true,

@@ -32,6 +32,8 @@ export interface FeedRequest {
   readonly add: readonly Subscriber[]
   readonly remove: readonly number[]
   readonly replyTo: ActorRef<Update>
+  /** Whether the sending node is in `setup`. A node in `setup` serves only such requests. */
+  readonly isSetup?: boolean
 }
 
 export interface Update extends Partial<News> {

@@ -10,6 +10,7 @@ import type { NodeOptions, RunningNode } from '../node/running-node.ts'
 import { AppSockets } from './websocket-app-routes.ts'
 import { markOwnServer } from './websocket-upgrades.ts'
 import { startNode, type StartOptions } from '../node/start.ts'
+import { reportSlowStart } from '../node/start-wait.ts'
 import type { Access } from './access.ts'
 import { gateway, isGatewayPath } from './gateway/http-gateway.ts'
 import { listen, refuse } from './http-listen.ts'
@@ -66,10 +67,12 @@ export async function serveNode(
       timeline: http.timeline,
       drainMs: http.drainMs,
       allocation: http.allocation,
-      onSetUp: (starting) => void (node = starting),
+      onCreated: (starting) => void (node = starting),
     })
     const sockets = new AppSockets(node)
-    appRoutes = await routesOf(node, sockets.server)
+    node.appStep = 'http'
+    appRoutes = await routesOf(node, sockets.server).finally(reportSlowStart(node))
+    node.appStep = undefined
     markOwnServer(server, sockets)
     acceptClients(node, server, http.access === 'local')
     acceptSockets(node, server, http.access)

@@ -1,5 +1,6 @@
 import { ActorSystem, Behaviors, type Logger, nodePlatform, type Random } from '@troupe/actor'
 import { Cluster, localClusterSettings } from '@troupe/cluster'
+import { waitingApps } from '@troupe/cluster/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore } from '@troupe/testkit'
 import { MessageLog } from '@troupe/testkit/cluster'
@@ -9,6 +10,7 @@ import type { App } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
 import { CuttableNetwork } from '../launcher/cuttable-network.ts'
 import { RunningNode } from '../node/running-node.ts'
+import { isClusterMissed } from '../node/start-wait.ts'
 import {
   type Backend,
   clusterSettingsOf,
@@ -129,6 +131,7 @@ export class RealBackend implements Backend {
 
   async stop(): Promise<void> {
     this.isStopped = true
+    for (const machine of this.machines) machine.endWait()
     await this.starting
     for (const machine of this.machines) machine.crash()
     await Promise.all(this.machines.map(({ ended }) => ended))
@@ -147,6 +150,7 @@ class RealMachine implements Machine {
   readonly #backend: RealBackend
   readonly #keyStore = new MemoryStore()
   readonly #onDown = new Set<() => void>()
+  #system: ActorSystem | undefined
   #incarnation: { readonly network: CuttableNetwork; hasCrashed: boolean } | undefined
 
   constructor(name: string, backend: RealBackend, release: Release) {
@@ -182,6 +186,13 @@ class RealMachine implements Machine {
     for (const other of this.#backend.machines) {
       other.node?.cluster.down(node.cluster.self.address, { hasStopped: true })
     }
+  }
+
+  /** Fails a start that is waiting for the cluster. */
+  endWait(): void {
+    const system = this.#system
+    if (system !== undefined && waitingApps.has(system))
+      void system.coordinatedShutdown.run('stopped by the test', 'cluster-shutdown')
   }
 
   async leave(): Promise<void> {
@@ -224,6 +235,7 @@ class RealMachine implements Machine {
       logger: logger.child({ node: name }),
       observer,
     })
+    this.#system = system
     const ended = backend.messages.follow(
       system,
       name,
@@ -231,11 +243,12 @@ class RealMachine implements Machine {
         !incarnation.hasCrashed && system.coordinatedShutdown.phase !== 'actor-system-terminate',
     )
     void system.whenTerminated.then(ended)
+    const restart = (): void =>
+      void this.start().catch((err: unknown) => logger.error({ err }, 'node restart failed'))
     this.ended = system.whenTerminated.then(() => {
       const wasDowned = this.node !== undefined && system.coordinatedShutdown.isFailure
       this.#down()
-      if (wasDowned)
-        this.start().catch((err: unknown) => logger.error({ err }, 'node restart failed'))
+      if (wasDowned) restart()
     })
     try {
       const seeds = backend.machines.flatMap(({ node }) => node?.cluster.self.address ?? [])
@@ -264,6 +277,7 @@ class RealMachine implements Machine {
       })
     } catch (error) {
       await system.terminate('start failed')
+      if (isClusterMissed(error)) restart()
       throw error
     }
   }

@@ -100,7 +100,7 @@ export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
   readonly deps: Deps
   /** Stops the node at once, without a graceful shutdown. */
   crash(): void
-  /** Crashes the node if it runs, and starts it again. */
+  /** Crashes the node if it runs, and starts it again. With `defaults: '0.11'`, rejects if it cannot join in 2 minutes. */
   restart(): Promise<void>
   /** Stops the node gracefully. Resolves when it is down, also if it crashes first. */
   leave(): Promise<void>

@@ -1,3 +1,4 @@
+import { reasonOf } from '@troupe/actor'
 import { switchesOf, timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore, TestKitError } from '@troupe/testkit'
@@ -5,6 +6,7 @@ import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/tes
 import { internalsOf, rosters } from '@troupe/testkit/spi'
 import type { App } from '../api/app.ts'
 import { type NodeOptions, RunningNode } from '../node/running-node.ts'
+import { isClusterMissed } from '../node/start-wait.ts'
 import { POLL_MS } from '../entity/work/scheduler.ts'
 import { Timers } from '../timers.ts'
 import { type Backend, clusterSettingsOf, type Machine, type Release } from './backend.ts'
@@ -115,7 +117,15 @@ export async function virtualBackend(
     resting.clear()
     node.supervise()
     record?.follow(node, system, now)
-    started.set(system, await RunningNode.start(options.app, node.cluster, options))
+    try {
+      started.set(system, await RunningNode.start(options.app, node.cluster, options))
+    } catch (cause) {
+      if (!isClusterMissed(cause)) throw cause
+      // As under a process manager, a node that could not reach its cluster ends, and starts again.
+      void system.terminate('start failed')
+      const message = `node ${name} stopped during startup: ${reasonOf(cause)}`
+      throw new TestKitError('NODE_IS_DOWN', message, { cause })
+    }
   })
   const machineOf = (node: SimulatedNode): Machine => ({
     name: node.name,

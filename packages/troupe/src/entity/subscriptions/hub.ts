@@ -125,7 +125,8 @@ export class Hub {
       }),
       'troupe-subscriptions',
     ))
-    caller.ref(type, id).tell({ type: 'Feed', node: cluster.self.uid, replyTo, ...request })
+    const from = { node: cluster.self.uid, replyTo, ...(caller.isInSetup && { isSetup: true }) }
+    caller.ref(type, id).tell({ type: 'Feed', ...from, ...request })
   }
 
   #startTicking(): void {

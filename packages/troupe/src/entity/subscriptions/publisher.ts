@@ -72,7 +72,8 @@ export class Publisher {
     const { node, number } = request
     let feed = this.#feeds.get(node)
     if (feed !== undefined && feed.id > request.feed) return
-    const isNew = number === 1 && feed?.id !== request.feed && !environment.isInSetup
+    const isServed = !environment.isInSetup || request.isSetup === true
+    const isNew = number === 1 && feed?.id !== request.feed && isServed
     if (feed !== undefined && (feed.id < request.feed || number === 0)) feed = this.#drop(node)
     if (isNew) this.#feeds.set(node, (feed = new Feed(request)))
     if (feed?.receive(request, environment.timers.elapsed())) {

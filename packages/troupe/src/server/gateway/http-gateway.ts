@@ -56,7 +56,7 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   routes.get('/ready', (c) => {
     const ready = backend.isReady()
     const missingRoles = backend.missingRoles?.() ?? []
-    const reason = ready ? undefined : backend.deployProblem?.()
+    const reason = ready ? undefined : backend.whyNotReady?.()
     const problems = {
       ...(reason !== undefined && { reason }),
       ...(backend.isCutOff?.() && { cutOff: true }),

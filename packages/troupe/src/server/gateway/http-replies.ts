@@ -20,8 +20,8 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   isReady(): boolean
   isCutOff?(): boolean
   missingRoles?(): readonly string[]
-  /** Explains why the node is not ready, if it waits for another node to start an entity type's shard coordinator. */
-  deployProblem?(): string | undefined
+  /** Explains why the node is not ready, if it is starting, or waits for an entity type's shard coordinator. */
+  whyNotReady?(): string | undefined
   now(): number
   metrics(): Promise<string>
   gather(query: Query): Promise<readonly NodeAnswer[]>

@@ -4,6 +4,7 @@ import { refusalText, TroupeError } from '../../errors.ts'
 import { awaitedTypesProblem } from '../../node/awaited-types.ts'
 import { Monitor } from '../../node/monitor.ts'
 import type { RunningNode } from '../../node/running-node.ts'
+import { awaitedBy } from '../../node/start-wait.ts'
 import { refuse } from '../http-listen.ts'
 import { type Backend, RETRY_AFTER } from './http-replies.ts'
 import { metricsOf } from './metrics-page.ts'
@@ -45,9 +46,12 @@ export function backendOf(
     },
     isCutOff: () => current()?.node.cluster.isCutOff ?? false,
     missingRoles: () => starting()?.missingRoles.all ?? [],
-    deployProblem() {
+    whyNotReady() {
       const node = starting()
-      return node && awaitedTypesProblem(node)
+      if (node === undefined) return 'waiting for the store, and for the nodes that use it'
+      const isStarting = !current() && node.system.coordinatedShutdown.reason === undefined
+      const awaited = isStarting ? awaitedBy(node)?.what : undefined
+      return awaitedTypesProblem(node) ?? (awaited && `waiting for ${awaited}`)
     },
     now: () => current()?.node.timers.now() ?? Date.now(),
     call: (call) => started().node.callEncoded(call),
