@@ -7,6 +7,11 @@ const removals = ['test/simulation/replicator-removals.test']
 const impressions = ['test/simulation/replicator-impressions.test']
 const writers = ['test/simulation/replicator-writers.test']
 const merging = ['test/simulation/replicator-merging.test']
+const replies = {
+  tests: ['test/simulation/replicator-replies.test'],
+  simulation:
+    "each reply of the replicator is true from a node's first instruction to its last, with defaults 0.10",
+}
 const equal = 'after a partition of five nodes with writes on all sides'
 const removed = 'the removal of a map entry'
 const outlives = 'a write acknowledged by a majority survives the loss of the writing'
@@ -30,6 +35,27 @@ export const replicationMutants: readonly Mutant[] = [
     replacement: 'const read = await this.get(key, { consistency: readFirst && readLocal })',
     tests: removals,
     simulation: 'a map removal that follows a majority read and is acknowledged by',
+  },
+  {
+    name: 'replies: a failed readFirst runs its callback before the initial sync',
+    file: replicator('distributed-data'),
+    search: 'isRefused || replicator.members.isComplete',
+    replacement: 'isRefused || true',
+    ...replies,
+  },
+  {
+    name: 'replies: peers count as having a write from before the join',
+    file: replicator('replicator'),
+    search: 'this.#dissemination.share(entry, from)',
+    replacement: '',
+    ...replies,
+  },
+  {
+    name: 'replies: a write after the leave succeeds',
+    file: replicator('replicator-actor'),
+    search: '(this.#hasHandedOver || cluster.isShutDown) && !this.#isLast',
+    replacement: 'false',
+    ...replies,
   },
   {
     name: 'a counter adds what arrives',
