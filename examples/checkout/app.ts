@@ -103,7 +103,7 @@ function count(value: number): number {
 
 export default defineApp({
   name: 'checkout',
-  defaults: '0.10',
+  defaults: '0.11',
   entities: { stock, order },
   deps: { payments: demoPayments },
   http: ({ client, deps }) =>
