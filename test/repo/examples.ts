@@ -14,7 +14,7 @@ export interface Example {
   readonly code: string
   /** What it says it prints: the texts after `// prints`. */
   readonly prints: readonly string[]
-  /** A module starts with `// app.ts`. The page's other examples import it as `./app.ts`. */
+  /** A module starts with `// app.ts` or `// NAME-app.ts`. The page's other examples import it by that name. */
   readonly kind: 'program' | 'test' | 'module'
 }
 
@@ -43,8 +43,9 @@ function examplesOf(checkout: string, page: string, output: string): Example[] {
     const folder = page.replace(/^docs\/|\.md$/g, '').replaceAll('/', '-')
     const name = `${folder}-${index + 1}`
     const isTest = /from 'vitest'|from '@?troupe\/testkit\/(simulation|vitest)'/.test(code)
-    const kind = code.startsWith('// app.ts') ? 'module' : isTest ? 'test' : 'program'
-    const file = join(output, folder, kind === 'module' ? 'app.ts' : `${name}.ts`)
+    const [, module] = /^\/\/ ((?:\w+-)?app\.ts)/.exec(code) ?? []
+    const kind = module ? 'module' : isTest ? 'test' : 'program'
+    const file = join(output, folder, module ?? `${name}.ts`)
     mkdirSync(join(output, folder), { recursive: true })
     writeFileSync(file, code)
     const prints = [...code.matchAll(/\/\/ prints (.*)$/gm)].map(([, line = '']) => line)

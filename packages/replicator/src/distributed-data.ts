@@ -245,8 +245,9 @@ export class DistributedData {
   }
 
   /**
-   * Deletes the key on all nodes. Its name is reusable once all members have the deletion, after at least 30 seconds
-   * (`tombstoneMs` for a durable key). Until then, updates get `DataDeleted`. Rejects with KEY_HAS_OTHER_TYPE.
+   * Deletes a key whose name will not be used again. Updates of that name get `DataDeleted` for about a minute, or for
+   * `tombstoneMs` (24 hours) if the key is durable. So to empty a cart or a cache entry, use {@link update}, and let
+   * the key expire; see docs/replicated-recipes.md. Rejects with KEY_HAS_OTHER_TYPE.
    */
   delete<T extends Crdt, View>(
     key: Key<T, View>,

@@ -43,6 +43,9 @@ export interface ReplicatorSettings {
    * Expires keys that no node has read or written for the given milliseconds, by key name. A trailing `*` matches any
    * suffix. Default: none. Use the same value on all nodes; a mismatch logs a warning. A member's crash restarts the
    * time for all keys.
+   *
+   * Every read postpones the expiry, so code that regularly reads all keys keeps them all. For a value that must end on
+   * time, store its deadline in it; see docs/replicated-recipes.md.
    */
   readonly expireAfterMs: Readonly<Record<string, number>>
   /**
