@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { App } from 'troupe'
+import { expect } from 'vitest'
 import { writeExamples } from '../examples.ts'
 import { root } from '../repository.ts'
 
@@ -16,8 +17,9 @@ export interface ManualApp {
   set(name: string, value: unknown): void
 }
 
-// A folder of its own, because the test of the examples empties its folder while this one may run.
-const examples = writeExamples(root, join(import.meta.dirname, '.examples'))
+// A folder for each test file, because `writeExamples` empties its folder while other files may run.
+const folder = join(import.meta.dirname, '.examples', basename(expect.getState().testPath ?? ''))
+const examples = writeExamples(root, folder)
 
 /** Imports the only block of `page` that contains `text`. */
 export async function manualApp(page: string, text: string): Promise<ManualApp> {
@@ -34,7 +36,7 @@ export async function manualApp(page: string, text: string): Promise<ManualApp> 
       ([, name]) => name,
     )
   const variables = declared('let')
-  const getters = [...declared('(?:const|async function)'), ...variables].map(
+  const getters = [...declared('(?:const|(?:async )?function)'), ...variables].map(
     (name) => `get ${name}() { return ${name} }`,
   )
   const setters = variables.map((name) => `${name}: (value) => { ${name} = value }`)
