@@ -18,7 +18,11 @@ export interface ManualApp {
 }
 
 // A folder for each test file, because `writeExamples` empties its folder while other files may run.
-const folder = join(import.meta.dirname, '.examples', basename(expect.getState().testPath ?? ''))
+const folder = join(
+  import.meta.dirname,
+  '.examples',
+  basename(expect.getState().testPath ?? '', '.ts'),
+)
 const examples = writeExamples(root, folder)
 
 /** Imports the only block of `page` that contains `text`. */
