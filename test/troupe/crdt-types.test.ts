@@ -126,6 +126,31 @@ it('a custom CRDT type listed in replicator.types takes precedence over an unlis
   expect(printed).not.toHaveBeenCalled()
 })
 
+it('a stored key of an unknown custom type stays in the store until a release lists the type', async () => {
+  const type = highScore('Stored')
+  const key: replicator.Key<InstanceType<typeof type>> = { name: 'top', type }
+  const release = (types: (typeof type)[]) =>
+    defineApp({
+      name: 'game',
+      defaults: '0.11',
+      durableKeys: ['top'],
+      settings: { replicator: { types, expireAfterMs: { top: 86_400_000 } } },
+    })
+  const warn = vi.fn()
+  const logger = { trace() {}, debug() {}, info() {}, warn, error: warn, child: () => logger }
+  await using t = await testApp(release([type]), { nodes: 1, logger })
+  await t.run(t.nodes[0].data.update(key, (top) => top.raise(9)))
+  await t.deploy(release([]))
+  await t.clock.advance('10s')
+  expect(warn).toHaveBeenCalledWith(
+    expect.objectContaining({ key: 'top', type: 'Stored' }),
+    expect.stringContaining('stored key is not restored'),
+  )
+
+  await t.deploy(release([type]))
+  expect(t.nodes[0].data.read(key)?.value).toBe(9)
+})
+
 it('two ORMapKeys with the same value type share one CRDT type object', () => {
   const [a, b] = ['a', 'b'].map((name) => replicator.ORMapKey.create(name, crdt.ORSet).type)
   expect(a).toBe(b)

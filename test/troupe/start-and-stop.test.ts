@@ -3,6 +3,7 @@ import {
   actor,
   type App,
   Behaviors,
+  BoundedCounterKey,
   defineApp,
   entity,
   EntityType,
@@ -13,6 +14,7 @@ import {
   refOf,
   writeMajority,
 } from 'troupe'
+import { decrementOnDemand, grantOnDemand } from 'troupe/replicator'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 
@@ -133,7 +135,14 @@ describe("a starting node with defaults: '0.11'", () => {
     const { logger, linesOf } = recorder()
     const Office = actor('office', () => Behaviors.ignore, { singleton: true })
     const Gate = EntityType.create('gate', () => Behaviors.ignore)
-    const app = defineApp({ name: 'site', defaults: '0.11', entities: { Gate }, actors: [Office] })
+    const deps = { pool: ({ name }: NodeContext) => sleep(name === 'a' ? 2_000 : 50) }
+    const app = defineApp({
+      name: 'site',
+      defaults: '0.11',
+      entities: { Gate },
+      actors: [Office],
+      deps,
+    })
     await using t = await testApp(app, { logger })
     await t.deploy(app)
     await t.restart()
@@ -142,6 +151,48 @@ describe("a starting node with defaults: '0.11'", () => {
     expect(linesOf('message dropped: its service has not started')).toEqual([])
   })
 })
+
+it.for([
+  ['0.10', true],
+  ['0.11', true],
+  ['0.11', false],
+] as const)(
+  'testApp resolves only when new sharded actors stay on their node (defaults: %s, rememberEntities: %s)',
+  async ([defaults, rememberEntities]) => {
+    for (let seed = 1; seed <= 4; seed++) {
+      let starts = 0
+      const type = EntityType.create<string>('gate', () => (starts++, Behaviors.ignore))
+      const app = defineApp({
+        name: 'site',
+        defaults,
+        entities: { gate: { type, rememberEntities } },
+      })
+      await using t = await testApp(app, { seed })
+      for (let id = 0; id < 30; id++) t.client.gate(`${id}`).tell('start')
+      await t.clock.advance('15s')
+
+      expect(starts).toBe(30)
+    }
+  },
+)
+
+it(
+  "under real: true and defaults: '0.11', a node that waits for its cluster blocks no other start, and can crash",
+  { tags: 'long' },
+  async () => {
+    const { logger } = recorder()
+    const app = defineApp({ name: 'site', defaults: '0.11' })
+    await using t = await testApp(app, { real: true, logger, cluster: { minMembers: 2 } })
+    const [, b, c] = t.nodes
+    await c.leave()
+    t.store.cutOff(['c'])
+    const waiting = c.restart().catch(() => 'crashed')
+    await b.restart()
+    c.crash()
+
+    expect([await waiting, b.isRunning, c.isRunning]).toEqual(['crashed', true, false])
+  },
+)
 
 describe.each([undefined, '0.11'] as const)('a starting node with the defaults %s', (defaults) => {
   it('serves a watch that setup awaits in a cold start', async () => {
@@ -274,6 +325,24 @@ describe('a stopping node', () => {
     await t.nodes[2].leave()
 
     expect([...steps]).toEqual(['closed'])
+  })
+
+  it('keeps granting its stock while a disposer runs', async () => {
+    const Stock = BoundedCounterKey.create('stock')
+    const app = defineApp({
+      name: 'shop',
+      defaults: '0.11',
+      deps: { pool: () => ({ [Symbol.asyncDispose]: async () => void (await sleep(4_000)) }) },
+      setup: ({ data }) => void grantOnDemand(data, Stock),
+    })
+    await using t = await testApp(app, { disposeDeps: false })
+    const [a, , c] = t.nodes
+    await c.data.update(Stock, (stock) => stock.increment(1_000))
+    await t.clock.advance('1s')
+    const left = c.leave()
+    for (let sales = 0; sales < 12; sales++, await t.clock.advance(500))
+      expect(await t.run(decrementOnDemand(a.data, Stock, 80, { timeoutMs: 500 }))).toBe(true)
+    await left
   })
 
   it('disposes its dependencies once in a shutdown that skips the leave', async () => {

@@ -11,14 +11,14 @@ import { postponeStart } from '@troupe/actor/spi'
 export const appSetups: WeakMap<ActorSystem, 'Running' | 'Ended'> = new WeakMap()
 
 /**
- * The nodes whose app waits for the join and the replicated data, each with the callbacks to run afterwards. Meanwhile
- * the node has refs to the app's actors and routes their messages, but runs none of them.
+ * Set while a node spawns the actors and shard regions of an app that must wait for its cluster. They route and queue
+ * messages, but run none of the app's code until the node calls the functions that they have added here.
  */
-export const waitingApps: WeakMap<ActorSystem, (() => void)[]> = new WeakMap()
+export const postponedStarts: WeakMap<ActorSystem, (() => void)[]> = new WeakMap()
 
 /** Starts an actor that has just been spawned only when the node's app may run, and then calls `onStart`. */
 export function startWithApp(system: ActorSystem, ref: ActorRef<never>, onStart: () => void): void {
-  const waiting = waitingApps.get(system)
-  if (waiting === undefined) onStart()
-  else waiting.push(postponeStart(ref), onStart)
+  const starts = postponedStarts.get(system)
+  if (starts === undefined) onStart()
+  else starts.push(postponeStart(ref), onStart)
 }

@@ -15,16 +15,21 @@ export function grantOnDemand(
   const replicator = isWrapper(data) ? undefined : replicatorOf(data)
   // Register first, or the listener's `grant()` would be mistaken for a direct call by the application.
   replicator?.granting(key.name, 1)
-  const unsubscribe = data.subscribe(key, () => {
+  const grant = (): void => {
     // Serve this node's waiting decrements before granting. Otherwise two nodes could pass the last rights back and
     // forth.
     demands.get(data)?.get(key.name)?.serve()
     void data.update(key, (counter) => counter.grant())
-  })
+  }
+  let unsubscribe = data.subscribe(key, grant)
+  // A node holds its rights while its dependencies are disposed, so it must keep granting them.
+  const keep = (): void => void (unsubscribe = data.subscribe(key, grant))
+  replicator?.subscriptions.kept.add(keep)
   let isGranting = true
   return () => {
     if (isGranting) replicator?.granting(key.name, -1)
     isGranting = false
+    replicator?.subscriptions.kept.delete(keep)
     unsubscribe()
   }
 }

@@ -226,6 +226,10 @@ export class ReplicaTable {
     return this.#tree
   }
 
+  typeNamed(typeName: string): CrdtType<Crdt> | undefined {
+    return this.#types.get(typeName) ?? findCrdtType(typeName)
+  }
+
   find(name: string): Entry | undefined {
     return this.#entries.get(name)
   }
@@ -343,7 +347,7 @@ export class ReplicaTable {
     if (entry?.isDeleted === true) return 'Deleted'
     const isNew = entry === undefined
     if (entry === undefined) {
-      const type = this.#types.get(typeName) ?? findCrdtType(typeName)
+      const type = this.typeNamed(typeName)
       if (type === undefined) return 'UnknownType'
       entry = this.#newEntry(name, type)
     } else if (entry.type?.typeName !== typeName) return 'OtherType'

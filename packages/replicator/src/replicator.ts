@@ -310,7 +310,8 @@ export class Replicator {
       })
     }
     const isReady = (): boolean => this.#canRead(consistency)
-    if (isReady()) start(consistency.timeoutMs)
+    // Sharding retries after a pause, in which the other nodes of a cold start can join before the first allocation.
+    if (isReady() || isRuntimeKey(name)) start(consistency.timeoutMs)
     else this.#early.addWithin(consistency.timeoutMs, isReady, start, () => done(NO_QUORUM))
   }
 

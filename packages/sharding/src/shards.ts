@@ -1,5 +1,6 @@
 import type { ActorRef } from '@troupe/actor'
 import { addShutdownStep, delayShutdown } from '@troupe/actor/spi'
+import { postponedStarts } from '@troupe/cluster/spi'
 import {
   coordinatorActor,
   type CoordinatorCommand,
@@ -90,6 +91,11 @@ export class StartedShards<M> implements Shards<M> {
       regionActor(env, region, this.#router, this.#registration),
       regionName(type.name),
     )
+    region.awaitsApp = postponedStarts.has(system)
+    postponedStarts.get(system)?.push(() => {
+      region.awaitsApp = false
+      this.#actor.tell({ type: 'ReplicaTick' })
+    })
     if (isHosting || isCoordinating) this.#handOverAtShutdown(coordinator)
     this.#relayAtExit()
     this.#stats = system.systemActorOf(

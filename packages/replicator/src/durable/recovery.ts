@@ -251,6 +251,9 @@ export class Recovery {
         this.#keys.drop(ids)
         return
       }
+      // Leave the record in the store for a process that knows its type.
+      if (record.type === 'State' && !this.#isOld && !this.#table.typeNamed(record.valueType))
+        return this.#env.limitedLog.warn({ key: record.name, type: record.valueType }, UNLISTED)
       const isOfUse =
         record.type === 'Deletion'
           ? forgottenBefore + reserveMs <= record.deletedAt
@@ -307,7 +310,8 @@ export class Recovery {
         record.layout,
         true,
       )
-      if (isRefusal(outcome)) throw new Error(`${name} (${record.valueType}): ${outcome}`)
+      const cure = outcome === 'UnknownType' ? '; add it to settings.replicator.types' : ''
+      if (isRefusal(outcome)) throw new Error(`${name} (${record.valueType}): ${outcome}${cure}`)
     }
     this.#keys.holds(ids, record)
   }
@@ -360,6 +364,8 @@ function* recordsOf(
   }
 }
 
+const UNLISTED =
+  'stored key is not restored, because its custom CRDT type is unknown. Add the type to settings.replicator.types, and restart'
 const TURN_MS = 10
 const READS_MAX = 10
 const READ_PAUSE_MS = 1_000

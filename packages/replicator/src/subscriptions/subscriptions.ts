@@ -20,6 +20,8 @@ export type Hear = (heard: Heard) => unknown
 export class Subscriptions {
   /** True while a listener is called with the stored value of a key that is not restored yet. */
   isPreviewing = false
+  /** The functions that subscribe again after `endAll`, for listeners that run no code of the app. */
+  readonly kept: Set<() => void> = new Set()
   readonly #byName = new Map<string, Set<Hear>>()
   readonly #byPrefix = new Map<string, Set<Hear>>()
   /** How many prefixes of each length are in use. */
@@ -53,10 +55,11 @@ export class Subscriptions {
     }
   }
 
-  /** Notifies the listeners of pending changes, and then ends all subscriptions. New ones remain possible. */
+  /** Notifies the listeners of pending changes, and then ends all subscriptions but `kept`. New ones remain possible. */
   endAll(): void {
     this.flush()
     for (const all of [this.#byName, this.#byPrefix, this.#lengths]) all.clear()
+    for (const subscribe of this.kept) subscribe()
   }
 
   /** Yields each subscription's name or prefix. */

@@ -9,13 +9,7 @@ import {
 } from '@troupe/actor'
 import { type EpochRefused, EpochRefusedEvents, SparingLog } from '@troupe/actor/spi'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
-import {
-  type Isolated,
-  Isolation,
-  type LeaseAnswered,
-  nodeKey,
-  waitingApps,
-} from '@troupe/cluster/spi'
+import { type Isolated, Isolation, type LeaseAnswered, nodeKey } from '@troupe/cluster/spi'
 import { replicatorOf } from '@troupe/replicator/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
 import type { Environment } from '../environment.ts'
@@ -233,7 +227,6 @@ class RegionDriver<M> implements LeaveFacts {
     cluster.subscribe(
       this.#context.messageAdapter<ClusterEvent>((event) => ({ type: 'Cluster', event })),
     )
-    waitingApps.get(cluster.system)?.push(() => self.tell({ type: 'ReplicaTick' }))
     const { eventStream } = cluster.system
     eventStream.subscribe(EpochRefusedEvents, self, ({ path }) => path.startsWith(`${self.path}/`))
     timers.startTimerWithFixedDelay('retry', { type: 'RetryTick' }, settings.retryMs)
@@ -685,7 +678,7 @@ class RegionDriver<M> implements LeaveFacts {
     const { cluster, role, links, data, givesBackShards } = this.#env
     // A node that has not joined does not know the other members.
     if (standby === undefined || cluster.selfMember === undefined) return
-    if (waitingApps.has(cluster.system)) return
+    if (this.#region.awaitsApp) return
     const awaited = cluster.state.members
       .map(({ node }) => node)
       .filter((node) => replicatorOf(data).members.awaited.includes(nodeKey(node)))

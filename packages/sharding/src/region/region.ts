@@ -64,6 +64,8 @@ export class Region {
   #isLeaving = false
   #getsLeases = true
   #hasMemory = true
+  /** While true, the region stays on standby without shards, because no code of the app may run yet. */
+  awaitsApp = false
   #standby: 'Hosting' | 'NotHosting' | undefined
   #hosting: 'Open' | 'Paused' | 'Over'
 

@@ -8,7 +8,7 @@ import {
   tracerOf,
 } from '@troupe/actor/spi'
 import { type Cluster, type ClusterSettings, ClusterSingleton } from '@troupe/cluster'
-import { appSetups, lacksServices, waitingApps } from '@troupe/cluster/spi'
+import { appSetups, lacksServices, postponedStarts } from '@troupe/cluster/spi'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
@@ -195,12 +195,11 @@ export class RunningNode implements AppNode, Environment, Transport {
   async #startApp(options: NodeOptions): Promise<void> {
     const { app, system } = this
     appSetups.set(system, 'Running')
+    const { runsAppAsMember } = (system as SystemCore).switches
+    // The regions and the actors' refs exist during the whole wait, so that no message from a peer is dropped.
+    const starts = runsAppAsMember ? this.#spawnPostponed(options) : []
     await createDeps(this, options.deps ?? {}, options.depViews?.(this), options.ownDep)
-    // Regions and refs exist during the wait, so that messages from peers and from dependencies are not dropped.
-    const starts: (() => void)[] = []
-    if ((system as SystemCore).switches.runsAppAsMember) waitingApps.set(system, starts)
-    this.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
-    this.actors = startActors(this, app.actors ?? [], this.timers)
+    if (!runsAppAsMember) this.#spawn(options)
     const directory = directoryOf(this, app, this.actors)
     directories.set(system, directory).set(this.deps, directory)
     this.#drainTasks(options.drainMs ?? DRAIN_MS)
@@ -209,13 +208,26 @@ export class RunningNode implements AppNode, Environment, Transport {
     // Read `mayUseRows` early, because its first read starts asking the other members whether they support rows. The
     // first entity can then use rows without waiting.
     if (this.caller.types.size > 0) void this.mayUseRows
-    if (waitingApps.has(system)) await whenCaughtUp(this)
-    waitingApps.delete(system)
+    if (runsAppAsMember) await whenCaughtUp(this)
     for (const start of starts) start()
     this.appStep = 'setup'
     await app.setup?.(this)
     this.appStep = undefined
     if (options.opensLater !== true) this.open()
+  }
+
+  #spawn({ sharding, allocation }: NodeOptions): void {
+    this.#startEntities({ ...this.app.settings?.sharding, ...sharding }, allocation)
+    this.actors = startActors(this, this.app.actors ?? [], this.timers)
+  }
+
+  /** Returns the functions that let the app's code run. */
+  #spawnPostponed(options: NodeOptions): readonly (() => void)[] {
+    const starts: (() => void)[] = []
+    postponedStarts.set(this.system, starts)
+    this.#spawn(options)
+    postponedStarts.delete(this.system)
+    return starts
   }
 
   private constructor(app: App, cluster: Cluster, options: NodeOptions) {

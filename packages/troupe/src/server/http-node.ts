@@ -51,12 +51,13 @@ export async function serveNode(
   )
   let served: ServedNode | undefined
   let node: RunningNode | undefined
+  let starting: RunningNode | undefined
   let appRoutes: HttpListener = (_, response) => refuse(response, 503, 'NODE_STOPPED', STARTING)
   const server = serverOf(
     () => served,
     () => appRoutes,
     http.access,
-    { starting: () => node },
+    { starting: () => starting },
   )
   if (http.keepAliveMs !== undefined) server.keepAliveTimeout = http.keepAliveMs
   const port = await listen(server, http.host, http.port)
@@ -67,7 +68,7 @@ export async function serveNode(
       timeline: http.timeline,
       drainMs: http.drainMs,
       allocation: http.allocation,
-      onCreated: (starting) => void (node = starting),
+      onCreated: (created) => void (starting = created),
     })
     const sockets = new AppSockets(node)
     node.appStep = 'http'

@@ -1,5 +1,5 @@
 import type { ActorRef, AskOptions } from '@troupe/actor'
-import { PromiseRef, RUN_TIME, type SystemCore } from '@troupe/actor/spi'
+import { PromiseRef, RUN_TIME, switchesOf, type SystemCore } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
 import type { EntityRef } from '@troupe/sharding'
 import { EMPTY_PARTITION, warnOfEmptyCheck } from '@troupe/testkit/spi'
@@ -225,7 +225,13 @@ export async function whenAllReady(backend: Backend): Promise<void> {
     backend.machines.filter(
       ({ node }) => !node?.isReady || (backend.hasArbiter && node.cluster.isFenced),
     )
-  if (await waitFor(backend, () => late().length === 0, 300_000)) return
+  if (await waitFor(backend, () => late().length === 0, 300_000)) {
+    // These regions have only just offered to host. Until the coordinator knows, it would give all shards to one node,
+    // and then move them, which erases their actors' memory.
+    if (backend.machines.some(({ release }) => switchesOf(release.app.defaults).runsAppAsMember))
+      await backend.sleep(REGISTRATION_MS)
+    return
+  }
   const names = late()
     .map(({ name }) => name)
     .join(', ')
@@ -234,6 +240,8 @@ export async function whenAllReady(backend: Backend): Promise<void> {
     `not ready after 5 minutes: node ${names}; ${adviceFor(late())}`,
   )
 }
+
+const REGISTRATION_MS = 100
 
 class Router implements Transport {
   readonly #backend: Backend

@@ -1,6 +1,6 @@
 import { ActorSystem, Behaviors, type Logger, nodePlatform, type Random } from '@troupe/actor'
+import { switchesOf } from '@troupe/actor/spi'
 import { Cluster, localClusterSettings } from '@troupe/cluster'
-import { waitingApps } from '@troupe/cluster/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore } from '@troupe/testkit'
 import { MessageLog } from '@troupe/testkit/cluster'
@@ -131,8 +131,9 @@ export class RealBackend implements Backend {
 
   async stop(): Promise<void> {
     this.isStopped = true
-    for (const machine of this.machines) machine.endWait()
     await this.starting
+    for (const machine of this.machines) if (machine.joining) machine.crash()
+    await Promise.all(this.machines.map(({ launched }) => launched))
     for (const machine of this.machines) machine.crash()
     await Promise.all(this.machines.map(({ ended }) => ended))
     for (const timer of this.#timers) clearTimeout(timer)
@@ -147,10 +148,13 @@ class RealMachine implements Machine {
   port = 0
   /** Resolves when the node's latest actor system has released its sockets and timers. */
   ended: Promise<void> = Promise.resolve()
+  /** Resolves when the node's latest start has ended. */
+  launched: Promise<void> = Promise.resolve()
+  /** The node's `Cluster` while its app waits for the other members. */
+  joining: Cluster | undefined
   readonly #backend: RealBackend
   readonly #keyStore = new MemoryStore()
   readonly #onDown = new Set<() => void>()
-  #system: ActorSystem | undefined
   #incarnation: { readonly network: CuttableNetwork; hasCrashed: boolean } | undefined
 
   constructor(name: string, backend: RealBackend, release: Release) {
@@ -168,31 +172,29 @@ class RealMachine implements Machine {
   }
 
   start(): Promise<void> {
-    const started = this.#backend.starting.then(() => this.#launch())
-    this.#backend.starting = started.catch(() => {})
+    let waits!: () => void
+    const waiting = new Promise<void>((resolve) => (waits = resolve))
+    const started = Promise.all([this.#backend.starting, this.launched]).then(() =>
+      this.#launch(waits),
+    )
+    this.launched = started.catch(() => {})
+    this.#backend.starting = Promise.race([this.launched, waiting])
     return started
   }
 
   /** Cuts the node off from the network and the store, then stops it without a handoff. */
   crash(): void {
-    const { node } = this
-    if (node === undefined || this.#incarnation === undefined) return
+    const cluster = this.node?.cluster ?? this.joining
+    if (cluster === undefined || this.#incarnation === undefined) return
     this.#incarnation.hasCrashed = true
     this.applyFaults()
     this.#down()
-    void node.system.coordinatedShutdown.run('crashed by the test', 'cluster-shutdown')
+    void cluster.system.coordinatedShutdown.run('crashed by the test', 'cluster-shutdown')
     if (this.#backend.hasArbiter) return
     // Down the node at once, as `troupe dev` does, instead of waiting for failure detection.
     for (const other of this.#backend.machines) {
-      other.node?.cluster.down(node.cluster.self.address, { hasStopped: true })
+      other.node?.cluster.down(cluster.self.address, { hasStopped: true })
     }
-  }
-
-  /** Fails a start that is waiting for the cluster. */
-  endWait(): void {
-    const system = this.#system
-    if (system !== undefined && waitingApps.has(system))
-      void system.coordinatedShutdown.run('stopped by the test', 'cluster-shutdown')
   }
 
   async leave(): Promise<void> {
@@ -201,7 +203,7 @@ class RealMachine implements Machine {
   }
 
   async replace(release: Release): Promise<void> {
-    await this.#backend.starting
+    await Promise.all([this.#backend.starting, this.launched])
     this.release = release
     await this.node?.system.terminate('SIGTERM')
     await this.start()
@@ -215,7 +217,8 @@ class RealMachine implements Machine {
     incarnation?.network.delay((port) => this.#backend.delayMs(this.name, port))
   }
 
-  async #launch(): Promise<void> {
+  /** Calls `waits` if the app waits for its cluster, which may need the other nodes to start meanwhile. */
+  async #launch(waits: () => void): Promise<void> {
     const backend = this.#backend
     const { name, release } = this
     const { app } = release
@@ -235,7 +238,6 @@ class RealMachine implements Machine {
       logger: logger.child({ node: name }),
       observer,
     })
-    this.#system = system
     const ended = backend.messages.follow(
       system,
       name,
@@ -251,7 +253,9 @@ class RealMachine implements Machine {
       if (wasDowned) restart()
     })
     try {
-      const seeds = backend.machines.flatMap(({ node }) => node?.cluster.self.address ?? [])
+      const seeds = backend.machines.flatMap(
+        ({ node, joining }) => (node?.cluster ?? joining)?.self.address ?? [],
+      )
       const travel = async (): Promise<void> => {
         if (incarnation.hasCrashed) throw nodeStopped(this)
       }
@@ -266,7 +270,11 @@ class RealMachine implements Machine {
       this.port = Number(cluster.self.address.split(':').at(-1))
       const keys = backend.hasArbiter ? backend.slots.storeOf(cluster, travel) : this.#keyStore
       backend.record.follow(this, system, () => backend.now())
-      this.node = await RunningNode.start(app, cluster, {
+      if (switchesOf(app.defaults).runsAppAsMember) {
+        this.joining = cluster
+        waits()
+      }
+      const node = await RunningNode.start(app, cluster, {
         name,
         store: backend.store.viewOf(travel, name),
         keyStore: backend.store.keysOf(keys, travel, name),
@@ -274,10 +282,12 @@ class RealMachine implements Machine {
         ownDep: backend.owned?.own,
         sharding,
         timeline: backend.record,
-      })
+      }).finally(() => (this.joining = undefined))
+      if (incarnation.hasCrashed) throw nodeStopped(this)
+      this.node = node
     } catch (error) {
       await system.terminate('start failed')
-      if (isClusterMissed(error)) restart()
+      if (isClusterMissed(error) && !incarnation.hasCrashed) restart()
       throw error
     }
   }
