@@ -128,7 +128,7 @@ it('a custom CRDT type listed in replicator.types takes precedence over an unlis
 
 it('a stored key of an unknown custom type stays in the store until a release lists the type', async () => {
   const type = highScore('Stored')
-  const key: replicator.Key<InstanceType<typeof type>> = { name: 'top', type }
+  const key: replicator.Key<InstanceType<typeof type>, { value: number }> = { name: 'top', type }
   const release = (types: (typeof type)[]) =>
     defineApp({
       name: 'game',
