@@ -314,6 +314,8 @@ export function serveCommits(
     }
     let replies: readonly Committed[]
     try {
+      // A process that dies during a read, such as an interrupted export, would keep LMDB from reusing any page.
+      root.readerCheck()
       replies = gate.transactionSync(() => root.transactionSync(applyAll))
     } catch (error) {
       replies = commits.map(() => String(error))

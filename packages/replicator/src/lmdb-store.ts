@@ -70,6 +70,8 @@ class LmdbStore implements DurableStore {
 
   async write(changes: ReadonlyMap<number, Uint8Array | undefined>): Promise<void> {
     const database = this.#opened()
+    // A process that dies during a read would keep LMDB from reusing any page, until its own check every ten minutes.
+    database.readerCheck()
     const written: Promise<unknown>[] = []
     const committed = database.batch(() => {
       for (const [id, record] of changes) {
