@@ -13,9 +13,12 @@ import {
 /** The indexes of a PostgreSQL schema. */
 export class PostgresIndexes implements IndexStore {
   readonly #database: PostgresDatabase
+  readonly #guard: () => string
 
-  constructor(database: PostgresDatabase) {
+  /** `guard` returns the condition that a plain select must include. */
+  constructor(database: PostgresDatabase, guard: () => string) {
     this.#database = database
+    this.#guard = guard
   }
 
   async find(range: IndexRange): Promise<readonly IndexHit[] | undefined> {
@@ -38,7 +41,8 @@ export class PostgresIndexes implements IndexStore {
 
   async rounds(): Promise<readonly IndexRound[]> {
     const rows = await this.#database.query<RoundRow>(
-      "select name, round::text, is_complete, problem from SCHEMA.entity_index_rounds where name > '' order by name",
+      `select name, round::text, is_complete, problem from SCHEMA.entity_index_rounds
+      where name > '' and ${this.#guard()} order by name`,
     )
     return rows.map(({ name, round, is_complete: isComplete, problem }) => ({
       index: name,

@@ -96,6 +96,8 @@ class PostgresStore implements PersistenceStore {
   readonly #database: PostgresDatabase
   readonly #schema: string
   #hasLoneWrite = false
+  /** A condition for each plain select. A store that was never opened, as in a command, may read a standby. */
+  #guard = 'true'
   readonly #loads = this.#batcher(LOADS)
   readonly #writes = this.#batcher(WRITES)
   /** A separate queue for slow, large writes with rows, so they do not delay other writes. */
@@ -123,7 +125,7 @@ class PostgresStore implements PersistenceStore {
     })
     this.#schema = options.schema ?? 'troupe'
     this.place = this.#database.place
-    this.stateIndexes = new PostgresIndexes(this.#database)
+    this.stateIndexes = new PostgresIndexes(this.#database, () => this.#guard)
   }
 
   async open(settings?: { readonly callTimeoutMs: number }): Promise<void> {
@@ -136,6 +138,7 @@ class PostgresStore implements PersistenceStore {
       )
       this.identity = row?.id
       this.#hasLoneWrite = (await database.query(HAS_LONE_WRITE, [this.#schema])).length > 0
+      this.#guard = ON_PRIMARY
     } catch (cause) {
       throw new PersistenceError(
         'STORE_NOT_OPENED',
@@ -161,7 +164,7 @@ class PostgresStore implements PersistenceStore {
   async peek(id: string, headBytes?: number): Promise<Peeked> {
     const [sql, values] = headBytes === undefined ? [PEEK, [id]] : [PEEK_HEAD, [id, headBytes]]
     const [row] = await this.#database
-      .query<Reply & Pick<Peeked, 'tags'>>(sql, values)
+      .query<Reply & Pick<Peeked, 'tags'>>(`${sql} and ${this.#guard}`, values)
       .catch(rethrowRead)
     if (row === undefined) return { revision: 0, state: undefined, tags: [], generation: 0 }
     const { revision, tags, generation } = row
@@ -340,6 +343,11 @@ const PEEK = `select revision, state, version, state_revision, generation,
   case when is_kept then tags else '{}' end as tags from SCHEMA.entities where id = $1`
 const PEEK_HEAD = `select revision, substr(state, 1, $2) as state, version, state_revision, generation,
   '{}'::text[] as tags from SCHEMA.entities where id = $1`
+/**
+ * Fails on a standby, as each of the store's functions does. A plain select would return old data there, and would
+ * count as proof that the store is available.
+ */
+const ON_PRIMARY = "not exists (select from SCHEMA.read_ids(0, null, '', 0))"
 const LOCK_TIMEOUT = '55P03'
 /** The SQLSTATEs for undefined function and insufficient privilege. */
 const DROPPED_OR_DENIED = /^42(883|501)$/

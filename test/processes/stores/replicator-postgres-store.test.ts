@@ -53,6 +53,21 @@ describe.skipIf(server === undefined)('the PostgreSQL store of durable keys', ()
   })
 })
 
+it.each([
+  ['postgresql://ann:secret@one:5432,two:5432/shop?target_session_attrs=read-write', true],
+  ['postgres://one,two', true],
+  ['postgresql://[::1]:5432,[::1]:5433/shop', true],
+  ['postgresql:///shop?host=one,two&password=secret', true],
+  ['postgresql://ann:tea,milk@one/shop', false],
+  ['postgresql://one/shop,2?application_name=a,b', false],
+  ['postgresql:///shop?host=/run/a,b', false],
+  ['postgresql://%2Frun%2Fa,b/shop', false],
+])('a PostgreSQL URL is refused only if it lists several hosts: %s', (url, isRefused) => {
+  const create = expect(() => postgresStore({ url, node: 'a' }))
+  if (isRefused) create.toThrow(/^url lists several hosts(?!.*secret)/)
+  else create.not.toThrow()
+})
+
 it("the replicator's postgresStore throws for an empty url, an empty node or a reserved schema", () => {
   expect(() => postgresStore({ url: '', node: 'a' })).toThrow('url must be like postgresql://')
   expect(() => postgresStore({ url: 'x', node: '' })).toThrow(

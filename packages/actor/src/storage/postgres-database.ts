@@ -74,6 +74,12 @@ export class PostgresDatabase {
     if (connectionsMax < 0) {
       throw new Invalid('INVALID_SETTING', `connectionsMax must be >= 1, got ${connectionsMax}`)
     }
+    if (typeof url === 'string' && SEVERAL_HOSTS.test(url)) {
+      throw new Invalid(
+        'INVALID_SETTING',
+        'url lists several hosts, and the driver takes only one; use a DNS name or a proxy that follows the primary',
+      )
+    }
     const address = pool === undefined ? addressOf(url) : "the application's pool"
     if (address === undefined) {
       throw new Invalid(
@@ -299,6 +305,8 @@ function codeOf(error: unknown): string {
 
 function ignore(): void {}
 
+/** Matches a list in the address or in the `host` parameter, but no comma in a password or in a socket's path. */
+const SEVERAL_HOSTS = /^[^/]*\/\/([^/?#]*@)?[^/?#@%]*,[^/?#@]*([/?][^@]*)?$|[?&]host=[^&/%]*,/
 const GRANT = 'have a privileged role run the script of migrationSql({ role })'
 const ACTIONS: readonly (readonly [RegExp, string])[] = [
   [
