@@ -29,8 +29,8 @@ it.concurrent.for([
     await using command = troupe(folder, args, { LIBRARY: library })
     const ready = JSON.parse(await command.line(name === 'dev' ? '"ready"' : 'node is ready'))
     const url: string = ready.url ?? `http://127.0.0.1:${ready.port}`
-    const open = async (path: string) => {
-      const socket = new WebSocket(url + path)
+    const open = async (path: string, options = {}) => {
+      const socket = new WebSocket(url + path, options)
       await once(socket, 'open')
       return socket
     }
@@ -59,6 +59,14 @@ it.concurrent.for([
     failing.send('throw')
     await once(failing, 'close')
     await command.line('thrown by a message handler')
+    for (const perMessageDeflate of [false, { threshold: 0 }]) {
+      const [first, pinging] = [`${Boolean(perMessageDeflate)}`, await open('/count')]
+      const burst = await open('/count', { perMessageDeflate })
+      for (const text of [first, 'throw', 'late']) burst.on('error', () => {}).send(text)
+      await command.line(`closed after ${first},throw.`)
+      pinging.ping()
+      await command.line('closed after .')
+    }
     const invalid = await open('/count')
     invalid.send(Buffer.of(0xff), { binary: false })
     await once(invalid, 'close')

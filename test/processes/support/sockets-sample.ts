@@ -1,4 +1,5 @@
 /** An app with WebSocket routes of its own beside `edge`, on the library that LIBRARY names. */
+import assert from 'node:assert'
 import websocket from '@fastify/websocket'
 import fastify from 'fastify'
 import { defineApp, entity } from 'troupe'
@@ -12,21 +13,26 @@ export default defineApp({
   edge: { read: [], authorize: () => true },
   async http(node, server) {
     const library = process.env['LIBRARY']
-    const serve = (socket: WebSocket) =>
-      void socket.on('message', (data: Buffer) => {
+    const serve = (socket: WebSocket) => {
+      const received: string[] = []
+      socket.on('close', () => console.log(`closed after ${received.join()}.`))
+      socket.on('ping', () => assert.fail('thrown by a ping handler'))
+      socket.on('message', (data: Buffer) => {
+        received.push(String(data))
         if (String(data) === 'throw') throw new Error('thrown by a message handler')
         void node.client
           .counter(String(data))
           .add()
           .then((n) => socket.send(`${library} ${n}`))
       })
+    }
     if (library === 'fastify') {
       const app = fastify()
       await app.register(websocket, { options: { server } })
       await app.get('/count', { websocket: true }, serve).ready()
       return (request, response) => app.routing(request, response)
     }
-    const sockets = new WebSocketServer({ noServer: true })
+    const sockets = new WebSocketServer({ noServer: true, perMessageDeflate: true })
     server?.on('upgrade', (request, socket, head) => {
       if (request.url === '/throw') throw new Error('thrown by an upgrade handler')
       if (request.url === '/count') sockets.handleUpgrade(request, socket, head, serve)

@@ -1,4 +1,5 @@
 /** Hands upgrade requests to the app's WebSocket library, and confines each failure to its connection. */
+import { EventEmitter } from 'node:events'
 import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { TroupeErrorCode } from '../errors.ts'
@@ -68,6 +69,7 @@ export class AppSockets {
     socket.once('close', this.#node.timers.after(CLAIMED_MS, ignored))
     socket.once('close', () => this.#open.delete(socket))
     catchListenerErrors(socket, fail)
+    socket.on('newListener', (event) => event === 'data' && catchFrameErrors(socket, fail))
     const errorListeners = socket.listenerCount('error')
     const results = this.server.rawListeners('upgrade').map(async (listener) => {
       await listener.call(this.server, request, socket, head)
@@ -94,6 +96,29 @@ function catchListenerErrors(socket: Duplex, onError: (error: unknown) => void):
   }
 }
 
+/**
+ * Catches exceptions from the listeners of the socket's `WebSocket`, if it belongs to `ws`. An exception that passed
+ * through the parser of `ws` would stall it, and `close` would never be emitted.
+ */
+function catchFrameErrors(socket: Duplex, onError: (error: unknown) => void): void {
+  const key = Object.getOwnPropertySymbols(socket).find((each) => each.description === 'websocket')
+  const owner: unknown = key && Reflect.get(socket, key)
+  if (!(owner instanceof EventEmitter)) return
+  const emit = owner.emit.bind(owner)
+  let hasThrown = false
+  owner.emit = (event: string, ...args: unknown[]): boolean => {
+    if (!FRAME_EVENTS.has(event)) return emit(event, ...args)
+    try {
+      // After an exception, the parser continues with the frames that it has already received.
+      return (hasThrown && event !== 'close') || emit(event, ...args)
+    } catch (error) {
+      hasThrown = true
+      onError(error)
+      return true
+    }
+  }
+}
+
 function replyOf(status: number, code: TroupeErrorCode, message: string): string {
   const body = JSON.stringify({ error: { code, message } })
   return [
@@ -106,6 +131,7 @@ function replyOf(status: number, code: TroupeErrorCode, message: string): string
   ].join('\r\n')
 }
 
+const FRAME_EVENTS: ReadonlySet<string> = new Set(['message', 'ping', 'pong', 'close'])
 const UNCLAIMED_MS = 2_000
 const CLAIMED_MS = 30_000
 const CLOSE_MS = 1_000
