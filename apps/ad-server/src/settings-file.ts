@@ -64,7 +64,13 @@ export async function readSettings(): Promise<Settings> {
 
 export async function readCatalogFile(current?: CatalogData): Promise<CatalogData | undefined> {
   const file = process.env['AD_CATALOG']
-  return file ? (await import('./catalog/catalog-file.ts')).readCatalog(file, current) : undefined
+  if (!file) return undefined
+  const { readCatalog } = await import('./catalog/catalog-file.ts')
+  return readCatalog(file, current).catch((error: unknown) => {
+    // The message names the file and the line. `troupe start` would add the stack, which is of no use for that.
+    if (error instanceof AdServerError) error.stack = error.message
+    throw error
+  })
 }
 
 function serveAddress(): ServeAddress | undefined {

@@ -100,6 +100,14 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     ])
   })
 
+  it('rejects an ambiguous amount in a large JSON catalog', async () => {
+    const campaigns = `{"campaigns":[{"campaignId":"a","maxCpmMicros":5000000,"dailyBudgetMicros":50.00}],`
+    for (const pages of [5_000, 30_000]) {
+      const lines = await refusalOf(json(pages, page).replace('{', campaigns))
+      expect(lines[0]).toContain('ads:1: dailyBudgetMicros: 50.00 is ambiguous')
+    }
+  })
+
   it('rejects the ambiguous amount 50.00 in a JSON catalog that has an asterisk in a string', async () => {
     const campaign = '"campaignId": "a*", "maxCpmMicros": 5000000, "dailyBudgetMicros": 50.00'
     expect(await refusalOf(`{ "campaigns": [{ ${campaign} }] }`)).toEqual([

@@ -83,6 +83,15 @@ export function parseCatalog(file: string, pasted: string, heldBytes = 0): Catal
   }
 }
 
+/** Whether an amount of micro-dollars looks like dollars, as `100.00` does. */
+export function isAmbiguous(amount: string): boolean {
+  return /^\d{1,3}\.\d+$/.test(amount)
+}
+
+export function ambiguity(field: string, amount: string): string {
+  return `${field}: ${amount} is ambiguous; expected whole micro-dollars, such as 5000000 for $5`
+}
+
 function parseExactly(file: string, text: string, heldBytes: number): CatalogData {
   const lineCounter = new LineCounter()
   const document = parseDocument(text, { lineCounter, merge: true, prettyErrors: false })
@@ -120,13 +129,8 @@ function parseExactly(file: string, text: string, heldBytes: number): CatalogDat
       // Keep ids and names as written, so that `007` does not become 7.
       if (role === 'key' || /Id$|^(name|categories|siteAllowlist)$/.test(field)) {
         if (typeof value === 'number' || typeof value === 'boolean') node.value = source
-      } else if (/Micros/.test(field) && /^\d{1,3}\.\d+$/.test(source) && value !== 0) {
-        refuse([
-          [
-            node.range?.[0] ?? 0,
-            `${field}: ${source} is ambiguous; expected whole micro-dollars, such as 5000000 for $5`,
-          ],
-        ])
+      } else if (/Micros/.test(field) && isAmbiguous(source) && value !== 0) {
+        refuse([[node.range?.[0] ?? 0, ambiguity(field, source)]])
       } else if (typeof value === 'string' && /^\d+(_\d{3})*(\.\d+)?$/.test(value)) {
         node.value = Number(value.replaceAll('_', ''))
       }

@@ -7,7 +7,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { AdServerError } from '../errors.ts'
 import { decodeText } from '../text-file.ts'
 import type { CatalogData } from './catalog-data.ts'
-import { parseCatalog } from './catalog-file.ts'
+import { ambiguity, isAmbiguous, parseCatalog } from './catalog-file.ts'
 import {
   HEAP_BYTES,
   heapRefusal,
@@ -27,8 +27,7 @@ const { file, bytes, heldBytes } = workerData as {
 // Decode the text in the worker: Node.js keeps a large decoded string off the heap, but not a string sent from another
 // thread.
 const text = decodeText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
-// Use `JSON.parse` only for large files, because it accepts duplicate keys and ambiguous amounts, which the YAML
-// parsing rejects.
+// Use `JSON.parse` only for large files, because it accepts duplicate keys, which the YAML parsing rejects.
 const isLargeJson = text.length > 100_000 && /^\s*[{[]/.test(text)
 // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port has no origin
 const send = (outcome: CatalogData | string): void => parentPort?.postMessage([outcome, HEAP_BYTES])
@@ -53,13 +52,28 @@ function parseJson(): CatalogData | string[] | 'TooLarge' {
     const input: unknown = JSON.parse(text)
     if (!mayFitImported(input, heldBytes)) return 'TooLarge'
     const { data, issues } = checkImport(input)
-    return data ?? issues.map((issue) => `${file}: ${describeIssue(issue)}`)
+    if (data === undefined) return issues.map((issue) => `${file}: ${describeIssue(issue)}`)
+    return ambiguousAmount() ?? data
   } catch (error) {
     const { message } = error as Error
     const offset = /at position (\d+)/.exec(message)?.[1]
-    const line = offset ? `:${text.slice(0, Number(offset)).split('\n').length}` : ''
+    const line = offset ? `:${lineAt(Number(offset))}` : ''
     return [`${file}${line}: ${message.replaceAll(/\s+/g, ' ')}`]
   }
+}
+
+/** Searches the text, because `JSON.parse` reads `100.00` as 100. A field holds one amount or a list of them. */
+function ambiguousAmount(): string[] | undefined {
+  for (const match of text.matchAll(/"(\w*Micros\w*)"\s*:\s*(\[[^\]]*|[^,}]*)/g)) {
+    const [, field = '', amounts = ''] = match
+    const amount = amounts.split(/[\s,[]+/).find((each) => isAmbiguous(each) && Number(each) !== 0)
+    if (amount) return [`${file}:${lineAt(match.index)}: ${ambiguity(field, amount)}`]
+  }
+  return undefined
+}
+
+function lineAt(offset: number): number {
+  return text.slice(0, offset).split('\n').length
 }
 
 try {

@@ -264,10 +264,13 @@ function withSlotsOnPages({ slots, ...rest }: z.output<typeof site>) {
   // Skip slots that a page already lists. The output of `GET /sites` must be valid input, and it lists each slot under
   // both its site and its page.
   const listed = new Set(rest.pages.flatMap((each) => each.slots.map((one) => JSON.stringify(one))))
+  // If pages share a URL, the first one gets the slots.
+  const byUrl = new Map(rest.pages.toReversed().map((each) => [each.url, each]))
   for (const { pageUrl, ...added } of slots) {
     if (listed.has(JSON.stringify(added))) continue
-    let home = rest.pages.find((each) => each.url === pageUrl)
+    let home = byUrl.get(pageUrl)
     if (home === undefined) rest.pages.push((home = { ...page.parse({ url: '/' }), url: pageUrl }))
+    byUrl.set(pageUrl, home)
     home.slots.push(added)
   }
   return rest
