@@ -9,7 +9,13 @@ import {
 } from '@troupe/actor'
 import { type EpochRefused, EpochRefusedEvents, SparingLog } from '@troupe/actor/spi'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
-import { type Isolated, Isolation, type LeaseAnswered, nodeKey } from '@troupe/cluster/spi'
+import {
+  type Isolated,
+  Isolation,
+  type LeaseAnswered,
+  nodeKey,
+  FEATURES,
+} from '@troupe/cluster/spi'
 import { replicatorOf } from '@troupe/replicator/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
 import type { Environment } from '../environment.ts'
@@ -482,12 +488,7 @@ class RegionDriver<M> implements LeaveFacts {
           this.#router.deliver(effect.envelope)
           break
         case 'Forward':
-          if (
-            effect.envelope.message instanceof CarriedTimer &&
-            !this.#takesBacklogs.has(effect.to.uid)
-          )
-            links.drop(effect.envelope, 'OlderRelease')
-          else links.flushToPeer(effect.to, { type: 'Envelope', ...effect.envelope })
+          this.#forward(effect.envelope, effect.to)
           break
         case 'StopEntities':
           this.#stopEntities(effect.shard, effect.isHard)
@@ -502,6 +503,17 @@ class RegionDriver<M> implements LeaveFacts {
           effect satisfies never
       }
     }
+  }
+
+  #forward(envelope: Envelope, to: UniqueAddress): void {
+    const { cluster, links } = this.#env
+    if (envelope.message instanceof CarriedTimer && !this.#takesBacklogs.has(to.uid)) {
+      // The host may have missed the announcement of the backlog. Each release with entity rows accepts timers.
+      const features = cluster.remoting.featuresOf(to)
+      if (((features ?? 0) & FEATURES.EntityRows) === 0)
+        return links.drop(envelope, features === undefined ? 'NotSent' : 'OlderRelease')
+    }
+    links.flushToPeer(to, { type: 'Envelope', ...envelope })
   }
 
   #stopEntities(shard: ShardId, isHard: boolean): void {
