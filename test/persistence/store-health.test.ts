@@ -128,6 +128,20 @@ describe('a failing store', () => {
     )
   })
 
+  it('makes an actor under restart() pause between its loads', async () => {
+    await using f = persistentKit({ store: new FailingStore('connection refused') })
+    let starts = 0
+    // The limit ends a busy loop, in which the clock could not advance.
+    const counted = Behaviors.setup(() =>
+      ++starts > 500 ? Behaviors.ignore : account('account|1'),
+    )
+    f.kit.spawn(Behaviors.supervise(counted).onFailure(SupervisorStrategy.restart()))
+    await f.kit.clock.advance('3s')
+
+    expect(starts).toBeGreaterThan(20)
+    expect(starts).toBeLessThan(35)
+  })
+
   it('causes an error log entry for an unsupervised actor that stops because it cannot load its state', async () => {
     await using f = persistentKit({ store: new FailingStore('connection refused') })
     await f.kit.settle()

@@ -21,6 +21,36 @@ function datasOf({
   return [dataOf(a), dataOf(b), dataOf(c as typeof a)]
 }
 
+type Counts = Record<string, number>
+const raised = (counts: Counts, city: string) => ((counts[city] = (counts[city] ?? 0) + 1), counts)
+
+it.for([
+  ['changes its initial value', {}, raised, 1],
+  ['changes an object that it has created', null, (counts, city) => raised(counts ?? {}, city), 1],
+  [
+    'changes its accumulator, and returns a copy',
+    {},
+    (counts, city) => ({ ...raised(counts, city) }),
+    1,
+  ],
+  ['changes a copy', {}, (counts, city) => raised({ ...counts }, city), 0],
+  ['returns its accumulator unchanged', {}, (counts) => counts, 0],
+] as [string, Counts, typeof raised, number][])(
+  'a fold is reported once as FunctionFailed only if it is impure: one that %s',
+  async ([, initial, add, failures]) => {
+    await using cluster = await replicatedCluster()
+    const [data] = datasOf(cluster)
+    const Cities = ORSetKey.create<string>('cities')
+    const counts = Derive.fold(Cities, { initial, add })
+    for (const city of ['Oslo', 'Rome', 'Bern']) {
+      await data.update(Cities, (cities) => cities.add(city))
+      data.read(counts)
+    }
+
+    expect(data.metrics.refused.get('FunctionFailed') ?? 0).toBe(failures)
+  },
+)
+
 describe('a derived value', () => {
   it('reflects additions to and removals from its sources on every node, without being stored as a key', async () => {
     await using cluster = await replicatedCluster()

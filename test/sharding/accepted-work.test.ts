@@ -859,3 +859,15 @@ it('a region whose node has left does not restart a remembered entity when a lat
 
   expect([starts, pair.near.state.entities]).toEqual([1, 0])
 })
+
+it("a sharded actor's unsupervised failure is logged with the decision Restart", async () => {
+  await using pair = await start<string>(() =>
+    Behaviors.receive(() => {
+      throw new Error('bad message')
+    }),
+  )
+  pair.near.entityRef('x').tell('Throw')
+  await pair.clock.advance('1s')
+
+  expect(pair.logged('actor failed')).toMatchObject([{ fields: { decision: 'Restart' } }])
+})

@@ -7,6 +7,8 @@ import tls from 'node:tls'
 import { Behaviors } from '@troupe/actor'
 import { World } from '@troupe/testkit/cluster'
 import { checkSimulation } from '@troupe/testkit/simulator'
+import { defineApp, entity } from 'troupe'
+import { testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { certificateAuthority } from '../processes/support/test-certificates.ts'
 
@@ -161,5 +163,24 @@ it.each([
     expect(warning.mock.calls.filter(([text]) => String(text).startsWith('http:'))).toHaveLength(
       warnings,
     )
+  },
+)
+
+it(
+  'a call under testApp waits for a response that takes 7 s of real time',
+  { tags: 'long' },
+  async () => {
+    const { port } = await listen(
+      http.createServer((_, response) => void setTimeout(() => response.end('late'), 7_000)),
+    )
+    const note = entity('note', {
+      state: {},
+      methods: { summarize: async () => (await fetch(`http://${host}:${port}`)).text() },
+    })
+    await using t = await testApp(
+      defineApp({ name: 'notes', defaults: '0.11', entities: { note } }),
+    )
+
+    expect(await t.client.note('1').summarize()).toBe('late')
   },
 )

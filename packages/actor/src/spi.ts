@@ -16,7 +16,7 @@ export {
   type Kind,
   kindOf,
 } from './cell/behavior-kind.ts'
-export { failCaller } from './cell/failure.ts'
+export { failCaller, restartingParents } from './cell/failure.ts'
 export { holdsResource } from './cell/resource.ts'
 export { predecessorsOf } from './refs/succession.ts'
 export { TempRef } from './refs/temp-ref.ts'

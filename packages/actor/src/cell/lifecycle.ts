@@ -2,7 +2,7 @@ import { Behaviors } from '../behaviors.ts'
 import { typeOf } from '../dead-letters.ts'
 import { ActorError, onRejection } from '../errors.ts'
 import { reportedOf } from '../fault-tolerance/reported-error.ts'
-import { type Decision, RestartDecision } from '../fault-tolerance/restart-decision.ts'
+import { RestartDecision } from '../fault-tolerance/restart-decision.ts'
 import { RestartPace } from '../fault-tolerance/restart-pace.ts'
 import { drainMailbox, dropEntry, mailboxSize, nextEntry } from '../mailbox/mailbox.ts'
 import { messageIn, type Special } from '../mailbox/special.ts'
@@ -23,7 +23,7 @@ import {
   onDeathNotice,
   unwatchAll,
 } from './death-watch.ts'
-import { decide, failCaller, reportIfLost } from './failure.ts'
+import { decide, failCaller, reportIfLost, restartingParents, type Verdict } from './failure.ts'
 import { lastResource } from './resource.ts'
 
 /**
@@ -206,7 +206,7 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
   const extras = cell.extra()
   const isAsk = failCaller(cell, messageIn(message), error)
   const { layer, decision } = decide(cell, error, message, isAsk)
-  report(cell, error, messageIn(message), decision)
+  report(cell, error, messageIn(message), { layer, decision })
   if (layer?.decision.isChosen(decision) !== true && reportedOf(error) === undefined) {
     const parent = cell.parent as ActorCell | undefined
     system.tap?.tracer?.failed(
@@ -237,12 +237,18 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
 }
 
 /** Reports a failure to the log, the event stream and the observer. */
-function report(cell: ActorCell, cause: unknown, message: unknown, decision: Decision): void {
+function report(
+  cell: ActorCell,
+  cause: unknown,
+  message: unknown,
+  { layer, decision }: Verdict,
+): void {
   const { system } = cell
   if (decision.logLevel !== 'off') {
     // `undefined` is never a valid message.
     const messageType = message === undefined ? 'Start' : typeOf(message)
-    const fields = { err: cause, messageType, decision: decision.type }
+    const isRestarted = layer === undefined && restartingParents.has(cell.parent as object)
+    const fields = { err: cause, messageType, decision: isRestarted ? 'Restart' : decision.type }
     // Avoid logging a shared failure, such as a database outage, for every restarting actor.
     const told = reportedOf(cause)
     const isNews = told === undefined || (told === 'Restarts' && decision.type !== 'Restart')

@@ -29,6 +29,11 @@ export class RestartDecision {
     return 'isDefault' in this.#strategy
   }
 
+  /** Whether the strategy restarts at once and without limit. */
+  get isUnpaced(): boolean {
+    return this.#strategy.type === 'Restart' && this.#strategy.limit === undefined
+  }
+
   /** Whether the strategy restarts with backoff and without limit. */
   get isPatient(): boolean {
     return this.#strategy.type === 'Backoff' && this.#strategy.limit === undefined

@@ -10,6 +10,8 @@ export class DerivedResult {
   readonly #failed: (error: unknown) => void
   /** The fold's accumulator. It is updated even if storing it in `value` throws. */
   #result: unknown
+  /** The text of the initial value and the accumulator. Undefined once the fold has been reported for changing them. */
+  #text: string | undefined
 
   constructor(
     fold: Fold<unknown, unknown>,
@@ -20,6 +22,7 @@ export class DerivedResult {
     this.value = LWWRegister.create(replica)
     this.value.set(fold.initial)
     this.#result = fold.initial
+    this.#text = textOf(fold.initial, fold.initial)
     this.#fold = fold
     this.#source = source
     this.#failed = failed
@@ -34,8 +37,13 @@ export class DerivedResult {
       left === undefined
         ? this.#with(this.#source.elements, this.#fold.initial)
         : this.#with(came, left.result)
+    if (this.#text !== undefined && this.#text !== textOf(this.#fold.initial, before)) {
+      this.#text = undefined
+      this.#failed(new TypeError(IN_PLACE))
+    }
     if (Object.is(result, before)) return
     this.#result = result
+    this.#text &&= textOf(this.#fold.initial, result)
     try {
       this.value.set(result)
     } catch (error) {
@@ -74,3 +82,14 @@ export class DerivedResult {
     return { result }
   }
 }
+
+function textOf(initial: unknown, result: unknown): string {
+  try {
+    return JSON.stringify([initial, result])
+  } catch {
+    return 'not JSON'
+  }
+}
+
+const IN_PLACE =
+  'a fold has changed its accumulator in place, so its result is wrong; return a new object from add and remove'

@@ -17,6 +17,7 @@ import {
   mailboxSize,
   mistakeLog,
   remainingMs,
+  restartingParents,
   singleTimers,
   Special,
   type MessageTracer,
@@ -115,6 +116,7 @@ export class EntityHost<M> {
     const region = context as unknown as ActorCell
     region.newChild = (name) =>
       new EntityCell(region.dispatcher, region, name, region.system.nextUid())
+    restartingParents.add(region)
     if (type.intake !== undefined) region.system.failingAsks.ignored.add(type.name)
     this.#dataField = {
       value: env.data,

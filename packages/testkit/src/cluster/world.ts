@@ -126,7 +126,8 @@ export class World implements PlatformHost {
     )
     this.#asks = new AwaitedAsks({
       timers: this.#timers,
-      moves: () => this.#steps,
+      // A run takes no step while it waits for real I/O, which has its own time limit. NaN always counts as a move.
+      moves: () => (this.isRunning ? NaN : this.#steps),
       end: (ask) => ask.settle(Promise.reject(nobodyRunsIt())),
       stuck: () => globalThis.console.error(STUCK_WAIT),
       ...(options.waitMs === undefined ? {} : { waitMs: options.waitMs }),

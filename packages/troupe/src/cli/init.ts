@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { TroupeError } from '../errors.ts'
+import { printable } from '../terminal.ts'
 import { installation } from './installation.ts'
 import { type PackageManager, packageManagerOf, textOf } from './package-manager.ts'
 
@@ -68,7 +69,7 @@ export function init(folder: string, { example }: { readonly example?: string } 
         cause,
       })
     }
-    console.log(`${isNew ? 'created' : 'kept   '} ${path}`)
+    console.log(`${isNew ? 'created' : 'kept   '} ${printable(path)}`)
     return isNew
   }
   const project =
@@ -113,7 +114,9 @@ export function init(folder: string, { example }: { readonly example?: string } 
   configure(manager, folder, create)
   if (!readFileSync(join(folder, '.gitignore'), 'utf8').includes('.troupe'))
     console.log('\nAdd .troupe/ to .gitignore: troupe dev keeps its data there.')
-  console.log(`\nNext${folder === '.' ? '' : `, in ${folder}`}:\n  ${steps.join('\n  ')}`)
+  console.log(
+    `\nNext${folder === '.' ? '' : `, in ${printable(folder)}`}:\n  ${steps.join('\n  ')}`,
+  )
 }
 
 /**
@@ -139,11 +142,11 @@ function configure(
     const hasOwn = /"pnpm"\s*:\s*\{/.test(textOf(join(root, 'package.json')))
     if (isRoot && !hasOwn) create(settings.file, () => settings.head + settings.text)
     if (!settings.pattern.test(textOf(path)))
-      console.log(`\nSet this in ${path}:\n${settings.text}`)
+      console.log(`\nSet this in ${printable(path)}:\n${settings.text}`)
   }
   if (!isRoot)
     console.log(
-      `\nThe Dockerfile needs a lock file beside it. If this project uses the one in ${root}, adapt it to build from there.`,
+      `\nThe Dockerfile needs a lock file beside it. If this project uses the one in ${printable(root)}, adapt it to build from there.`,
     )
 }
 

@@ -420,6 +420,7 @@ try {
   await program.parseAsync()
 } catch (error) {
   const { code = 'error' } = Object(error) as { code?: string }
+  const hint = code === 'UNREACHABLE' ? '. Set the address with --url or TROUPE_URL' : ''
   // Exit explicitly: the app may have left handles open.
-  process.stderr.write(printableLines(`${code}: ${explain(error)}\n`), () => process.exit(1))
+  process.stderr.write(printableLines(`${code}: ${explain(error)}${hint}\n`), () => process.exit(1))
 }

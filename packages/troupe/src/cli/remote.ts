@@ -179,9 +179,9 @@ export async function status(options: Options): Promise<void> {
       ],
     ),
   ])
-  // Print outage warnings on stderr, because scripts parse the tables.
-  for (const warning of outageWarnings(nodes)) console.error(`\n${printable(warning)}`)
-  for (const warning of roleWarnings(nodes)) console.log(`\n${printable(warning)}`)
+  // Print warnings on stderr, because scripts parse the tables.
+  for (const warning of [...outageWarnings(nodes), ...roleWarnings(nodes)])
+    console.error(`\n${printable(warning)}`)
   for (const [title, entities] of [
     ['BUSIEST ENTITY', busiest],
     ['LONGEST QUEUE', longestQueues],
