@@ -128,7 +128,7 @@ describe('a failing store', () => {
     )
   })
 
-  it('makes an actor under restart() pause between its loads', async () => {
+  it('makes an actor under restart() pause between its loads after ten failures', async () => {
     await using f = persistentKit({ store: new FailingStore('connection refused') })
     let starts = 0
     // The limit ends a busy loop, in which the clock could not advance.
@@ -136,10 +136,12 @@ describe('a failing store', () => {
       ++starts > 500 ? Behaviors.ignore : account('account|1'),
     )
     f.kit.spawn(Behaviors.supervise(counted).onFailure(SupervisorStrategy.restart()))
+    await f.kit.settle()
+    expect(starts).toBe(11)
     await f.kit.clock.advance('3s')
 
-    expect(starts).toBeGreaterThan(20)
-    expect(starts).toBeLessThan(35)
+    expect(starts).toBeGreaterThan(30)
+    expect(starts).toBeLessThan(45)
   })
 
   it('causes an error log entry for an unsupervised actor that stops because it cannot load its state', async () => {

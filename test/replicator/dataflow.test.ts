@@ -33,6 +33,7 @@ it.for([
     (counts, city) => ({ ...raised(counts, city) }),
     1,
   ],
+  ['changes a Map', new Map(), (map: Map<string, bigint>, city: string) => map.set(city, 1n), 1],
   ['changes a copy', {}, (counts, city) => raised({ ...counts }, city), 0],
   ['returns its accumulator unchanged', {}, (counts) => counts, 0],
 ] as [string, Counts, typeof raised, number][])(
@@ -44,7 +45,8 @@ it.for([
     const counts = Derive.fold(Cities, { initial, add })
     for (const city of ['Oslo', 'Rome', 'Bern']) {
       await data.update(Cities, (cities) => cities.add(city))
-      data.read(counts)
+      // A reader's change is not the fault of the fold.
+      Object.assign(data.read(counts).value ?? {}, { read: city.length })
     }
 
     expect(data.metrics.refused.get('FunctionFailed') ?? 0).toBe(failures)

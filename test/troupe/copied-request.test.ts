@@ -5,11 +5,13 @@ import { expect, it, vi } from 'vitest'
 type Take = { type: 'Take'; amount: number; replyTo: ActorRef<string> }
 
 it.for([
-  ['keeps replyTo', (take: Take) => take, undefined, true],
-  ['has no replyTo', ({ amount }: Take) => ({ amount }), 'Taken', false],
+  ['keeps replyTo', 0, (take: Take) => take, undefined, true],
+  ['keeps replyTo', 1, (take: Take) => take, undefined, true],
+  ['keeps replyTo', 2, (take: Take) => take, undefined, true],
+  ['has no replyTo', 0, ({ amount }: Take) => ({ amount }), 'Taken', false],
 ] as const)(
-  'a test warns of the copy of a request only if it answers the caller: a copy that %s',
-  async ([, copy, reply, isNamed]) => {
+  'a test warns of the copy of a request only if it answers the caller: a copy that %s, asked from node %d',
+  async ([, asker, copy, reply, isNamed]) => {
     using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
     const Audit = actor('audit', () => Behaviors.handle<{ type: 'Record' }>({ Record() {} }))
     const Shelf = EntityType.create('shelf', () =>
@@ -23,8 +25,9 @@ it.for([
     )
     const app = defineApp({ name: 'shop', defaults: '0.11', actors: [Audit], entities: { Shelf } })
     const t = await testApp(app)
-    for (const node of t.nodes)
-      expect(await request(refOf(node, Shelf, '1'), { type: 'Take', amount: 1 })).toBe(reply)
+    expect(await request(refOf(t.nodes[asker], Shelf, '1'), { type: 'Take', amount: 1 })).toBe(
+      reply,
+    )
     await t.clock.advance('1s')
     await t.stop()
 

@@ -96,8 +96,10 @@ class PostgresStore implements PersistenceStore {
   readonly #database: PostgresDatabase
   readonly #schema: string
   #hasLoneWrite = false
-  /** A condition for each plain select. A store that was never opened, as in a command, may read a standby. */
-  #guard = 'true'
+  /** Whether a node uses the store. If not, as in a script, `peek` may read a standby. */
+  servesNode = false
+  /** Returns the condition for each plain select. */
+  readonly #guard = (): string => (this.servesNode ? ON_PRIMARY : 'true')
   readonly #loads = this.#batcher(LOADS)
   readonly #writes = this.#batcher(WRITES)
   /** A separate queue for slow, large writes with rows, so they do not delay other writes. */
@@ -125,7 +127,7 @@ class PostgresStore implements PersistenceStore {
     })
     this.#schema = options.schema ?? 'troupe'
     this.place = this.#database.place
-    this.stateIndexes = new PostgresIndexes(this.#database, () => this.#guard)
+    this.stateIndexes = new PostgresIndexes(this.#database, this.#guard)
   }
 
   async open(settings?: { readonly callTimeoutMs: number }): Promise<void> {
@@ -138,7 +140,8 @@ class PostgresStore implements PersistenceStore {
       )
       this.identity = row?.id
       this.#hasLoneWrite = (await database.query(HAS_LONE_WRITE, [this.#schema])).length > 0
-      this.#guard = ON_PRIMARY
+      // `Persistence` passes its settings.
+      this.servesNode ||= settings !== undefined
     } catch (cause) {
       throw new PersistenceError(
         'STORE_NOT_OPENED',
@@ -164,7 +167,7 @@ class PostgresStore implements PersistenceStore {
   async peek(id: string, headBytes?: number): Promise<Peeked> {
     const [sql, values] = headBytes === undefined ? [PEEK, [id]] : [PEEK_HEAD, [id, headBytes]]
     const [row] = await this.#database
-      .query<Reply & Pick<Peeked, 'tags'>>(`${sql} and ${this.#guard}`, values)
+      .query<Reply & Pick<Peeked, 'tags'>>(`${sql} and ${this.#guard()}`, values)
       .catch(rethrowRead)
     if (row === undefined) return { revision: 0, state: undefined, tags: [], generation: 0 }
     const { revision, tags, generation } = row

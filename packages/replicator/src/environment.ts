@@ -16,6 +16,8 @@ export interface Environment {
   readonly limitedLog: SparingLog
   /** A rate-limited log for exceptions from the application's callbacks. Tests also print these. */
   readonly callbackLog?: MistakeLog
+  /** Like `callbackLog`, but its lines do not fail a test. */
+  readonly impurityLog?: MistakeLog
   /** Logs suspected mistakes, only in tests with `strict: 'warnings'`. */
   readonly suspicionLog?: MistakeLog
   /** Logs recommendations that should not fail a test. Active only with `strict: 'warnings'`. */

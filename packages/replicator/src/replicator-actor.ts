@@ -135,6 +135,7 @@ export class ReplicatorActor {
       suspicionLog: mistakeLog(system, { log: null, isSuspicion: true }),
       adviceLog: mistakeLog(system, { log: null, isSuspicion: true, isAdvice: true }),
       callbackLog: mistakeLog(system, { log: limitedLog, mayFollowFault: true }),
+      impurityLog: mistakeLog(system, { log: limitedLog, isAdvice: true }),
       audit: ValueAudit.get(system),
       tracer: tracerOf(system),
       counters: new Counters(),

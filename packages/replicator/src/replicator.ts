@@ -4,6 +4,7 @@ import { nodeKey } from '@troupe/cluster/spi'
 import { BoundedCounter, type Crdt, type LWWRegister } from '@troupe/crdt'
 import { grantCallsOf } from '@troupe/crdt/spi'
 import { Derivations } from './dataflow/derivations.ts'
+import { ImpureFold } from './dataflow/derived-result.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
 import type { Header } from './durable/durable-record.ts'
@@ -52,7 +53,8 @@ export class Replicator {
   /** Counts and logs an exception from an application callback. */
   readonly functionFailed = (error: unknown, derived?: string): void => {
     const count = this.counters.refuse('FunctionFailed')
-    const log = this.#env.callbackLog ?? this.#env.limitedLog
+    const { callbackLog, impurityLog, limitedLog } = this.#env
+    const log = (error instanceof ImpureFold ? impurityLog : callbackLog) ?? limitedLog
     log.error({ err: error, derived, count }, 'replicated data callback failed')
   }
   readonly #env: Environment

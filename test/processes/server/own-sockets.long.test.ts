@@ -67,6 +67,10 @@ it.concurrent.for([
       pinging.ping()
       await command.line('closed after .')
     }
+    const strict = await open('/count')
+    strict.send('strict')
+    strict.send(Buffer.of(0xff), { binary: false })
+    await command.line('closed after strict.')
     const invalid = await open('/count')
     invalid.send(Buffer.of(0xff), { binary: false })
     await once(invalid, 'close')

@@ -2,6 +2,7 @@ import { pino } from 'pino'
 import { defineApp, entity, start } from 'troupe'
 import { postgresStore } from 'troupe/persistence/postgres'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { openStore } from '../../../packages/troupe/src/store/open-store.ts'
 import { postgresCopies, sql, until } from '../support/postgres-copies.ts'
 import { postgresPrograms } from '../support/postgres-server.ts'
 import { succeed, troupe } from '../support/troupe-command.ts'
@@ -30,7 +31,7 @@ async function primary() {
 }
 
 describe.skipIf(programs === undefined)('on PostgreSQL', () => {
-  it('an open store refuses each operation on a standby that lags, and a command still reads it', async () => {
+  it("a node's store refuses each operation on a standby that lags, and scripts and commands still read it", async () => {
     const servers = await primary()
     const { url } = servers
     const node = await servers.node()
@@ -38,9 +39,9 @@ describe.skipIf(programs === undefined)('on PostgreSQL', () => {
     await servers.baseBackup(url, 'lagging')
     await node.client.player('new').win()
     await node.stop()
-    const [store, unopened] = [postgresStore({ url }), postgresStore({ url })]
-    onTestFinished(async () => void (await Promise.all([store.close(), unopened.close()])))
-    await store.open()
+    const [store, script] = [postgresStore({ url }), postgresStore({ url })]
+    onTestFinished(async () => void (await Promise.all([store.close(), script.close()])))
+    await Promise.all([openStore(store), script.open()])
     await servers.stop('primary')
     await servers.asOwner('touch', 'lagging/standby.signal')
     await servers.start('lagging', PORT)
@@ -79,7 +80,7 @@ describe.skipIf(programs === undefined)('on PostgreSQL', () => {
     for (const [name, operation] of Object.entries(operations))
       await expect(operation(), name).rejects.toThrow(/read.only/)
 
-    const revisions = [await unopened.peek!('player|old'), await unopened.peek!('player|new')]
+    const revisions = [await script.peek!('player|old'), await script.peek!('player|new')]
     expect(revisions.map(({ revision }) => revision > 0)).toEqual([true, false])
     const exported = await troupe(servers.folder, ['export', '--store', url, '--out', 'all']).ended
     expect(exported.output).toContain('Exported 1 entity')

@@ -56,6 +56,8 @@ describe.skipIf(server === undefined)('the PostgreSQL store of durable keys', ()
 it.each([
   ['postgresql://ann:secret@one:5432,two:5432/shop?target_session_attrs=read-write', true],
   ['postgres://one,two', true],
+  ['postgres://one:1,two:2/shop?application_name=me@x', true],
+  ['postgres://one,two/shop?host=three', false],
   ['postgresql://[::1]:5432,[::1]:5433/shop', true],
   ['postgresql:///shop?host=one,two&password=secret', true],
   ['postgresql://ann:tea,milk@one/shop', false],

@@ -19,6 +19,8 @@ export default defineApp({
       socket.on('ping', () => assert.fail('thrown by a ping handler'))
       socket.on('message', (data: Buffer) => {
         received.push(String(data))
+        if (String(data) === 'strict')
+          socket.on('error', () => assert.fail('thrown by an error handler'))
         if (String(data) === 'throw') throw new Error('thrown by a message handler')
         void node.client
           .counter(String(data))

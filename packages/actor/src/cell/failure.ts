@@ -25,8 +25,6 @@ export const emptyPools: WeakSet<ActorCell> = new WeakSet()
 /** The actors that start a child again after its unsupervised failure, such as shard regions. */
 export const restartingParents: WeakSet<object> = new WeakSet()
 
-const RELOAD_MS = 100
-
 /** Lets the innermost matching supervisor decide. `entry` is the mailbox entry that failed, if any. */
 export function decide(cell: ActorCell, error: unknown, entry: unknown, isAsk: boolean): Verdict {
   const isStarting = emptyPools.delete(cell) || cell.handler === NOT_STARTED
@@ -40,9 +38,14 @@ export function decide(cell: ActorCell, error: unknown, entry: unknown, isAsk: b
     layer.decision.recovered()
   const { clock, random } = cell.system.platform
   const decision = layer.decision.failed(clock.monotonicMs(), random.next(), isStarting)
-  // A stored actor's failed load consumes no message, so without a pause it would be repeated in a busy loop.
-  if (decision.type === 'Restart' && layer.decision.isUnpaced && !isStarting && !hasStarted(cell))
-    return { layer, decision: { ...decision, delayMs: RELOAD_MS } }
+  if (decision.type === 'Restart' && !isStarting && !hasStarted(cell))
+    return {
+      layer,
+      decision: {
+        ...decision,
+        delayMs: decision.delayMs || layer.decision.loadFailed(clock.monotonicMs()),
+      },
+    }
   const hasGivenUp = decision.type === 'Stop' && !layer.decision.isChosen(decision)
   return hasGivenUp && fallback !== undefined
     ? { layer: fallback, decision: decideByPace(cell, fallback, undefined, false) }

@@ -19,6 +19,8 @@ export class RestartDecision {
   #restarts = 0
   #windowEndsAt = 0
   #lastRestartAt = 0
+  #failedLoads = 0
+  #loadFailedAt = 0
 
   constructor(strategy: SupervisorStrategy) {
     this.#strategy = strategy
@@ -27,11 +29,6 @@ export class RestartDecision {
   /** Whether the runtime has added the strategy, as it does for an `actor()`. */
   get isDefault(): boolean {
     return 'isDefault' in this.#strategy
-  }
-
-  /** Whether the strategy restarts at once and without limit. */
-  get isUnpaced(): boolean {
-    return this.#strategy.type === 'Restart' && this.#strategy.limit === undefined
   }
 
   /** Whether the strategy restarts with backoff and without limit. */
@@ -47,6 +44,20 @@ export class RestartDecision {
   /** Resets the restart count, because the actor has handled a message since its restart. */
   recovered(): void {
     this.#restarts = 0
+  }
+
+  /**
+   * Returns the pause before a stored actor loads again. A failed load consumes no message, so unlimited immediate
+   * restarts would be a busy loop. The first ten in a row have no pause, because a test's clock may be stopped.
+   */
+  loadFailed(now: number): number {
+    if (now - this.#loadFailedAt > 1_000) this.#failedLoads = 0
+    this.#loadFailedAt = now
+    return this.#strategy.type === 'Restart' &&
+      this.#strategy.limit === undefined &&
+      ++this.#failedLoads > 10
+      ? 100
+      : 0
   }
 
   /** Returns whether the user chose this outcome: false for the default strategy, or one that has given up. */

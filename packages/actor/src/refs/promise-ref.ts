@@ -6,7 +6,6 @@ import type { TimerTask } from '../platform.ts'
 import type { Question } from '../system/dispatcher.ts'
 import type { SystemCore } from '../system/system-core.ts'
 import type { Tap } from '../system/tap.ts'
-import { mistakeLog } from '../telemetry/mistakes.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
 import type { Attempt } from './attempts.ts'
 import { addCallSite } from './call-sites.ts'
@@ -172,7 +171,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     }
     if (this.rare !== null) this.rare.attempt?.replied(message)
     if (!this.isOpen) {
-      if (message !== undefined && gotUndefined.delete(this)) this.warnOfEarlyUndefined()
+      this.system.tap?.earlyReplies.cameLate(message, this)
       this.system.deadLetters.drop(message, this, 'LateReply')
       return
     }
@@ -188,15 +187,8 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     if (reply === undefined && message !== undefined) return
     if (tap.tracer?.holds(this, reply) === true) return
     tap.tracer?.replied(this, reply)
-    if (reply === undefined) gotUndefined.add(this)
+    if (reply === undefined) tap.earlyReplies.gotUndefined(this)
     this.settle(reply)
-  }
-
-  private warnOfEarlyUndefined(): void {
-    mistakeLog(this.system, { log: this.system.sparingLog, isAdvice: true }).warn(
-      { actor: this.target.path },
-      'ask got undefined before its real reply. Behaviors.handle answers every replyTo, even one that the type does not declare. Leave replyTo out of a copy of the request, or return Behaviors.same to reply later',
-    )
   }
 
   /**
@@ -578,9 +570,6 @@ function rejectionWith(
 
 /** The errors of asks whose reply a full link has dropped. Like a timeout, that is a sign of overload. */
 export const overloadErrors: WeakSet<Error> = new WeakSet()
-
-/** The asks that got the reply `undefined`, in a test or under tracing. */
-const gotUndefined = new WeakSet<PromiseRef>()
 
 /** Each system's function that explains why the actor at a path cannot reply, for timeout errors. */
 export const timeoutHints: WeakMap<object, (path: string) => string | undefined> = new WeakMap()

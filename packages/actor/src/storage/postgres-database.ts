@@ -74,7 +74,7 @@ export class PostgresDatabase {
     if (connectionsMax < 0) {
       throw new Invalid('INVALID_SETTING', `connectionsMax must be >= 1, got ${connectionsMax}`)
     }
-    if (typeof url === 'string' && SEVERAL_HOSTS.test(url)) {
+    if (typeof url === 'string' && hasSeveralHosts(url)) {
       throw new Invalid(
         'INVALID_SETTING',
         'url lists several hosts, and the driver takes only one; use a DNS name or a proxy that follows the primary',
@@ -305,8 +305,13 @@ function codeOf(error: unknown): string {
 
 function ignore(): void {}
 
-/** Matches a list in the address or in the `host` parameter, but no comma in a password or in a socket's path. */
-const SEVERAL_HOSTS = /^[^/]*\/\/([^/?#]*@)?[^/?#@%]*,[^/?#@]*([/?][^@]*)?$|[?&]host=[^&/%]*,/
+/** The `host` parameter overrides the address. A comma in a password or in a socket's path is no list. */
+function hasSeveralHosts(url: string): boolean {
+  const [, host] = /[?&]host=([^&]+)/.exec(url) ?? []
+  if (host !== undefined) return /^[^/%]*,/.test(host)
+  return /^[^/]*\/\/([^/?#]*@)?[^/?#@%]*,[^/?#@]*(\/[^@?]*)?(\?\w+=.*)?$/.test(url)
+}
+
 const GRANT = 'have a privileged role run the script of migrationSql({ role })'
 const ACTIONS: readonly (readonly [RegExp, string])[] = [
   [

@@ -3,6 +3,7 @@ import type { ActorSystem } from '../actor-system.ts'
 import { typeOf } from '../dead-letters.ts'
 import { Behaviors } from '../behaviors.ts'
 import { isUnknownMessage } from '../cell/behavior-kind.ts'
+import { EarlyReplies } from '../telemetry/early-replies.ts'
 import { MessageTracer, type TracerHost } from '../telemetry/message-tracer.ts'
 import { type Sender, Traced, type TraceListener, untraced } from '../telemetry/traced.ts'
 import type { Observer } from '../telemetry/observer.ts'
@@ -28,11 +29,13 @@ export class Tap {
   forwarding: { readonly carried: unknown } | undefined = undefined
   /** Set in tests and under `troupe dev`. */
   tracer: MessageTracer | undefined = undefined
+  readonly earlyReplies: EarlyReplies
 
   constructor(system: SystemCore, observer: Observer | undefined, check: MessageCheck | undefined) {
     this.#system = system
     this.#observer = observer
     this.#check = check
+    this.earlyReplies = new EarlyReplies(system)
   }
 
   tell(cell: ActorCell, message: unknown): void {

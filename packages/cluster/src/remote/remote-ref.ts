@@ -123,6 +123,7 @@ export class DeadRef implements LocalRef {
     this.attempt?.replied(message)
     const reason =
       this.path.startsWith(QUESTION) || this.path === SETTLED ? 'LateReply' : 'NoSuchActor'
+    ;(this.#system as SystemCore).tap?.earlyReplies.cameLate(message, this)
     this.#system.deadLetters.drop(message, this, reason)
   }
 

@@ -1,4 +1,4 @@
-import { LWWRegister, type Replica } from '@troupe/crdt'
+import { elementKey, LWWRegister, type Replica } from '@troupe/crdt'
 import type { Fold } from './derived.ts'
 import type { Followed, FollowedSet } from './followed-set.ts'
 
@@ -10,8 +10,8 @@ export class DerivedResult {
   readonly #failed: (error: unknown) => void
   /** The fold's accumulator. It is updated even if storing it in `value` throws. */
   #result: unknown
-  /** The text of the initial value and the accumulator. Undefined once the fold has been reported for changing them. */
-  #text: string | undefined
+  /** An impure fold shows in its first refreshes, so later ones skip the costly comparison. */
+  #checksLeft = 20
 
   constructor(
     fold: Fold<unknown, unknown>,
@@ -22,7 +22,6 @@ export class DerivedResult {
     this.value = LWWRegister.create(replica)
     this.value.set(fold.initial)
     this.#result = fold.initial
-    this.#text = textOf(fold.initial, fold.initial)
     this.#fold = fold
     this.#source = source
     this.#failed = failed
@@ -32,18 +31,18 @@ export class DerivedResult {
     const { came, gone } = this.#source.look()
     if (came.length + gone.length === 0) return
     const before = this.#result
+    const content = this.#checksLeft-- > 0 ? contentOf([this.#fold.initial, before]) : undefined
     const left = this.#without(gone, before)
     const result =
       left === undefined
         ? this.#with(this.#source.elements, this.#fold.initial)
         : this.#with(came, left.result)
-    if (this.#text !== undefined && this.#text !== textOf(this.#fold.initial, before)) {
-      this.#text = undefined
-      this.#failed(new TypeError(IN_PLACE))
+    if (content !== undefined && content !== contentOf([this.#fold.initial, before])) {
+      this.#checksLeft = 0
+      this.#failed(new ImpureFold(IN_PLACE))
     }
     if (Object.is(result, before)) return
     this.#result = result
-    this.#text &&= textOf(this.#fold.initial, result)
     try {
       this.value.set(result)
     } catch (error) {
@@ -83,13 +82,17 @@ export class DerivedResult {
   }
 }
 
-function textOf(initial: unknown, result: unknown): string {
+/** Reports a fold that changes its accumulator. Some such folds have right results, so a test does not fail for it. */
+export class ImpureFold extends Error {}
+
+/** Returns undefined for a value that cannot be encoded. Storing the result reports that. */
+function contentOf(value: unknown): string | undefined {
   try {
-    return JSON.stringify([initial, result])
+    return elementKey(value)
   } catch {
-    return 'not JSON'
+    return undefined
   }
 }
 
 const IN_PLACE =
-  'a fold has changed its accumulator in place, so its result is wrong; return a new object from add and remove'
+  'a fold has changed its accumulator in place, so it can count elements twice and miss notifications; return a new object from add and remove'

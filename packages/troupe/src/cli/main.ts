@@ -420,7 +420,9 @@ try {
   await program.parseAsync()
 } catch (error) {
   const { code = 'error' } = Object(error) as { code?: string }
-  const hint = code === 'UNREACHABLE' ? '. Set the address with --url or TROUPE_URL' : ''
+  const command = program.commands.find((each) => each.name() === program.args[0])
+  const hasUrl = [command, ...(command?.commands ?? [])].some((each) => each?.opts()['url'])
+  const hint = code === 'UNREACHABLE' && hasUrl ? '. Set the address with --url or TROUPE_URL' : ''
   // Exit explicitly: the app may have left handles open.
   process.stderr.write(printableLines(`${code}: ${explain(error)}${hint}\n`), () => process.exit(1))
 }

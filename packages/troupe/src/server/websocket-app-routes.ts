@@ -107,10 +107,11 @@ function catchFrameErrors(socket: Duplex, onError: (error: unknown) => void): vo
   const emit = owner.emit.bind(owner)
   let hasThrown = false
   owner.emit = (event: string, ...args: unknown[]): boolean => {
-    if (!FRAME_EVENTS.has(event)) return emit(event, ...args)
+    // Without a listener, `error` must throw, as in any emitter.
+    if (!FRAME_EVENTS.has(event) || owner.listenerCount(event) === 0) return emit(event, ...args)
     try {
       // After an exception, the parser continues with the frames that it has already received.
-      return (hasThrown && event !== 'close') || emit(event, ...args)
+      return (hasThrown && event !== 'close' && event !== 'error') || emit(event, ...args)
     } catch (error) {
       hasThrown = true
       onError(error)
@@ -131,7 +132,7 @@ function replyOf(status: number, code: TroupeErrorCode, message: string): string
   ].join('\r\n')
 }
 
-const FRAME_EVENTS: ReadonlySet<string> = new Set(['message', 'ping', 'pong', 'close'])
+const FRAME_EVENTS: ReadonlySet<string> = new Set(['message', 'ping', 'pong', 'error', 'close'])
 const UNCLAIMED_MS = 2_000
 const CLAIMED_MS = 30_000
 const CLOSE_MS = 1_000

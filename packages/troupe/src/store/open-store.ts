@@ -25,6 +25,7 @@ export async function openStore(
         : (await import('@troupe/persistence/lmdb')).lmdbStore({ path: join(setting, 'state.mdb') })
   try {
     await store.open()
+    if ('servesNode' in store) Reflect.set(store, 'servesNode', true)
   } catch (cause) {
     await store.close().catch(() => {})
     throw notOpened(store.place ?? store.name, cause)
