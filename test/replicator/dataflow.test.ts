@@ -46,7 +46,7 @@ it.for([
     for (const city of ['Oslo', 'Rome', 'Bern']) {
       await data.update(Cities, (cities) => cities.add(city))
       // A reader's change is not the fault of the fold.
-      Object.assign(data.read(counts).value ?? {}, { read: city.length })
+      Object.assign(data.read(counts)?.value ?? {}, { read: city.length })
     }
 
     expect(data.metrics.refused.get('FunctionFailed') ?? 0).toBe(failures)
