@@ -1,5 +1,7 @@
 import { Derive, type DistributedData, GCounterKey, GSetKey, ORSetKey } from '@troupe/replicator'
 import type { TestCluster } from '@troupe/testkit/cluster'
+import { defineApp } from 'troupe'
+import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 
@@ -52,6 +54,28 @@ it.for([
     expect(data.metrics.refused.get('FunctionFailed') ?? 0).toBe(failures)
   },
 )
+
+it.for([
+  ['fails a test, because it counts twice', undefined, 1],
+  ['passes a test with a correct remove', (counts: Counts) => (counts['Oslo']!--, counts), 0],
+] as const)('after a removal, an impure fold %s', async ([, remove, errors]) => {
+  using _ = vi.spyOn(console, 'error').mockImplementation(() => {})
+  await using t = await testApp(defineApp({ name: 'shop', defaults: '0.11' }), { nodes: 1 })
+  const [{ data }] = t.nodes
+  const Ids = ORSetKey.create<number>('ids')
+  const add = (counts: Counts) => raised(counts, 'Oslo')
+  const counts = Derive.fold(Ids, { initial: {} as Counts, add, ...(remove && { remove }) })
+  for (const [change, id] of [
+    ['add', 1],
+    ['add', 2],
+    ['remove', 1],
+  ] as const) {
+    await data.update(Ids, (ids) => ids[change](id))
+    data.read(counts)
+  }
+
+  expect(t.errors.splice(0)).toHaveLength(errors)
+})
 
 describe('a derived value', () => {
   it('reflects additions to and removals from its sources on every node, without being stored as a key', async () => {

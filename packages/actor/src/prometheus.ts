@@ -227,7 +227,7 @@ const OF_SYSTEM: readonly Figure<ActorSystem>[] = [
   ],
   [
     'abandoned_work_total',
-    'Queued or stashed messages, piped results and running handlers that a deploy, handoff or passivation has dropped.',
+    'Queued or stashed messages, piped results and running handlers that a handoff or passivation has dropped. For a deploy, see the log: a stopping node serves no metrics.',
     (system) => Object.entries((system as Partial<SystemCore>).abandonedWork?.counts ?? {}),
     'kind',
   ],

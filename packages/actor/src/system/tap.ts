@@ -5,6 +5,7 @@ import { Behaviors } from '../behaviors.ts'
 import { isUnknownMessage } from '../cell/behavior-kind.ts'
 import { EarlyReplies } from '../telemetry/early-replies.ts'
 import { MessageTracer, type TracerHost } from '../telemetry/message-tracer.ts'
+import { mistakeLog } from '../telemetry/mistakes.ts'
 import { type Sender, Traced, type TraceListener, untraced } from '../telemetry/traced.ts'
 import type { Observer } from '../telemetry/observer.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
@@ -35,7 +36,9 @@ export class Tap {
     this.#system = system
     this.#observer = observer
     this.#check = check
-    this.earlyReplies = new EarlyReplies(system)
+    this.earlyReplies = new EarlyReplies(() =>
+      mistakeLog(system, { log: system.sparingLog, isAdvice: true }),
+    )
   }
 
   tell(cell: ActorCell, message: unknown): void {

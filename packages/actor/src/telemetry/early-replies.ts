@@ -1,19 +1,23 @@
 /** Explains an ask that got `undefined` first and its real reply later. Active only in a system with a tap. */
 import type { ActorRef } from '../actor-ref.ts'
-import type { PromiseRef } from '../refs/promise-ref.ts'
-import type { SystemCore } from '../system/system-core.ts'
-import { mistakeLog } from './mistakes.ts'
+import type { Logger } from '../logger.ts'
+
+interface Ask {
+  readonly path: string
+  readonly isPublished: boolean
+  readonly target: { readonly path: string }
+}
 
 export class EarlyReplies {
-  readonly #system: SystemCore
+  readonly #log: () => Pick<Logger, 'warn'>
   /** The target of each of the latest asks that got `undefined`. A reply from another node has only the ask's path. */
   readonly #targets = new Map<unknown, string>()
 
-  constructor(system: SystemCore) {
-    this.#system = system
+  constructor(log: () => Pick<Logger, 'warn'>) {
+    this.#log = log
   }
 
-  gotUndefined(ask: PromiseRef): void {
+  gotUndefined(ask: Ask): void {
     this.#targets.set(ask, ask.target.path)
     if (ask.isPublished) this.#targets.set(ask.path, ask.target.path)
     for (const key of this.#targets.keys()) {
@@ -25,7 +29,7 @@ export class EarlyReplies {
   cameLate(reply: unknown, ask: ActorRef<never>): void {
     const actor = this.#targets.get(ask) ?? this.#targets.get(ask.path)
     if (reply === undefined || actor === undefined) return
-    mistakeLog(this.#system, { log: this.#system.sparingLog, isAdvice: true }).warn(
+    this.#log().warn(
       { actor },
       'ask got undefined before its real reply. Behaviors.handle answers every replyTo, even one that the type does not declare. Leave replyTo out of a copy of the request, or return Behaviors.same to reply later',
     )

@@ -12,6 +12,8 @@ export class DerivedResult {
   #result: unknown
   /** An impure fold shows in its first refreshes, so later ones skip the costly comparison. */
   #checksLeft = 20
+  /** The original content of `initial`, until a recomputation from a changed one has been reported. */
+  #initial: string | undefined
 
   constructor(
     fold: Fold<unknown, unknown>,
@@ -22,6 +24,7 @@ export class DerivedResult {
     this.value = LWWRegister.create(replica)
     this.value.set(fold.initial)
     this.#result = fold.initial
+    this.#initial = contentOf(fold.initial)
     this.#fold = fold
     this.#source = source
     this.#failed = failed
@@ -33,6 +36,14 @@ export class DerivedResult {
     const before = this.#result
     const content = this.#checksLeft-- > 0 ? contentOf([this.#fold.initial, before]) : undefined
     const left = this.#without(gone, before)
+    if (
+      left === undefined &&
+      this.#initial !== undefined &&
+      this.#initial !== contentOf(this.#fold.initial)
+    ) {
+      this.#initial = undefined
+      this.#failed(new Error(COUNTED_TWICE))
+    }
     const result =
       left === undefined
         ? this.#with(this.#source.elements, this.#fold.initial)
@@ -94,5 +105,7 @@ function contentOf(value: unknown): string | undefined {
   }
 }
 
+const COUNTED_TWICE =
+  'a fold has changed its initial value, so its result after a removal is wrong; return a new object from add and remove'
 const IN_PLACE =
   'a fold has changed its accumulator in place, so it can count elements twice and miss notifications; return a new object from add and remove'
