@@ -1,7 +1,9 @@
 import { pino } from 'pino'
 import { defineApp, entity, start } from 'troupe'
 import { postgresStore } from 'troupe/persistence/postgres'
+import { postgresStore as keyStore } from 'troupe/replicator/postgres'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { PostgresRecords } from '../../../packages/troupe/src/store/coordination/postgres-records.ts'
 import { openStore } from '../../../packages/troupe/src/store/open-store.ts'
 import { postgresCopies, sql, until } from '../support/postgres-copies.ts'
 import { postgresPrograms } from '../support/postgres-server.ts'
@@ -40,8 +42,9 @@ describe.skipIf(programs === undefined)('on PostgreSQL', () => {
     await node.client.player('new').win()
     await node.stop()
     const [store, script] = [postgresStore({ url }), postgresStore({ url })]
-    onTestFinished(async () => void (await Promise.all([store.close(), script.close()])))
-    await Promise.all([openStore(store), script.open()])
+    const [keys, records] = [keyStore({ url, node: 'a' }), new PostgresRecords(url, true)]
+    for (const each of [store, script, keys, records]) onTestFinished(() => each.close())
+    await Promise.all([openStore(store), script.open(), keys.load(), records.open()])
     await servers.stop('primary')
     await servers.asOwner('touch', 'lagging/standby.signal')
     await servers.start('lagging', PORT)
@@ -76,6 +79,10 @@ describe.skipIf(programs === undefined)('on PostgreSQL', () => {
       begin: () => indexes.begin('player|other'),
       missing: () => indexes.missing('player|byScore', '', 10),
       finish: () => indexes.finish('player|byScore', '1'),
+      'read of the roster': () => records.read('roster'),
+      'swap of a record': () => records.swap('other', 0, '{}'),
+      'write of durable keys': () => keys.write(new Map([[1, Uint8Array.of(1)]])),
+      'load of durable keys': () => keys.load(),
     }
     for (const [name, operation] of Object.entries(operations))
       await expect(operation(), name).rejects.toThrow(/read.only/)
