@@ -20,7 +20,7 @@ export async function startAds(
     seed = 1,
     candidatesMax = 50,
     stableAfterMs = 3_000,
-    arbiter = false,
+    arbiter = true,
     readyWhenCutOff = true,
     startMs = START_MS,
   } = {},

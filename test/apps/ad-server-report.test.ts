@@ -1,5 +1,5 @@
 import { parse } from 'csv-parse/sync'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import {
   Campaign,
   type CampaignState,
@@ -54,6 +54,25 @@ it(
         status: 400,
         body: { code: 'INVALID' },
       })
+  },
+)
+
+it.each(['before', 'after'])(
+  'a click is counted once if its handler throws %s changing the campaign',
+  async (when) => {
+    const { admin, get, node, serve, wait } = await startAds(SHOES)
+    using click = vi.spyOn(Campaign.prototype, 'click')
+    click.mockImplementationOnce(function (this: Campaign, ...args) {
+      if (when === 'after') this.click(...args)
+      throw new Error('as planned')
+    })
+
+    get(serve().clickUrl)
+    await wait(25)
+
+    expect((await admin('GET /reports')).body.totals.clicks).toBe(1)
+    expect(node().counters.get('lostClicks')).toBe(0)
+    expect(click.mock.results[0]?.type).toBe('throw')
   },
 )
 

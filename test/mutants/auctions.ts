@@ -36,7 +36,7 @@ export const auctionMutants: readonly Mutant[] = [
   simulated(
     'an auction with a late bid is not repeated',
     AUCTIONEER,
-    'if (!message.bids.isFinal) reauctionIn(retryMs)',
+    'if (!bids.isFinal) reauctionIn(retryMs)',
     '',
   ),
   tested(

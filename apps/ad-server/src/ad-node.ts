@@ -1,16 +1,16 @@
-import { type NodeContext, refOf } from 'troupe'
 import {
   type ActorRef,
-  type ActorSystem,
-  askAgain,
   type Behavior,
   Behaviors,
+  type DistributedData,
+  type EntityRef,
+  type NodeContext,
+  refOf,
   request,
   SupervisorStrategy,
-} from 'troupe/actor'
+} from 'troupe'
+import { type ActorSystem, retry } from 'troupe/actor'
 import { type Cluster, ClusterSingleton } from 'troupe/cluster'
-import type { DistributedData } from 'troupe/replicator'
-import type { EntityRef } from 'troupe/sharding'
 import { AuctionQueue } from './actors/auctioneer/auction-queue.ts'
 import { CANDIDATES_MAX } from './actors/auctioneer/auction.ts'
 import type { AuctioneerParts } from './actors/auctioneer/auctioneer-entity.ts'
@@ -184,11 +184,9 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   click({ campaignId, creativeId, siteId, requestId }: Click): void {
     if (this.catalog.campaign(campaignId) === undefined) return
     if (this.#openClicks.size >= OPEN_CLICKS_MAX) return this.counters.add('lostClicks')
-    const recorded: Promise<unknown> = askAgain<CampaignCommand, 'Recorded'>(
-      this.campaign(campaignId),
-      (replyTo) => ({ type: 'RecordClick', creativeId, siteId, requestId, replyTo }),
-      { attempts: 20, timeoutMs: 5_000 },
-    )
+    const click = { type: 'RecordClick', creativeId, siteId, requestId } as const
+    const record = () => request(this.campaign(campaignId), click, { timeoutMs: 5_000 })
+    const recorded: Promise<unknown> = retry(this.system, record, CLICK_RETRIES)
       .catch(() => this.counters.add('lostClicks'))
       .finally(() => this.#openClicks.delete(recorded))
     this.#openClicks.add(recorded)
@@ -301,3 +299,8 @@ function restarted<M>(behavior: Behavior<M>): Behavior<M> {
 }
 
 const OPEN_CLICKS_MAX = 10_000
+/**
+ * Any failure is retried, also a throw in the campaign, which a request's own `attempts` would not retry. The attempts
+ * take 100 s to four minutes, so the campaign still remembers the click's id at the last one.
+ */
+const CLICK_RETRIES = { attempts: 20, minMs: 1_000, maxMs: 6_000 }

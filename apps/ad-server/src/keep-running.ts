@@ -1,4 +1,5 @@
-import { type ActorSystem, Behaviors } from 'troupe/actor'
+import { Behaviors } from 'troupe'
+import type { ActorSystem } from 'troupe/actor'
 
 /**
  * Starts `task` every 500 ms unless it is still running, until the node shuts down. Logs at most one failure a minute.

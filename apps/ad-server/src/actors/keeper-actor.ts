@@ -1,5 +1,4 @@
-import { refOf } from 'troupe'
-import { type Behavior, Behaviors } from 'troupe/actor'
+import { type Behavior, Behaviors, refOf } from 'troupe'
 import { AuctioneerEntity } from './auctioneer/auctioneer-entity.ts'
 import type { SpendJournal } from '../shared/spend-journal.ts'
 import { CampaignEntity } from './campaign/campaign-entity.ts'

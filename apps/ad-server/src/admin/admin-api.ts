@@ -1,6 +1,6 @@
 import type { Hono } from 'hono'
-import { refOf, UserError } from 'troupe'
-import { request, retry } from 'troupe/actor'
+import { refOf, request, UserError } from 'troupe'
+import { retry } from 'troupe/actor'
 import * as z from 'zod'
 import { campaignEntityId, campaignIdOf } from '../shared/campaign-record.ts'
 import { type Item, itemOf, itemsOf, type Target } from '../catalog/changes.ts'

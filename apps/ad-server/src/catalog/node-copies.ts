@@ -1,5 +1,5 @@
 import type { Cluster } from 'troupe/cluster'
-import { type DistributedData, LWWMapKey } from 'troupe/replicator'
+import { type DistributedData, LWWMapKey } from 'troupe'
 import type { Takedowns } from './takedowns.ts'
 
 interface CopyingNode {

@@ -1,6 +1,5 @@
-import { UserError } from 'troupe'
+import { type DistributedData, LWWMapKey, readMajority, UserError, writeLocal } from 'troupe'
 import type { ActorSystem } from 'troupe/actor'
-import { type DistributedData, LWWMapKey, readMajority, writeLocal } from 'troupe/replicator'
 import type { CatalogData } from './catalog-data.ts'
 import { withMajority } from '../shared/majority.ts'
 import { applyTakedown, type Change } from './changes.ts'

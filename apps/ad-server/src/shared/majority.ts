@@ -1,5 +1,5 @@
+import { type WriteConsistency, writeMajority } from 'troupe'
 import { type ActorSystem, retry } from 'troupe/actor'
-import { type WriteConsistency, writeMajority } from 'troupe/replicator'
 
 /** The most attempts for a majority write. With timeouts and pauses, they total about 5.8 s. */
 export const REMOVE_ATTEMPTS = 6

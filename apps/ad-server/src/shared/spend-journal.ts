@@ -1,4 +1,4 @@
-import { type DistributedData, LWWMapKey } from 'troupe/replicator'
+import { type DistributedData, LWWMapKey } from 'troupe'
 import type { Line, Spend } from './budget-protocol.ts'
 
 /**

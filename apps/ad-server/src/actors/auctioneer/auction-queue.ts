@@ -1,4 +1,4 @@
-import type { ActorRef } from 'troupe/actor'
+import type { ActorRef } from 'troupe'
 
 type Auctioneer = ActorRef<{ readonly type: 'TurnStarted' }>
 

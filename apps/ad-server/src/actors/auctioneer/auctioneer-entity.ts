@@ -1,6 +1,13 @@
-import { depsOf, refOf } from 'troupe'
-import { type ActorContext, type ActorRef, Behaviors } from 'troupe/actor'
-import { type EntityContext, EntityType } from 'troupe/sharding'
+import {
+  type ActorContext,
+  type ActorRef,
+  type Behavior,
+  Behaviors,
+  depsOf,
+  type EntityContext,
+  EntityType,
+  refOf,
+} from 'troupe'
 import type { PageData, SiteData, SlotData } from '../../catalog/catalog-data.ts'
 import type { Catalog } from '../../catalog/catalog.ts'
 import type { ScenarioClock } from '../../scenario-clock.ts'
@@ -67,12 +74,7 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
         parts.clock.realDurationOf(REAUCTION_MS, RETRY_MS),
         parts.clock.realDurationOf(staggerMs(entity.id, REAUCTION_MS)),
       )
-      const handle = auctioneer(entity, parts, context)
-      handle({ type: 'Reauction' })
-      return Behaviors.receive((message) => {
-        handle(message)
-        return Behaviors.same
-      })
+      return auctioneer(entity, parts, context)
     })
   }),
 )
@@ -81,7 +83,7 @@ function auctioneer(
   entity: EntityContext,
   parts: AuctioneerParts,
   context: ActorContext<Message>,
-): (message: Message) => void {
+): Behavior<Message> {
   const { catalog, directory, auctions, offers, replica, countsOf, candidatesMax } = parts
   const { clock } = context.system.platform
   const index = refOf(context, ServeIndex)
@@ -181,50 +183,48 @@ function auctioneer(
     if (!timers.isTimerActive(name)) timers.startSingleTimer(name, { type: 'Reauction' }, delayMs)
   }
 
-  return (message) => {
-    switch (message.type) {
-      case 'Wake':
-        return
-      case 'RunAuction':
-        rotation++
-        waitingCallers.push(message.replyTo)
-        return drive({ type: 'AuctionDue', isUrgent: true })
-      case 'PeriodicReauction':
-        rotation++
-        if (catalog.data === undefined || catalog.site(entity.id))
-          return drive({ type: 'AuctionDue', isUrgent: false })
-        run({ type: 'RemoveDisallowed' })
-        return entity.passivate()
-      case 'Reauction':
-        return drive({ type: 'AuctionDue', isUrgent: false })
-      case 'CatalogChanged': {
-        const before = seenHashes
-        seenHashes = catalog.hashesOf(entity.id)
-        if (seenHashes.site !== before.site) return drive({ type: 'AuctionDue', isUrgent: true })
-        return seenHashes.campaigns === before.campaigns ? undefined : reauctionIn(DEBOUNCE_MS)
-      }
-      case 'CampaignChanged': {
-        const { type, campaignId } = message.change
-        const record = directory.recordOf(campaignId)
-        if (record === undefined || !targets(record, entity.id)) return
-        if (type === 'CpmUpdated') drive({ type: 'PriceChanged', campaignId })
-        return reauctionIn(DEBOUNCE_MS)
-      }
-      case 'TurnStarted':
-        return drive(message)
-      case 'BidsCollected':
-      case 'BidsReused':
-        // If a bid was missing or outdated, repeat the auction. Back off, so that an unresponsive campaign does not
-        // keep all sites busy.
-        if (!message.bids.isFinal) reauctionIn(retryMs)
-        retryMs = message.bids.isFinal ? RETRY_MS : Math.min(2 * retryMs, RETRY_MAX_MS)
-        return drive({ type: 'BidsCollected', bids: message.bids })
-      case 'SettleNext':
-        return drive({ type: 'WaitEnded' })
-      default:
-        return message satisfies never
-    }
+  function onBids({ bids }: { readonly bids: Bids }): void {
+    // If a bid was missing or outdated, repeat the auction. Back off, so that an unresponsive campaign does not keep
+    // all sites busy.
+    if (!bids.isFinal) reauctionIn(retryMs)
+    retryMs = bids.isFinal ? RETRY_MS : Math.min(2 * retryMs, RETRY_MAX_MS)
+    drive({ type: 'BidsCollected', bids })
   }
+
+  drive({ type: 'AuctionDue', isUrgent: false })
+  return Behaviors.handle({
+    Wake() {},
+    RunAuction({ replyTo }) {
+      rotation++
+      waitingCallers.push(replyTo)
+      drive({ type: 'AuctionDue', isUrgent: true })
+      return Behaviors.same // `collectBids` replies.
+    },
+    PeriodicReauction() {
+      rotation++
+      if (catalog.data === undefined || catalog.site(entity.id))
+        return drive({ type: 'AuctionDue', isUrgent: false })
+      run({ type: 'RemoveDisallowed' })
+      entity.passivate()
+    },
+    Reauction: () => drive({ type: 'AuctionDue', isUrgent: false }),
+    CatalogChanged() {
+      const before = seenHashes
+      seenHashes = catalog.hashesOf(entity.id)
+      if (seenHashes.site !== before.site) drive({ type: 'AuctionDue', isUrgent: true })
+      else if (seenHashes.campaigns !== before.campaigns) reauctionIn(DEBOUNCE_MS)
+    },
+    CampaignChanged({ change: { type, campaignId } }) {
+      const record = directory.recordOf(campaignId)
+      if (record === undefined || !targets(record, entity.id)) return
+      if (type === 'CpmUpdated') drive({ type: 'PriceChanged', campaignId })
+      reauctionIn(DEBOUNCE_MS)
+    },
+    TurnStarted: drive,
+    BidsCollected: onBids,
+    BidsReused: onBids,
+    SettleNext: () => drive({ type: 'WaitEnded' }),
+  })
 }
 
 type Ranked = { readonly slot: string; readonly candidates: Candidate[] }

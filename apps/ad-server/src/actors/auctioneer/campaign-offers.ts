@@ -1,5 +1,5 @@
-import { type ActorSystem, request } from 'troupe/actor'
-import type { EntityRef } from 'troupe/sharding'
+import { type EntityRef, request } from 'troupe'
+import type { ActorSystem } from 'troupe/actor'
 import type { SiteData } from '../../catalog/catalog-data.ts'
 import type { Catalog, CatalogCampaign } from '../../catalog/catalog.ts'
 import type { ScenarioClock } from '../../scenario-clock.ts'

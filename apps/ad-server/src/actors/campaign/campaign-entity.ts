@@ -1,13 +1,14 @@
-import { depsOf } from 'troupe'
 import {
   type ActorContext,
   type ActorRef,
   type Behavior,
   Behaviors,
+  depsOf,
+  type EntityContext,
+  EntityType,
   SupervisorStrategy,
-} from 'troupe/actor'
+} from 'troupe'
 import { DurableState, Effect } from 'troupe/persistence'
-import { type EntityContext, EntityType } from 'troupe/sharding'
 import {
   type BudgetOutcome,
   defaultBudgetSettings,
@@ -101,6 +102,9 @@ type Next = Effect<Stored, Stored>
  *
  * A change is stored before it is confirmed, so it survives the loss of all nodes. If two nodes briefly own the
  * campaign, the store refuses the older owner's write, and the older owner sends no confirmation.
+ *
+ * It is a `DurableState`, and not an `entity()`, because it chooses when to write: spend reports and clicks change its
+ * memory at once, and share a later write (see `WriteSchedule`). An `entity()` would commit each of them.
  */
 export const CampaignEntity = EntityType.create<CampaignCommand>('campaign', (entity) =>
   Behaviors.setup(({ system }) =>

@@ -1,5 +1,4 @@
-import { type DistributedData, type Key, LWWMapKey } from 'troupe/replicator'
-import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
+import { type DistributedData, type Key, type LWWMap, LWWMapKey, type ReadonlyLWWMap } from 'troupe'
 import type { CampaignDirectory } from './campaign-directory.ts'
 import type { CampaignRecord } from '../../shared/campaign-record.ts'
 

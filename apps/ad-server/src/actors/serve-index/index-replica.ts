@@ -1,11 +1,12 @@
 import type { Cluster } from 'troupe/cluster'
-import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
 import {
   type DistributedData,
+  type LWWMap,
   LWWMapKey,
+  type ReadonlyLWWMap,
   type WriteConsistency,
   writeLocal,
-} from 'troupe/replicator'
+} from 'troupe'
 import { FlatIndex } from './flat-index.ts'
 import {
   type BucketEdit,

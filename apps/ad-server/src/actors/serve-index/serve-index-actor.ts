@@ -1,5 +1,4 @@
-import { actor, depsOf } from 'troupe'
-import { type ActorContext, type ActorRef, Behaviors } from 'troupe/actor'
+import { actor, type ActorContext, type ActorRef, type Behavior, Behaviors, depsOf } from 'troupe'
 import type { Catalog } from '../../catalog/catalog.ts'
 import type { ScenarioClock } from '../../scenario-clock.ts'
 import type { IndexReplica, Plan } from './index-replica.ts'
@@ -82,78 +81,54 @@ export interface ServeIndexParts {
 
 /** The per-node actor that writes the ad index. Writes apply locally at once, and then replicate. */
 export const ServeIndex = actor<ServeIndexCommand>('serve-index', ({ system }) =>
-  Behaviors.setup<Message>((context) => {
-    context.timers.startTimerWithFixedDelay('sweep', { type: 'Sweep' }, SWEEP_MS)
-    const index = new IndexWriter(depsOf<{ ads: ServeIndexParts }>(system).ads, context)
-    return Behaviors.receive((message) => {
-      index.handle(message)
-      return Behaviors.same
-    })
-  }),
+  Behaviors.setup<Message>((context) =>
+    serveIndex(depsOf<{ ads: ServeIndexParts }>(system).ads, context),
+  ),
 )
 
-class IndexWriter {
-  readonly #parts: ServeIndexParts
-  readonly #context: ActorContext<Message>
-  #hasWarned = false
+function serveIndex(parts: ServeIndexParts, context: ActorContext<Message>): Behavior<Message> {
+  const { catalog, replica, clock } = parts
+  const { flat } = replica
+  let hasWarned = false
+  context.timers.startTimerWithFixedDelay('sweep', { type: 'Sweep' }, SWEEP_MS)
 
-  constructor(parts: ServeIndexParts, context: ActorContext<Message>) {
-    this.#parts = parts
-    this.#context = context
-  }
+  return Behaviors.handle({
+    Put({ site, slot, candidates, keepCreativeIds }) {
+      warnIfLarge(flat.size)
+      const { now, ttlMs, version } = putOptions()
+      const buckets = candidates.map(({ creativeId }) => bucketOf(creativeId))
+      write(namespaceOf(site, slot), (current, bucket) =>
+        planPut(current, candidates, { now, ttlMs, version, keepCreativeIds, bucket, buckets }),
+      )
+    },
+    Append({ site, slot, candidate }) {
+      const options = putOptions()
+      const plan: Plan = (current) => planAppend(current, candidate, options)
+      write(namespaceOf(site, slot), plan, [bucketOf(candidate.creativeId)])
+    },
+    UpdateCpm({ scope, cpmMicrosByCampaign: prices }) {
+      for (const namespace of slotsWith((view) => prices.has(view.campaignId), scope))
+        write(namespace, (current) => planUpdateCpm(current, prices))
+    },
+    Sweep() {
+      const now = scenarioNow()
+      for (const namespace of slotsWith((view) => view.expiresAtMs <= now).slice(0, BATCH_SLOTS))
+        write(namespace, (current) => planSweep(current, now))
+    },
+    Remove({ scope, replyTo }) {
+      removeBatch({ namespaces: flat.namespaces(scope.site), entries: 0, replyTo })
+      return Behaviors.same // The last batch replies.
+    },
+    BatchRemoved: ({ removal }) => removeBatch(removal),
+    BatchFailed({ removal: { entries, replyTo } }) {
+      const attempts = REMOVE_ATTEMPTS
+      context.log.error({ entries, attempts }, 'removal not confirmed by a majority')
+      replyTo?.tell({ type: 'RemoveFailed', attempts })
+    },
+  })
 
-  handle(message: Message): void {
-    const { flat } = this.#parts.replica
-    switch (message.type) {
-      case 'Put': {
-        this.#warnIfLarge(flat.size)
-        const { site, slot, candidates, keepCreativeIds } = message
-        const { now, ttlMs, version } = this.#putOptions()
-        const buckets = candidates.map(({ creativeId }) => bucketOf(creativeId))
-        return this.#write(namespaceOf(site, slot), (current, bucket) =>
-          planPut(current, candidates, { now, ttlMs, version, keepCreativeIds, bucket, buckets }),
-        )
-      }
-      case 'Append': {
-        const { site, slot, candidate } = message
-        const options = this.#putOptions()
-        const plan: Plan = (current) => planAppend(current, candidate, options)
-        return this.#write(namespaceOf(site, slot), plan, [bucketOf(candidate.creativeId)])
-      }
-      case 'UpdateCpm': {
-        const { scope, cpmMicrosByCampaign: prices } = message
-        for (const namespace of this.#slotsWith((view) => prices.has(view.campaignId), scope))
-          this.#write(namespace, (current) => planUpdateCpm(current, prices))
-        return
-      }
-      case 'Sweep': {
-        const now = this.#now()
-        for (const namespace of this.#slotsWith((view) => view.expiresAtMs <= now).slice(
-          0,
-          BATCH_SLOTS,
-        ))
-          this.#write(namespace, (current) => planSweep(current, now))
-        return
-      }
-      case 'Remove': {
-        const { scope, replyTo } = message
-        return this.#removeBatch({ namespaces: flat.namespaces(scope.site), entries: 0, replyTo })
-      }
-      case 'BatchRemoved':
-        return this.#removeBatch(message.removal)
-      case 'BatchFailed': {
-        const [{ entries, replyTo }, attempts] = [message.removal, REMOVE_ATTEMPTS]
-        this.#context.log.error({ entries, attempts }, 'removal not confirmed by a majority')
-        return replyTo?.tell({ type: 'RemoveFailed', attempts })
-      }
-      default:
-        return message satisfies never
-    }
-  }
-
-  #write(namespace: string, plan: Plan, buckets?: readonly number[]): void {
-    const { replica } = this.#parts
-    const { log } = this.#context
+  function write(namespace: string, plan: Plan, buckets?: readonly number[]): void {
+    const { log } = context
     buckets ??= replica.bucketsChangedBy(namespace, plan)
     const writes = buckets.map((bucket) => replica.write(namespace, bucket, plan))
     if (writes.length === 0) return
@@ -166,14 +141,11 @@ class IndexWriter {
    * Removes the ads that the catalog disallows from the next batch of ad slots. One ad can be in thousands of slots,
    * and handling them all at once would delay requests and heartbeats.
    */
-  #removeBatch({ namespaces, entries, replyTo }: Removal): void {
-    const { catalog, replica } = this.#parts
+  function removeBatch({ namespaces, entries, replyTo }: Removal): void {
     const writes: { namespace: string; bucket: number; plan: Plan }[] = []
     for (const namespace of namespaces.slice(0, BATCH_SLOTS)) {
       const [site, slot] = placeOf(namespace)
-      const views = replica.flat
-        .read(site, slot)
-        .filter((view) => !catalog.allows(site, slot, view))
+      const views = flat.read(site, slot).filter((view) => !catalog.allows(site, slot, view))
       if (views.length === 0) continue
       entries += views.length
       const versions = new Map(views.map((view) => [view.creativeId, view.version]))
@@ -184,36 +156,34 @@ class IndexWriter {
     const removal = { namespaces: namespaces.slice(BATCH_SLOTS), entries, replyTo }
     if (writes.length + removal.namespaces.length === 0)
       return replyTo?.tell({ type: 'Removed', entries })
-    const confirmed = withMajority(this.#context.system, async (consistency) => {
+    const confirmed = withMajority(context.system, async (consistency) => {
       const results = writes.map(({ namespace, bucket, plan }) =>
         replica.write(namespace, bucket, plan, consistency),
       )
       if ((await Promise.all(results)).includes(false)) throw new Error('no majority')
     })
-    this.#context.pipeToSelf(
+    context.pipeToSelf(
       confirmed,
       () => ({ type: 'BatchRemoved', removal }),
       () => ({ type: 'BatchFailed', removal }),
     )
   }
 
-  #warnIfLarge(entries: number): void {
-    if (entries < LARGE_ENTRIES || this.#hasWarned) return
-    this.#hasWarned = true
-    this.#context.log.warn(
+  function warnIfLarge(entries: number): void {
+    if (entries < LARGE_ENTRIES || hasWarned) return
+    hasWarned = true
+    context.log.warn(
       { entries },
       'the index is large, and garbage collection may pause this node for seconds. Lower --candidates-max on every node',
     )
   }
 
-  #slotsWith(matches: (view: ServeView) => boolean, { site }: IndexScope = {}): string[] {
-    const { flat } = this.#parts.replica
+  function slotsWith(matches: (view: ServeView) => boolean, { site }: IndexScope = {}): string[] {
     return flat.namespaces(site).filter((namespace) => flat.viewsOf(namespace).some(matches))
   }
 
-  #putOptions(): PutOptions {
-    const { clock, replica } = this.#parts
-    const now = this.#now()
+  function putOptions(): PutOptions {
+    const now = scenarioNow()
     // The TTL is in scenario (simulated) time. If that clock runs fast, entries must still last a real minute, to
     // outlive the gap between auctions. If it runs slowly, the TTL is shortened so that entries do not outlive their
     // replicated keys, which expire in real time.
@@ -221,8 +191,8 @@ class IndexWriter {
     return { now, ttlMs, version: replica.versions.next(now) }
   }
 
-  #now(): number {
-    return this.#parts.clock.at(this.#context.system.platform.clock.wallMs())
+  function scenarioNow(): number {
+    return clock.at(context.system.platform.clock.wallMs())
   }
 }
 

@@ -1,4 +1,4 @@
-import { Behaviors, type ActorContext, type ActorRef, type Behavior } from 'troupe/actor'
+import { type ActorContext, type ActorRef, type Behavior, Behaviors } from 'troupe'
 import type { LeaseEffect, Leases } from './lease.ts'
 import type { SpendJournal } from '../../shared/spend-journal.ts'
 import type { CampaignChange, CampaignDirectory } from '../../actors/campaign/campaign-directory.ts'

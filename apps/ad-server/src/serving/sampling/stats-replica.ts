@@ -1,5 +1,4 @@
-import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
-import { LWWMapKey, type DistributedData, type Key } from 'troupe/replicator'
+import { type DistributedData, type Key, type LWWMap, LWWMapKey, type ReadonlyLWWMap } from 'troupe'
 import { minuteOf, type CreativeStats } from './creative-stats.ts'
 import { placeOf, placesOf, sumAt, type MinuteCounts } from './shared-counts.ts'
 
