@@ -4,8 +4,8 @@ import { relative, sep } from 'node:path'
 import { defineConfig } from 'vitest/config'
 import { LongFirstSequencer } from './scripts/lib/long-first-sequencer.ts'
 import { useBuilds } from './scripts/lib/use-builds.ts'
-import { FOR_RELEASES, type Suite, suitesOf } from './test/repo/suites.ts'
-import { IS_SHORT_RUN } from './test/simulation/seeds.ts'
+import { FOR_RELEASES, ONLY_MUTANTS, type Suite, suitesOf } from './test/repo/suites.ts'
+import { IS_SHORT_RUN, RUNS_MUTANTS } from './test/simulation/seeds.ts'
 
 // Runs inside of a test, such as those of an acceptance run, select their own files.
 const suite = process.env['TROUPE_SUITE'] as Suite | undefined
@@ -61,6 +61,7 @@ function testsIn(folders: readonly string[]): string[] {
     )
     .filter((file) => file.endsWith('.test.ts') && scope.some((start) => file.startsWith(start)))
     .filter((file) => suite === undefined || !(IS_SHORT_RUN && FOR_RELEASES.includes(file)))
+    .filter((file) => suite === undefined || RUNS_MUTANTS || !ONLY_MUTANTS.includes(file))
     .filter((file) => suite === undefined || suitesOf(file, textOf(file)).includes(suite))
 }
 

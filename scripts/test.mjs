@@ -2,7 +2,8 @@
 // npm run test:long                the long suite
 // npm run test:host                the quick tests that depend most on the version of Node.js
 // npm run test:compat              the comparison with the latest release, which it builds from git
-// npm run test:tools               the tests of the benchmarks and acceptance runs
+// npm run test:system              installs, faults on a real network, and a simulated day of the ad server
+// npm run test:tools               the tests of the project's scripts, benchmarks and acceptance runs
 // npm test -- VITEST ARGUMENTS     the tests of any suite that the arguments select
 // npm test -- --simulations        the simulations of the long suite, on the last build; `--without-simulations`: the rest
 // --no-skips                       a skipped test fails, unless this host cannot run it
@@ -23,6 +24,7 @@ const SUITES = {
   '--simulations': 'background',
   '--host': 'host',
   '--compat': 'compat',
+  '--system': 'system',
   '--tools': 'tools',
 }
 const flag = process.argv.find((arg) => Object.hasOwn(SUITES, arg))

@@ -1,7 +1,7 @@
 import { type Behavior, Behaviors } from '@troupe/actor'
 import { failAsk } from '@troupe/actor/spi'
-import { ActorTestKit } from '@troupe/testkit'
 import { expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 import { realSystem } from './real-system.ts'
 
 const silent = Behaviors.receive(() => Behaviors.same)
@@ -15,7 +15,8 @@ const refusing = Behaviors.receive((message) => {
 
 it.each<[string, Behavior<unknown>, number, string]>([
   ['ASK_TIMED_OUT', silent, 1, 'ActorError'],
-  ['TARGET_TERMINATED', throwing, 50_000, 'ActorError'],
+  ['HANDLER_FAILED', throwing, 50_000, 'ActorError'],
+  ['TARGET_TERMINATED', Behaviors.stopped, 50_000, 'ActorError'],
   ['NOT_SERIALIZABLE', refusing, 50_000, 'ActorError'],
   ['INVALID_ARGUMENT', silent, 0, 'RangeError'],
 ])(

@@ -1,6 +1,8 @@
-import { type ActorRef, ActorError, ActorSystem, askAgain, Behaviors } from '@troupe/actor'
-import { ActorTestKit, CapturedLogs } from '@troupe/testkit'
+import { type ActorRef, ActorError, askAgain, Behaviors } from '@troupe/actor'
+import { CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
+import { ActorSystem } from '../kits/actor-system.ts'
 import { doubling, type Question, question } from './doubling.ts'
 
 /** How often reply and timeout race; the full run of the acceptance test is `TROUPE_ASK_RACES=1000000`. */
@@ -285,8 +287,8 @@ describe('an ask', () => {
     expect(await late).toBe('ASK_TIMED_OUT')
   })
 
-  it('fails at once when the target throws on the request and stops, unless the target replies on PostStop', async () => {
-    await using kit = ActorTestKit.create()
+  it("with defaults: '0.9', fails at once when the target throws on the request and stops, unless the target replies on PostStop", async () => {
+    await using kit = ActorTestKit.create({ defaults: '0.9' })
     const failing = (lastWord: boolean) =>
       Behaviors.setup<Question>((context) => {
         context.spawn(Behaviors.empty, 'child')

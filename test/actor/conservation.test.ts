@@ -1,5 +1,4 @@
 import {
-  ActorSystem,
   type ActorRef,
   type Behavior,
   Behaviors,
@@ -11,6 +10,7 @@ import {
 import { internal, stopAfterMailbox, SystemMessage, Xoshiro128 } from '@troupe/actor/spi'
 import { manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorSystem } from '../kits/actor-system.ts'
 import { Ledger, type Numbered } from './ledger.ts'
 import { sized } from '../repo/sized.ts'
 
@@ -117,9 +117,8 @@ describe.each(SEEDS)(
             })
             const closed: Behavior<Numbered> = Behaviors.receive((message) => {
               if (message.number < 0) return message === IDLE ? Behaviors.stopped : Behaviors.same
-              // A full stash fails the actor, and the message is lost with the failure.
-              if (stash.isFull) failOn(message)
-              else if (random.below(100) === 0) throw failOn(message)
+              // A full stash makes the message a dead letter.
+              if (!stash.isFull && random.below(100) === 0) throw failOn(message)
               stash.stash(message)
               const dice = random.below(100)
               if (dice === 0) stash.clear()
@@ -177,6 +176,7 @@ describe.each(SEEDS)(
         'AdaptedToNothing',
         'MailboxFull',
         'StashCleared',
+        'StashFull',
       ])
       const { failures } = system.metrics
       expect(failures).toBeGreaterThanOrEqual(ledger.failures)

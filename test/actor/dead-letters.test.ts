@@ -1,7 +1,6 @@
 import {
   type ActorRef,
   type ActorSettings,
-  ActorSystem,
   Behaviors,
   DeadLetterEvents,
   type DeadLetter,
@@ -9,8 +8,10 @@ import {
   SUPPRESS_DEAD_LETTER,
   SuppressedDeadLetterEvents,
 } from '@troupe/actor'
-import { ActorTestKit, CapturedLogs, manualPlatform } from '@troupe/testkit'
+import { CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it, vi } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
+import { ActorSystem } from '../kits/actor-system.ts'
 
 describe('dead letters', () => {
   it('are published, and counted by their reason', async () => {

@@ -9,8 +9,9 @@ import {
   type Request,
   type RequestNext,
 } from '@troupe/actor/delivery'
-import { ActorTestKit, type TestProbe } from '@troupe/testkit'
+import type { TestProbe } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 
 interface Job {
   readonly n: number

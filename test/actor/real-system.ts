@@ -1,6 +1,7 @@
-import { ActorSystem, type ActorSystemOptions, Behaviors } from '@troupe/actor'
+import { type ActorSystemOptions, Behaviors } from '@troupe/actor'
 import { CapturedLogs } from '@troupe/testkit'
 import { onTestFinished } from 'vitest'
+import { ActorSystem } from '../kits/actor-system.ts'
 
 /** A system on the Node.js platform that terminates with the test. */
 export function realSystem(options: ActorSystemOptions = {}) {

@@ -1,6 +1,7 @@
 import { type ActorContext, type ActorRef, Behaviors } from '@troupe/actor'
-import { ActorTestKit, type TestProbe } from '@troupe/testkit'
+import type { TestProbe } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 
 // Defects of mailboxes, timers, watches, refs and types that users of other actor systems reported;
 // see regressions-of-others.test.ts.

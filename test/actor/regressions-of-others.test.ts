@@ -5,8 +5,8 @@ import {
   Behaviors,
   SupervisorStrategy,
 } from '@troupe/actor'
-import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 
 // Defects that users of other actor systems reported, each as a test that ours does not have it.
 // Where the test is elsewhere, `test/actor/README.md` says where.
@@ -215,7 +215,7 @@ describe('supervision regressions from other actor libraries', () => {
     const answers = [ask(false), ask(true), ask(false), ask(false)]
     await kit.clock.advance('1s')
 
-    expect(await Promise.all(answers)).toEqual(['answer', 'ASK_TIMED_OUT', 'answer', 'answer'])
+    expect(await Promise.all(answers)).toEqual(['answer', 'HANDLER_FAILED', 'answer', 'answer'])
   })
 
   it('messages stashed before a restart with backoff are delivered after the delay (akka #31814)', async () => {

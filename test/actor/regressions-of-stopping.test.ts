@@ -5,8 +5,9 @@ import {
   Behaviors,
   SupervisorStrategy,
 } from '@troupe/actor'
-import { ActorTestKit, manualPlatform } from '@troupe/testkit'
+import { manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 
 // Defects of stopping that users of other actor systems reported; see regressions-of-others.test.ts.
 

@@ -5,8 +5,8 @@ import {
   Behaviors,
   SupervisorStrategy,
 } from '@troupe/actor'
-import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 
 // SupervisionSpec: what happens between a failure and the fresh behavior.
 
@@ -358,8 +358,8 @@ describe('the stash across restarts', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('passes all its messages to the new behavior if a stash overflow causes the restart', async () => {
-    await using kit = ActorTestKit.create()
+  it("with defaults: '0.9', passes all its messages to the new behavior if a stash overflow causes the restart", async () => {
+    await using kit = ActorTestKit.create({ defaults: '0.9' })
     const heard: string[] = []
     let starts = 0
     const ref = kit.spawn(

@@ -1,6 +1,6 @@
 import { type Behavior, Behaviors, type StashBuffer, SupervisorStrategy } from '@troupe/actor'
-import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 
 /** Puts everything aside until it is told to open; then reports what comes. */
 const closed = (stash: StashBuffer<string>, report: (what: string) => void): Behavior<string> =>
@@ -19,8 +19,8 @@ const open = (stash: StashBuffer<string>, report: (what: string) => void): Behav
     return Behaviors.same
   })
 
-function fixture(capacity = 3) {
-  const kit = ActorTestKit.create()
+function fixture(capacity = 3, options = {}) {
+  const kit = ActorTestKit.create(options)
   const heard: string[] = []
   const ref = kit.spawn(
     Behaviors.setup<string>((context) =>
@@ -61,8 +61,8 @@ describe('a stash', () => {
     expect(f.heard).toEqual(['1', '2'])
   })
 
-  it('fails the actor with STASH_OVERFLOW when it overflows, and the stashed messages become dead letters', async () => {
-    await using f = fixture(2)
+  it("with defaults: '0.9', fails the actor with STASH_OVERFLOW when it overflows, and the stashed messages become dead letters", async () => {
+    await using f = fixture(2, { defaults: '0.9' })
 
     await f.tell('1', '2', '3')
 

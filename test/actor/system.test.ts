@@ -1,5 +1,4 @@
 import {
-  ActorSystem,
   type ActorSystemOptions,
   type ActorRef,
   Behaviors,
@@ -9,6 +8,7 @@ import {
 import { CapturedLogs, ManualClock, manualPlatform } from '@troupe/testkit'
 import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'
+import { ActorSystem } from '../kits/actor-system.ts'
 
 function systemOf(guardian = Behaviors.empty, options: { readonly logger?: Logger } = {}) {
   const platform = manualPlatform()

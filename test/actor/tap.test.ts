@@ -1,5 +1,4 @@
 import {
-  ActorSystem,
   type ActorRef,
   type Behavior,
   Behaviors,
@@ -10,6 +9,7 @@ import {
 } from '@troupe/actor'
 import { CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorSystem } from '../kits/actor-system.ts'
 
 // Serialization check mode, and what an observer must not change.
 

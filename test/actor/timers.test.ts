@@ -1,11 +1,13 @@
-import { type ActorContext, ActorSystem, type Behavior, Behaviors, type Clock } from '@troupe/actor'
-import { ActorTestKit, HeapTimers, manualPlatform } from '@troupe/testkit'
+import { type ActorContext, type Behavior, Behaviors, type Clock } from '@troupe/actor'
+import { HeapTimers, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
+import { ActorSystem } from '../kits/actor-system.ts'
 
 type Message = string | ((context: ActorContext<Message>) => unknown)
 
-function fixture() {
-  const kit = ActorTestKit.create()
+function fixture(options = {}) {
+  const kit = ActorTestKit.create(options)
   const heard: string[] = []
   const behavior: Behavior<Message> = Behaviors.receive((message, context) => {
     if (typeof message === 'function') message(context)
@@ -154,9 +156,9 @@ describe('a timer', () => {
       (c: ActorContext<Message>) => c.timers.startTimerWithFixedDelay('k', 'x', 10, -5),
     ],
   ])(
-    'is not started, and a RangeError is thrown, for an invalid delay or interval: %s',
+    'without `defaults`, is not started, and a RangeError is thrown, for an invalid delay or interval: %s',
     async (_, start) => {
-      await using f = fixture()
+      await using f = fixture({ defaults: undefined })
       const outcome: unknown[] = []
       await f.act((context) => {
         try {

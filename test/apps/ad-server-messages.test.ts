@@ -110,6 +110,8 @@ it('ServeIndex retries a removal during a short partition, and confirms it once 
   ads.at(0).load(scenarioOf(campaignOf('shoes', { status: 'Paused' }), campaignOf('hats')))
   await admin.expectNoMessage('900ms') // the first attempt times out after 800 ms
   expect([indexOf(ads, 0), indexOf(ads, 1)]).toEqual([['hats-1'], ['hats-1', 'shoes-1']])
+  // The other nodes still have the old catalog, so each slot's removal would start an auction that restores the ad.
+  for (let slot = 0; slot < 2; slot++) void cluster.intercept({ type: 'Reauction' })
   cluster.network.heal()
 
   await admin.expectMessage({ type: 'Removed', entries: 2 })

@@ -1,10 +1,11 @@
 import { gzipSync } from 'node:zlib'
-import { type Client, defineApp, entity } from 'troupe'
+import { type Client, entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import app from '../../apps/ad-server/src/app.ts'
 import { validated } from '../../apps/ad-server/src/catalog/changes.ts'
 import { realTime } from '../../apps/ad-server/src/scenario-clock.ts'
+import { defineApp } from '../kits/app.ts'
 import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 
 const fileOf = (...ids: string[]) => validated(scenarioOf(...ids.map((id) => campaignOf(id))))

@@ -1,6 +1,7 @@
 import { type ActorError, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { linkEventsOf } from './link-observer.ts'
 
 interface Question {
@@ -184,7 +185,7 @@ describe('an ask to an actor on another node', () => {
     'still gets its reply if the link that carried the request closes while other links to that node remain (the link %s)',
     async (fate) => {
       const settings = { idleStreamMs: fate === 'breaks' ? 300_000 : 10_000 }
-      await using cluster = await TestCluster.start({ nodes: 2, settings })
+      await using cluster = await TestCluster.start({ nodes: 2, settings, arbiter: false })
       const events = linkEventsOf(cluster.nodes[0])
       const [a, b] = cluster.nodes
       let answer = (): void => {}

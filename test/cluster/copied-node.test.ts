@@ -1,8 +1,10 @@
-import { ActorSystem, Behaviors, nodePlatform, type Random } from '@troupe/actor'
+import { Behaviors, nodePlatform, type Random } from '@troupe/actor'
 import { Cluster } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
+import { ActorSystem } from '../kits/actor-system.ts'
+import { TestCluster } from '../kits/cluster.ts'
 
 /** Draws the uid that somebody else has drawn, as the copy of a machine does that was started before. */
 function copied(random: Random, uid: string): Random {
@@ -33,7 +35,7 @@ function copyOf(
 
 it('a joining node with a duplicate uid is rejected with a logged error, and terminates (akka #32161)', async () => {
   const logs = new CapturedLogs()
-  await using cluster = new TestCluster({ nodes: 3, logger: () => logs.logger })
+  await using cluster = new TestCluster({ nodes: 3, logger: () => logs.logger, arbiter: false })
   const [a, b, c] = cluster.nodes
   await Promise.all([a.start(), b.start()])
   await cluster.clock.until(() => a.cluster.state.members.length === 2)
@@ -52,7 +54,7 @@ it('a joining node with a duplicate uid is rejected with a logged error, and ter
 })
 
 it('a second process with the address and uid of a running member cannot join, and logs that its links keep being replaced', async () => {
-  await using cluster = await TestCluster.start({ nodes: 3 })
+  await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
   const [a, , c] = cluster.nodes
   const logs = new CapturedLogs()
   const { started } = copyOf(cluster, c, c, logs)

@@ -1,6 +1,7 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { expect } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { watcherOn } from './watcher.ts'
 
 /** Counts what it hears on `node`; `ref`: as `from` knows it. */
@@ -24,7 +25,11 @@ export function counterOn(
  * because `b` is cut off and has not agreed.
  */
 export async function replacementInProgress() {
-  const cluster = await TestCluster.start({ nodes: 3, settings: { stableAfterMs: 600_000 } })
+  const cluster = await TestCluster.start({
+    nodes: 3,
+    settings: { stableAfterMs: 600_000 },
+    arbiter: false,
+  })
   const [a, b, c] = cluster.nodes
   const before = counterOn(c, a)
   const watcher = watcherOn(a)

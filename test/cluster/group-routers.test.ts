@@ -6,8 +6,8 @@ import {
   RoutingStrategy,
   ServiceKey,
 } from '@troupe/actor'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 type Job = { readonly type: 'Job'; readonly key: string }
 const jobs = ServiceKey.create<Job>('jobs')
@@ -18,6 +18,7 @@ async function workers(options: { readonly downsNobody?: boolean; readonly role?
   const done: string[] = []
   const cluster = await TestCluster.start({
     nodes: 3,
+    arbiter: options.downsNobody !== true,
     settings: ({ name }) => ({
       roles: name === 'a' ? ['web'] : ['worker'],
       ...(options.downsNobody === true ? { stableAfterMs: 600_000 } : {}),

@@ -1,5 +1,5 @@
-import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { counterOn } from './counter.ts'
 import { linkEventsOf } from './link-observer.ts'
 import { speakerOn, watcherOn } from './watcher.ts'
@@ -12,7 +12,7 @@ describe('a half-open link', () => {
   ])(
     'is closed and reopened on both the control and ordinary streams, and no member is removed (%s)',
     async (_, settings) => {
-      await using cluster = await TestCluster.start({ nodes: 3, settings })
+      await using cluster = await TestCluster.start({ nodes: 3, settings, arbiter: false })
       const [a, b] = cluster.nodes
       const { ref, numbers } = counterOn(b, a)
       ref.tell({ number: 1 })

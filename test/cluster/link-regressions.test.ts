@@ -2,8 +2,9 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { type ActorRef, Behaviors, type Link, type TimerTask } from '@troupe/actor'
 import { type LinkEvent } from '@troupe/cluster'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { counterOn } from './counter.ts'
 import { linkEventsOf, streamOf } from './link-observer.ts'
 import { RawLink } from './raw-link.ts'
@@ -227,6 +228,7 @@ describe('remoting regressions', () => {
 
   it("a node that does not acknowledge a watch within watchGiveUpMs is quarantined, and its actors' watchers get Terminated", async () => {
     await using cluster = await TestCluster.start({
+      arbiter: false,
       nodes: 3,
       settings: { stableAfterMs: 86_400_000, watchGiveUpMs: 20_000 },
     })

@@ -1,6 +1,7 @@
 import { localClusterSettings } from '@troupe/cluster'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 const answersOf = (nodes: readonly SimulatedNode[]): boolean[] =>
   nodes.map(({ cluster }) => cluster.allReadRows)
@@ -9,6 +10,7 @@ describe('Cluster.allReadRows', () => {
   it('is false while a member lacks the EntityRows feature, even if that member is unreachable', async () => {
     let isOld = true
     await using cluster = await TestCluster.start({
+      arbiter: false,
       nodes: 3,
       settings: ({ name }) => ({
         ...localClusterSettings(),
@@ -32,7 +34,7 @@ describe('Cluster.allReadRows', () => {
 
   it('stays true through a network partition', async () => {
     const settings = { ...localClusterSettings(), stableAfterMs: 3_600_000 }
-    await using cluster = await TestCluster.start({ nodes: 3, settings })
+    await using cluster = await TestCluster.start({ nodes: 3, settings, arbiter: false })
     const { clock, network, nodes } = cluster
 
     network.isolate(nodes[2], nodes)
@@ -44,7 +46,7 @@ describe('Cluster.allReadRows', () => {
 
   it('becomes true by connecting to the members that this node has no link with yet', async () => {
     const settings = { ...localClusterSettings(), monitoredBy: 1 }
-    await using cluster = await TestCluster.start({ nodes: 20, settings })
+    await using cluster = await TestCluster.start({ nodes: 20, settings, arbiter: false })
     expect(answersOf(cluster.nodes)).toContain(false)
 
     await cluster.clock.advance('50ms')

@@ -1,9 +1,10 @@
 import { record, string, uint } from '@troupe/crdt/wire'
 import { localClusterSettings } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 import { heartbeatProtocol } from '../../packages/cluster/src/membership/messages.ts'
+import { TestCluster } from '../kits/cluster.ts'
 
 const lettersOf = ({ cluster }: SimulatedNode): string =>
   cluster.state.members.map(({ node, status }) => `${node.address[0]}:${status}`).join(' ')
@@ -12,7 +13,7 @@ const lettersOf = ({ cluster }: SimulatedNode): string =>
 describe('membership regressions', () => {
   it('a restarted node rejoins after a partition delayed the removal of its old incarnation (akka #19274, #18368)', async () => {
     const settings = { ...localClusterSettings(), stableAfterMs: 300_000 }
-    await using cluster = await TestCluster.start({ nodes: 4, settings })
+    await using cluster = await TestCluster.start({ nodes: 4, settings, arbiter: false })
     const { clock, network, nodes } = cluster
     const [a, , c, d] = nodes
 
@@ -52,6 +53,7 @@ describe('membership regressions', () => {
     // Who does not know its version yet joins nobody: it can only talk.
     const isStranger = (name: string): boolean => name === 'c'
     await using cluster = new TestCluster({
+      arbiter: false,
       nodes: 3,
       settings: ({ name }) => ({
         ...localClusterSettings(),

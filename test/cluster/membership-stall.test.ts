@@ -1,10 +1,10 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 describe('a node that resumes after a process pause longer than the stall limit', () => {
   it('handles a remote message only after the cluster has confirmed that the node is still a member', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const [a, , c] = cluster.nodes
     const handled: string[] = []
     const worker = c.system.systemActorOf<string>(
@@ -30,7 +30,7 @@ describe('a node that resumes after a process pause longer than the stall limit'
   })
 
   it('is not fenced if it is the only member of its cluster', async () => {
-    await using cluster = await TestCluster.start({ nodes: 1 })
+    await using cluster = await TestCluster.start({ nodes: 1, arbiter: false })
     const [a] = cluster.nodes
     const resume = a.pause()
     await cluster.clock.advance('15s')
@@ -40,7 +40,7 @@ describe('a node that resumes after a process pause longer than the stall limit'
   })
 
   it('handles local messages while it is fenced, but defers remote messages, even those already in a mailbox', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const [a, , c] = cluster.nodes
     const handled: string[] = []
     let wakeUp = (): void => {}
@@ -75,7 +75,7 @@ describe('a node that resumes after a process pause longer than the stall limit'
   })
 
   it("delivers Terminated for a remote actor only after that actor's messages that were deferred by the fence", async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const [a, , c] = cluster.nodes
     const speaker = a.system.systemActorOf<ActorRef<string>>(
       Behaviors.receive((listener) => {
@@ -117,7 +117,7 @@ describe('a node that resumes after a process pause longer than the stall limit'
   })
 
   it('turns its deferred remote messages into NodeStalled dead letters if it was removed during the pause', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const [a, b, c] = cluster.nodes
     const handled: string[] = []
     let wakeUp = (): void => {}

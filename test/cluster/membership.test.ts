@@ -1,8 +1,9 @@
 import { Behaviors } from '@troupe/actor'
 import { type ClusterEvent, type ClusterSettings, localClusterSettings } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { oldestFirst } from './ages.ts'
 import { speakerOn, watcherOn } from './watcher.ts'
 
@@ -37,7 +38,7 @@ describe('joining a cluster', () => {
   })
 
   it('waits until the first seed node starts, because no other node may found the cluster', async () => {
-    await using cluster = new TestCluster({ nodes: 3 })
+    await using cluster = new TestCluster({ nodes: 3, arbiter: false })
     const [a, b, c] = cluster.nodes
     await Promise.all([b.start(), c.start()])
     await cluster.clock.advance('60s')
@@ -62,7 +63,7 @@ describe('joining a cluster', () => {
   })
 
   it('whenUp rejects with JOIN_TIMED_OUT and lists the connection errors if the first seed is not running', async () => {
-    await using cluster = new TestCluster({ nodes: 2 })
+    await using cluster = new TestCluster({ nodes: 2, arbiter: false })
     const [, b] = cluster.nodes
     await b.start()
 
@@ -80,7 +81,7 @@ describe('joining a cluster', () => {
 
   it('a node that cannot join logs a warning with its connection errors every ten seconds', async () => {
     const logs = new CapturedLogs()
-    await using cluster = new TestCluster({ nodes: 2, logger: () => logs.logger })
+    await using cluster = new TestCluster({ nodes: 2, logger: () => logs.logger, arbiter: false })
     const [, b] = cluster.nodes
     await b.start()
     await cluster.clock.advance('25s')
@@ -176,7 +177,7 @@ describe('a majority of seeds that restart while partitioned from the remaining 
 
 describe('a subscriber to cluster events', () => {
   it('receives CurrentClusterState first, and then the membership events in order', async () => {
-    await using cluster = new TestCluster({ nodes: 2 })
+    await using cluster = new TestCluster({ nodes: 2, arbiter: false })
     const [a, b] = cluster.nodes
     await a.start()
     await cluster.clock.advance('100ms')
@@ -220,7 +221,7 @@ describe('a subscriber to cluster events', () => {
 
 describe('a node that crashes', () => {
   it('becomes unreachable, is downed and is removed within 30 seconds with the default settings', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const [a, b, c] = cluster.nodes
     const heard = eventsOn(a)
     await cluster.clock.advance('10s')
@@ -243,7 +244,7 @@ describe('a node that crashes', () => {
   })
 
   it('rejoins within 6 seconds if it restarts immediately, whichever member it is (actor-ts #940)', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
 
     for (const node of cluster.nodes.slice(0, 3)) {
       await cluster.clock.advance('10s')
@@ -385,7 +386,7 @@ describe('a network partition', () => {
   })
 
   it('shuts down both ends if only the link between two members is cut, while the other members continue', async () => {
-    await using cluster = await TestCluster.start({ nodes: 5 })
+    await using cluster = await TestCluster.start({ nodes: 5, arbiter: false })
     const [a, b, c] = cluster.nodes
 
     cluster.network.partition([a], [b])
@@ -396,6 +397,7 @@ describe('a network partition', () => {
 
   it('a node that is manually downed during the partition keeps running, and shuts down once the network heals', async () => {
     await using cluster = await TestCluster.start({
+      arbiter: false,
       nodes: 3,
       settings: { stableAfterMs: 300_000 },
     })

@@ -10,8 +10,8 @@ import { Cluster, type ClusterSettings, ClusterSingleton, startManagement } from
 import { memoryStore, Persistence } from '@troupe/persistence'
 import type { Shards } from '@troupe/sharding'
 import { type Deliverable, ShardingProducerController } from '@troupe/sharding/delivery'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 const key = ServiceKey.create<ConsumerControllerCommand<unknown>>('workers')
 /** As it comes from a file or from JavaScript: the compiler knows no names. */

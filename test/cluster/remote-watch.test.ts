@@ -1,6 +1,6 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { replacementInProgress } from './counter.ts'
 import { speakerOn, watcherOn } from './watcher.ts'
 
@@ -76,7 +76,7 @@ describe('watching an actor on another node', () => {
   })
 
   it("delivers Terminated when the actor's crashed node is removed, not while it is only unreachable", async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const [a, , c] = cluster.nodes
     const watcher = watcherOn(a)
     watcher.watch(c.refFor(a, speakerOn(c)))

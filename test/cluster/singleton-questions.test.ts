@@ -1,7 +1,8 @@
 import { type ActorError, type ActorRef, Behaviors } from '@troupe/actor'
 import { ClusterSingleton } from '@troupe/cluster'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 describe('an ask to a singleton', () => {
   type Question = { readonly type: 'Fail' | 'Ponder'; readonly replyTo: ActorRef<string> }
@@ -26,12 +27,12 @@ describe('an ask to a singleton', () => {
     return Object.assign(cluster, { proxies, ask })
   }
 
-  it('rejects promptly with TARGET_TERMINATED if the singleton throws, whichever node asks', async () => {
+  it('rejects promptly with HANDLER_FAILED if the singleton throws, whichever node asks', async () => {
     await using cluster = await oracles()
     const { proxies, ask } = cluster
 
     for (const proxy of proxies) {
-      expect(await cluster.run(ask(proxy, 'Fail'))).toEqual(['TARGET_TERMINATED', 'at once'])
+      expect(await cluster.run(ask(proxy, 'Fail'))).toEqual(['HANDLER_FAILED', 'at once'])
       await cluster.clock.advance('5s')
     }
   })

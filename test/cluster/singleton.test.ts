@@ -7,8 +7,9 @@ import {
 } from '@troupe/actor'
 import { ClusterSingleton, type SingletonOptions } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
-import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
+import type { SimulatedNode, TestClusterOptions } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { type Order, SingletonWatch } from './singleton-watch.ts'
 
 async function singletons(
@@ -49,7 +50,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
   })
 
   it('is listed with its host node in ClusterSingleton.locations, and is not listed while it is not running', async () => {
-    await using cluster = await singletons(3)
+    await using cluster = await singletons(3, { arbiter: false })
     const { clock, nodes, watch } = cluster
     const [a, b, c] = nodes
     const places = () =>
@@ -75,7 +76,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
   })
 
   it('moves to the next-oldest node after a crashed node is removed and the removal margin has passed', async () => {
-    await using cluster = await singletons(3)
+    await using cluster = await singletons(3, { arbiter: false })
     const { clock, nodes, watch } = cluster
     const [a, b, c] = nodes
     a.crash()
@@ -361,7 +362,7 @@ describe('the proxy of a singleton that is not running (ClusterSingletonProxySpe
   })
 
   it('rejects an ask with NOT_DELIVERED if its buffer is full, and askAgain retries until the singleton runs', async () => {
-    await using cluster = await singletons(3, { bufferSize: 0 })
+    await using cluster = await singletons(3, { bufferSize: 0, arbiter: false })
     const [a, b] = cluster.nodes
     a.crash()
     await cluster.clock.until(() => b.cluster.state.members.length === 2)

@@ -1,7 +1,8 @@
 import { Behaviors } from '@troupe/actor'
 import type { ClusterEvent, DowningReport } from '@troupe/cluster'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 /** The decisions that `node` makes from now on. */
 function decisionsOf(node: SimulatedNode): DowningReport[] {
@@ -22,7 +23,7 @@ const addressesOf = (node: SimulatedNode): string =>
 
 describe('a downing decision', () => {
   it('is predicted by explainDowning, made at the predicted time and published as DowningDecided', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const { nodes, clock, network } = cluster
     const [a, b, c] = nodes
     const decisions = decisionsOf(a)
@@ -47,7 +48,7 @@ describe('a downing decision', () => {
   })
 
   it('is made only by the leader of each side of a partition', async () => {
-    await using cluster = await TestCluster.start({ nodes: 5 })
+    await using cluster = await TestCluster.start({ nodes: 5, arbiter: false })
     const { nodes, clock, network } = cluster
     const [a, b, c, d, e] = nodes
     const decisions = nodes.map(decisionsOf)
@@ -65,7 +66,7 @@ describe('a downing decision', () => {
   })
 
   it('is made again for a second, identical partition (actor-ts #934)', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const { nodes, clock, network } = cluster
     const [a, b, c] = nodes
 
@@ -80,6 +81,7 @@ describe('a downing decision', () => {
 
   it('is not made under StaticQuorum while a new cluster still has fewer members than the quorum (actor-ts #933)', async () => {
     await using cluster = new TestCluster({
+      arbiter: false,
       nodes: 3,
       settings: { downing: { strategy: 'StaticQuorum', quorumSize: 3 } },
     })
@@ -99,7 +101,7 @@ describe('a downing decision', () => {
     { tags: 'long' },
     async () => {
       const settings = { downing: { strategy: 'Manual' } } as const
-      await using cluster = await TestCluster.start({ nodes: 3, settings })
+      await using cluster = await TestCluster.start({ nodes: 3, settings, arbiter: false })
       const { nodes, clock } = cluster
       const [a, , c] = nodes
 
@@ -117,7 +119,7 @@ describe('a downing decision', () => {
 
 describe('the last running node of a three-node cluster', () => {
   it('keeps running if one peer crashed and the other then shut down gracefully', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const { nodes, clock } = cluster
     const [a, b, c] = nodes
 
@@ -130,7 +132,7 @@ describe('the last running node of a three-node cluster', () => {
   })
 
   it('downs itself if both peers crash at the same time, because they could be a partitioned majority', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const { nodes, clock } = cluster
     const [a, b, c] = nodes
 
@@ -143,7 +145,7 @@ describe('the last running node of a three-node cluster', () => {
 
 describe('a paused node that was removed from the cluster (DowningWhenOtherHasQuarantinedThisActorSystemSpec)', () => {
   it('shuts down when it resumes, without downing the remaining members (akka #29565)', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const { nodes, clock, network } = cluster
     const [a, b, c] = nodes
     const resume = c.pause()
@@ -161,7 +163,7 @@ describe('a paused node that was removed from the cluster (DowningWhenOtherHasQu
 describe('split brain regressions', () => {
   it('an unreachable member is not removed before stableAfterMs has passed (actor-ts #929)', async () => {
     const settings = { downing: { stableAfterMs: 300_000 } }
-    await using cluster = await TestCluster.start({ nodes: 3, settings })
+    await using cluster = await TestCluster.start({ nodes: 3, settings, arbiter: false })
     const { nodes, clock } = cluster
     const [a, b, c] = nodes
 
@@ -173,7 +175,7 @@ describe('split brain regressions', () => {
   })
 
   it('nodes that are all partitioned from each other re-form the cluster if the network heals in time (actor-ts #930)', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
+    await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
     const { nodes, clock, network } = cluster
     const [a, b, c] = nodes
 
@@ -187,7 +189,7 @@ describe('split brain regressions', () => {
   })
 
   it('only one half survives an even partition (actor-ts #935, #1170)', async () => {
-    await using cluster = await TestCluster.start({ nodes: 4 })
+    await using cluster = await TestCluster.start({ nodes: 4, arbiter: false })
     const { nodes, clock, network } = cluster
     const [a, b, c, d] = nodes
 
@@ -198,7 +200,7 @@ describe('split brain regressions', () => {
   })
 
   it("the minority side of a partition has shut down by the time the majority's removal margin ends (akka #29612)", async () => {
-    await using cluster = await TestCluster.start({ nodes: 5 })
+    await using cluster = await TestCluster.start({ nodes: 5, arbiter: false })
     const { nodes, clock, network } = cluster
     const [a, b, c, d, e] = nodes
 

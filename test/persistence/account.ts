@@ -8,7 +8,8 @@ import {
   Persistence,
   type PersistenceOptions,
 } from '@troupe/persistence'
-import { ActorTestKit, type ActorTestKitOptions } from '@troupe/testkit'
+import type { ActorTestKitOptions } from '@troupe/testkit'
+import { ActorTestKit } from '../kits/actor.ts'
 
 export type Command =
   | { readonly type: 'Deposit'; readonly amount: number; readonly replyTo: ActorRef<number> }

@@ -1,11 +1,12 @@
 /** A stored actor gives the same results with and without `pipelining`. */
 import { CapturedLogs } from '@troupe/testkit'
-import { actor, defineApp, refOf } from 'troupe'
+import { actor, refOf } from 'troupe'
 import { type ActorContext, type Behavior, Behaviors, SupervisorStrategy } from 'troupe/actor'
 import { DurableState, Effect, EventSourced } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 
 type Command = { type: 'Write' } | number | 'Lock' | 'Unlock' | 'Watch' | 'Passivate' | 'Stop'
 interface State {

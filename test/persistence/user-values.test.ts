@@ -10,8 +10,8 @@ import {
   memoryStore,
   Persistence,
 } from '@troupe/persistence'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { account, persistentKit } from './account.ts'
 
 type Add = { item: unknown; replyTo: ActorRef<number> }

@@ -1,8 +1,8 @@
 import { Derive, type DistributedData, GCounterKey, GSetKey, ORSetKey } from '@troupe/replicator'
 import type { TestCluster } from '@troupe/testkit/cluster'
-import { defineApp } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 
 interface Ad {
@@ -60,7 +60,7 @@ it.for([
   ['passes a test with a correct remove', (counts: Counts) => (counts['Oslo']!--, counts), 0],
 ] as const)('after a removal, an impure fold %s', async ([, remove, errors]) => {
   using _ = vi.spyOn(console, 'error').mockImplementation(() => {})
-  await using t = await testApp(defineApp({ name: 'shop', defaults: '0.11' }), { nodes: 1 })
+  await using t = await testApp(defineApp({ name: 'shop' }), { nodes: 1 })
   const [{ data }] = t.nodes
   const Ids = ORSetKey.create<number>('ids')
   const add = (counts: Counts) => raised(counts, 'Oslo')

@@ -13,8 +13,9 @@ import {
 } from '@troupe/replicator'
 import { type BoundedCounter, encodeState, type LWWMap, type PNCounterMap } from '@troupe/crdt'
 import { MemoryStore } from '@troupe/testkit'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { dataOf, replicatedCluster } from './fixture.ts'
 import { three } from './machines.ts'
 
@@ -80,7 +81,7 @@ describe('key expiry', () => {
       'cluster-exiting',
       3,
       'read',
-      () => void dataOf(b).read(Session),
+      () => (dataOf(b).read(Session), cluster.world.sleep(10)),
     )
     await b.stop()
     await cluster.clock.advance('50s')

@@ -73,7 +73,10 @@ it('the convergenceMs metric is low in a healthy cluster, grows during a partiti
 })
 
 it('the convergenceMs metric stops growing soon after a partition heals, even with a probe interval of 60 s', async () => {
-  await using cluster = await replicatedCluster({ replicator: { probeIntervalMs: 60_000 } })
+  await using cluster = await replicatedCluster({
+    replicator: { probeIntervalMs: 60_000 },
+    arbiter: false,
+  })
   const [a, b, c] = cluster.nodes
   await cluster.clock.advance('50s')
   cluster.network.partition([a, b], [c])

@@ -1,10 +1,11 @@
-import { ActorSystem, Behaviors } from '@troupe/actor'
+import { Behaviors } from '@troupe/actor'
 import type { Protocol } from '@troupe/cluster/spi'
 import type { Codec } from '@troupe/crdt/wire'
 import type { LWWMap } from '@troupe/crdt'
 import { DistributedData, GCounterKey, LWWMapKey, writeAll } from '@troupe/replicator'
 import { manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorSystem } from '../kits/actor-system.ts'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 
 const Prices = LWWMapKey.create<string, number>('prices')
@@ -74,7 +75,10 @@ describe('a node that joins the cluster', () => {
 
 describe('a node that is cut off by a partition', () => {
   it('catches up after the partition heals, receiving less than 2,000 bytes rather than the full state', async () => {
-    await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
+    await using cluster = await replicatedCluster({
+      settings: { stableAfterMs: 3_600_000 },
+      arbiter: false,
+    })
     const [a, b, c] = cluster.nodes
     fill(dataOf(a))
     await cluster.clock.advance('500ms')

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { sourcesIn } from './repository.ts'
-import { FOR_RELEASES, SIZED, suitesOf, TAGGED } from './suites.ts'
+import { FOR_RELEASES, ONLY_MUTANTS, SIZED, suitesOf, TAGGED } from './suites.ts'
 
 it.each([
   ['test/actor/a.test.ts', '', ['quick']],
@@ -17,6 +17,7 @@ it.each([
   ['test/simulation/a.test.ts', '', ['background']],
   ['test/simulation/a.long.test.ts', '', ['long']],
   ['test/processes/tools/a.long.test.ts', '', ['tools']],
+  ['test/processes/system/a.long.test.ts', '', ['system']],
   ['test/compat/releases/a.test.ts', '', ['compat']],
 ])(
   "suitesOf selects a test file's suites from its path and content (path: %s; content: %j; suites: %j)",
@@ -34,9 +35,11 @@ it('no test helper file uses the "long" tag or imports sized.ts', () => {
   expect(found.map(({ path }) => path)).toEqual([])
 })
 
-it('every file in FOR_RELEASES exists and belongs to the long or background suite', () => {
+it('every file in FOR_RELEASES and ONLY_MUTANTS exists and belongs to the long or background suite', () => {
   const long = sourcesIn(['test']).filter(({ path, text }) =>
     suitesOf(path, text).some((suite) => suite === 'long' || suite === 'background'),
   )
-  expect(long.map(({ path }) => path)).toEqual(expect.arrayContaining([...FOR_RELEASES]))
+  expect(long.map(({ path }) => path)).toEqual(
+    expect.arrayContaining([...FOR_RELEASES, ...ONLY_MUTANTS]),
+  )
 })

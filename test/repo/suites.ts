@@ -1,17 +1,26 @@
 /**
- * `npm test` runs `quick`, `npm run test:compat` runs `compat`, and `npm run test:tools` runs `tools`.
+ * `npm test` runs `quick`. `compat`, `system` and `tools` have a script each, such as `npm run test:compat`.
  * `npm run test:long` runs `long`, and `tagged`: the tests with the tag `long` in the files of the quick suite.
  * It also runs `background`: simulations, which never wait for real time, so CI runs them beside its other steps.
  * `npm run test:host` runs `host`: the files of the quick suite that depend most on the version of Node.js.
  */
-export type Suite = 'quick' | 'host' | 'long' | 'tagged' | 'background' | 'compat' | 'tools'
+export type Suite =
+  | 'quick'
+  | 'host'
+  | 'long'
+  | 'tagged'
+  | 'background'
+  | 'compat'
+  | 'system'
+  | 'tools'
 
 /** The suites that run the test file with this path and text. */
 export function suitesOf(file: string, text: string): readonly Suite[] {
   if (file.startsWith('test/compat/releases/')) return ['compat']
   if (/^test\/(processes\/tools|acceptance)\/.*\.long\.test\.ts$/.test(file)) return ['tools']
+  if (file.startsWith('test/processes/system/')) return ['system']
   // A whole day of the ad server takes minutes of CPU.
-  if (file === 'test/simulation/ad-day.long.test.ts') return ['tools']
+  if (file === 'test/simulation/ad-day.long.test.ts') return ['system']
   if (file.endsWith('.long.test.ts') || file.startsWith('examples/')) return ['long']
   if (file.startsWith('test/simulation/')) return ['background']
   const usesHost = /^test\/processes\/|\/crash-guard\//.test(file) || USES_HOST.test(text)
@@ -20,17 +29,19 @@ export function suitesOf(file: string, text: string): readonly Suite[] {
   return TAGGED.test(text) ? [...quick, 'tagged'] : quick
 }
 
-/** Files of the long suite that CI runs only for a release. Each takes about a minute or more, or has only mutants. */
+/** Files of the long suite that CI runs only for a release. Each takes about a minute or more. */
 export const FOR_RELEASES: readonly string[] = [
   'test/processes/apps/start-page.long.test.ts',
   'test/processes/apps/start-real.long.test.ts',
   'test/processes/install/packed-packages.long.test.ts',
   'test/processes/install/runtime-install.long.test.ts',
   'test/processes/server/memory.long.test.ts',
-  'test/simulation/membership-planted.test.ts',
   'test/troupe/explore/twenty-twins.long.test.ts',
   'test/troupe/explore/twins.long.test.ts',
 ]
+
+/** Simulations that have only mutants. */
+export const ONLY_MUTANTS: readonly string[] = ['test/simulation/membership-planted.test.ts']
 
 const USES_HOST =
   /'(ws|node:(async_hooks|child_process|http|https|module|net|tls|worker_threads))'|\b(real: true|virtualGlobals|HostGuard|SuppressedError)\b/

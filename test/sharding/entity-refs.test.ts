@@ -7,8 +7,9 @@ import {
   DeadLetterEvents,
 } from '@troupe/actor'
 import { ClusterSharding, EntityRef, EntityType } from '@troupe/sharding'
-import { type Duration, type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { Duration, SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 interface Greet {
   readonly type: 'Greet'
@@ -182,7 +183,7 @@ describe('an ask to an entity', { timeout: 30_000 }, () => {
       )
     })
 
-    const text = expect.stringMatching(/^entity:\/\/fragile\/.* failed at object, and has stopped/)
+    const text = expect.stringMatching(/fragile.* failed while handling object/)
     expect(await world.run(Promise.all(outcomes))).toEqual(ids.map(() => text))
     expect(failures).toBe(ids.length)
   })

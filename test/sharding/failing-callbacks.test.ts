@@ -1,8 +1,8 @@
 import { Behaviors } from '@troupe/actor'
 import { ClusterSingleton } from '@troupe/cluster'
 import { type AllocationStrategy, ClusterSharding, EntityType } from '@troupe/sharding'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 import { ShardedCluster } from './sharded-cluster.ts'
 
 function fail(): never {
@@ -44,7 +44,7 @@ it('a singleton whose factory throws is started again', async () => {
 })
 
 it('a node keeps running when an entity throws on a message that was buffered after a process pause', async () => {
-  await using cluster = await TestCluster.start({ nodes: 3 })
+  await using cluster = await TestCluster.start({ nodes: 3, arbiter: false })
   let calls = 0
   const type = EntityType.create<string>('x', () => Behaviors.receive(() => (calls++, fail())))
   const [shards] = cluster.nodes.map(({ system }) => ClusterSharding.get(system).start(type))

@@ -3,9 +3,9 @@ import { localClusterSettings } from '@troupe/cluster'
 import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persistence'
 import { ClusterSharding, EntityType, type StartOptions } from '@troupe/sharding'
 import { CapturedLogs } from '@troupe/testkit'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { sleep } from '../actor/sleep.ts'
+import { TestCluster } from '../kits/cluster.ts'
 
 type Job = { readonly n: number; readonly replyTo?: ActorRef<string> }
 type Sleep = (ms: number) => Promise<void>
@@ -63,7 +63,7 @@ describe('a sharded actor whose handler throws', () => {
       const { t, ask } = await start(() => worker(seen, isBad), options)
       const replies = await t.run(Promise.all(range(100).map(ask)))
       expect(seen).toEqual(range(100))
-      expect(replies).toEqual(range(100).map((n) => (isBad(n) ? 'TARGET_TERMINATED' : 'ok')))
+      expect(replies).toEqual(range(100).map((n) => (isBad(n) ? 'HANDLER_FAILED' : 'ok')))
     },
   )
 
@@ -104,7 +104,7 @@ describe('a sharded actor whose handler throws', () => {
     expect(seen).toEqual([0, ...range(9).slice(3)])
   })
 
-  it('does not get an ask redelivered if it stashed that ask just before throwing, and the ask fails with NOT_DELIVERED', async () => {
+  it('does not get an ask redelivered if it stashed that ask just before throwing, and the ask fails with HANDLER_FAILED', async () => {
     const seen: number[] = []
     const { t, ask } = await start(() =>
       Behaviors.receive((job, context) => {
@@ -115,7 +115,7 @@ describe('a sharded actor whose handler throws', () => {
         return Behaviors.same
       }),
     )
-    expect(await t.run(Promise.all(range(3).map(ask)))).toEqual(['ok', 'NOT_DELIVERED', 'ok'])
+    expect(await t.run(Promise.all(range(3).map(ask)))).toEqual(['ok', 'HANDLER_FAILED', 'ok'])
     expect(seen).toEqual([0, 1, 2])
   })
 
@@ -151,7 +151,7 @@ describe('a sharded actor whose handler throws', () => {
         Behaviors.supervise(worker([], (n) => n === 0)).onFailure(strategy),
       )
       expect(await t.run(Promise.all(range(2).map(ask)))).toEqual([
-        'TARGET_TERMINATED',
+        'HANDLER_FAILED',
         'NOT_DELIVERED',
       ])
     },

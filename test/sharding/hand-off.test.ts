@@ -347,7 +347,7 @@ describe('a graceful leave', { timeout: 30_000 }, () => {
   })
 
   it("stops the node's shards without waiting if no reachable node can take them", async () => {
-    await using sharded = await ShardedCluster.start({ nodes: 2 })
+    await using sharded = await ShardedCluster.start({ nodes: 2, arbiter: false })
     const { clock } = sharded.cluster
     for (const id of ids.slice(0, 20)) await sharded.where('a', id)
     sharded.node('b').crash()

@@ -7,7 +7,7 @@ const ids = Array.from({ length: 12 }, (_, i) => `account-${i}`)
 
 /** Three nodes, of which `isolated` has been cut off for 15 s, long enough to be downed. */
 async function held(isolated: string) {
-  const sharded = await ShardedCluster.start({})
+  const sharded = await ShardedCluster.start({ arbiter: false })
   const { cluster } = sharded
   await Promise.all(ids.map((id) => sharded.where('a', id)))
   const members = cluster.nodes.map(({ system }) => Cluster.get(system))

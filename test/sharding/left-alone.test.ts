@@ -6,7 +6,10 @@ const ids = Array.from({ length: 20 }, (_, i) => `account-${i}`)
 describe('the entities on the last of three nodes', { timeout: 30_000 }, () => {
   it('keep running when a second node has crashed and the third node shuts down before its graceful leave can complete', async () => {
     // Longer than it takes to leave: the crash of b is not decided before c is gone.
-    await using sharded = await ShardedCluster.start({ clusterSettings: { stableAfterMs: 20_000 } })
+    await using sharded = await ShardedCluster.start({
+      clusterSettings: { stableAfterMs: 20_000 },
+      arbiter: false,
+    })
     const { clock } = sharded.cluster
     for (const id of ids) await sharded.where('a', id)
     const onA = ids.filter((id) => sharded.log.liveOf(id)[0]?.node === 'a')

@@ -10,7 +10,8 @@ import {
   type ShardingProducerCommand,
   type ShardingProducerOptions,
 } from '@troupe/sharding/delivery'
-import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { TestCluster } from '../kits/cluster.ts'
 
 /** What travels reliably. A desk fails with one that is torn. */
 export interface Order {
@@ -45,6 +46,7 @@ export interface Shop {
 }
 
 export interface OrderDesksOptions {
+  readonly arbiter?: boolean
   readonly nodes?: number
   readonly settings?: Partial<ShardingSettings>
   /** What becomes of a desk that fails. Default: it stops. */
@@ -59,9 +61,10 @@ export class OrderDesks implements AsyncDisposable {
   isConfirming = true
   readonly #shards = new Map<string, Shards<Deliverable<Order> | DeskCommand>>()
 
-  private constructor({ nodes = 1, settings, strategy }: OrderDesksOptions) {
+  private constructor({ arbiter, nodes = 1, settings, strategy }: OrderDesksOptions) {
     this.cluster = new TestCluster({
       nodes,
+      arbiter,
       settings: localClusterSettings(),
       start: (node) => {
         const type = this.#typeOn(node, strategy)

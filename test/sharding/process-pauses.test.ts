@@ -31,7 +31,7 @@ describe('a cluster whose nodes are paused together', () => {
   )
 
   it('lifts the fencing of two paused nodes out of three once they resume and the third node has shut down', async () => {
-    await using sharded = await ShardedCluster.start()
+    await using sharded = await ShardedCluster.start({ arbiter: false })
     await pause(sharded, ['a', 'b'], 30_000)
     await sharded.cluster.clock.advance('2s')
 
@@ -64,7 +64,7 @@ describe('repeated process pauses that are each shorter than stallLimitMs', () =
   ])(
     'still make a partitioned minority stop serving its entities (nodes: %i, minority: %j, pause: %i ms)',
     async (nodes, minority, ms) => {
-      await using sharded = await ShardedCluster.start({ nodes, clusterSettings })
+      await using sharded = await ShardedCluster.start({ nodes, clusterSettings, arbiter: false })
       const { clock, network, world } = sharded.cluster
       const name = minority[0] ?? ''
       let own = ''

@@ -3,9 +3,9 @@ import { type ActorRef, Behaviors } from '@troupe/actor'
 import { registerActorMetrics } from '@troupe/actor/prometheus'
 import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persistence'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { Counter, Registry } from 'prom-client'
 import { expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 type Deposit = { readonly replyTo: ActorRef<number> }
 

@@ -44,7 +44,7 @@ describe('sharding statistics and health', { timeout: 30_000 }, () => {
   })
 
   it("report an entity type as unhealthy, listing a crashed node's shards, until those shards can be reallocated", async () => {
-    await using sharded = await ShardedCluster.start()
+    await using sharded = await ShardedCluster.start({ arbiter: false })
     const { clock } = sharded.cluster
     const health = () => sharded.cluster.run(sharded.on('b').health({ timeoutMs: 1_000 }))
     const healthy = { isHealthy: true, isRegistered: true, shardsWithoutOwner: [] }

@@ -55,7 +55,7 @@ describe('a node that is downed because of a broken link, and is partitioned bef
 
 describe('a downed node', () => {
   it('shuts down within 500 ms even if it runs the shard coordinator', async () => {
-    await using sharded = await ShardedCluster.start()
+    await using sharded = await ShardedCluster.start({ arbiter: false })
     const { clock, world } = sharded.cluster
     await sharded.where('b', 'account-1')
     const a = sharded.node('a')
@@ -147,7 +147,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
   )
 
   it('serves every entity again within 2 s if the requests start 100 ms after the node restarts', async () => {
-    await using sharded = await ShardedCluster.start()
+    await using sharded = await ShardedCluster.start({ arbiter: false })
     for (const id of ids) await sharded.where('a', id)
     await sharded.node('b').restart()
     await sharded.cluster.clock.advance('100ms')

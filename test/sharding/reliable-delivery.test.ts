@@ -189,7 +189,7 @@ describe('a gracefully leaving node with unconfirmed deliveries', { timeout: 30_
 })
 
 it('a downed node shuts down without waiting for confirmations, and reports an Unconfirmed dead letter', async () => {
-  await using desks = await OrderDesks.start({ nodes: 3 })
+  await using desks = await OrderDesks.start({ nodes: 3, arbiter: false })
   const { world, clock } = desks.cluster
   const b = desks.node('b')
   const { system } = b

@@ -10,13 +10,15 @@ import {
   type StartOptions,
 } from '@troupe/sharding'
 import { MemoryStore } from '@troupe/testkit'
-import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
+import type { SimulatedNode, TestClusterOptions } from '@troupe/testkit/cluster'
+import { TestCluster } from '../kits/cluster.ts'
 import { DropLog } from './drop-log.ts'
 import { InstanceLog } from './instance-log.ts'
 import { Books, type LedgerCommand, ledgerOn, type LedgerReply } from './ledger.ts'
 
 export interface ShardedClusterOptions {
   readonly nodes?: number | readonly string[]
+  readonly arbiter?: boolean
   readonly settings?: Partial<ShardingSettings>
   /** Besides those for nodes of one machine. */
   readonly clusterSettings?: Partial<ClusterSettings>
@@ -49,6 +51,7 @@ export class ShardedCluster implements AsyncDisposable {
     const { rolesOf, versionOf, logger } = options
     const clusterOptions: TestClusterOptions = {
       nodes: options.nodes ?? 3,
+      arbiter: options.arbiter,
       settings: (node) => ({
         ...localClusterSettings(),
         ...options.clusterSettings,

@@ -1,9 +1,8 @@
 import { it } from 'vitest'
-import { seedsOf } from '../../packages/testkit/src/simulation/seeds.ts'
 import { indexFollowsCatalog } from './ad-auctions.ts'
-import { seeds } from './seeds.ts'
+import { seedList, seeds } from './seeds.ts'
 
-it.each([...seedsOf(process.env, seeds(4, 2)).seeds])(
+it.each(seedList(seeds(4, 2)))(
   "each node's serve index catches up with catalog edits despite late bids, crashes and shard handoffs, seed %i",
   indexFollowsCatalog,
 )

@@ -3,14 +3,13 @@ import { LWWMapKey } from 'troupe/replicator'
 import { expect, it } from 'vitest'
 import { parseMapKey } from '../../apps/ad-server/src/actors/serve-index/serve-index.ts'
 import { SeededRandom } from '../../apps/ad-server/src/serving/sampling/random.ts'
-import { seedsOf } from '../../packages/testkit/src/simulation/seeds.ts'
 import { startAds } from '../apps/ad-server-app.ts'
 import { campaignOf, manySites } from '../apps/ad-server-cluster.ts'
-import { seeds } from './seeds.ts'
+import { seedList, seeds } from './seeds.ts'
 
 const NODES = [0, 1, 2] as const
 
-it.each([...seedsOf(process.env, seeds(8)).seeds])(
+it.each(seedList(seeds(8)))(
   'the serve index prunes its tombstones after a long partition and a restart, and no removed ad reappears, seed %i',
   async (seed) => {
     const random = new SeededRandom(seed)

@@ -1,10 +1,11 @@
 import type { SystemCore } from '@troupe/actor/spi'
-import { actor, defineApp, refOf } from 'troupe'
+import { actor, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
-import { simulateApp } from 'troupe/test'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { defineApp } from '../kits/app.ts'
+import { simulateApp } from '../kits/simulator.ts'
 import { seeds } from './seeds.ts'
 
 type Job = { type: 'Job'; id: number; ms: number; replyTo: ActorRef<number> }
@@ -66,7 +67,7 @@ it("under faults and handoffs, an actor skips a request's attempt only if the re
   onTestFinished(() => void vi.restoreAllMocks())
   const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
   const options = { name: 'attempts', arbiter: true, seeds: seeds(40), shrinkRunsMax: 0, logger }
-  await simulateApp(app, options, async (t) => {
+  await simulateApp(app, { ...options, strict: false }, async (t) => {
     requests = []
     const taps = Object.getPrototypeOf((t.nodes[0].system as SystemCore).tap) as NonNullable<
       SystemCore['tap']

@@ -1,6 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { ReceiptLog } from '../../packages/troupe/src/record/history/receipt-log.ts'
 import { Sessions } from '../../packages/troupe/src/record/history/sessions.ts'
+import { useFixedSeeds } from '../kits/simulation.ts'
 import { simulateBank } from './app-bank.ts'
 import { mutants, seeds } from './seeds.ts'
 
@@ -19,6 +20,7 @@ it.each(
   async (_, { prototype }) => {
     const find = vi.spyOn(prototype, 'find').mockReturnValue(undefined)
     try {
+      useFixedSeeds()
       await expect(simulateBank({ seeds: 50, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
     } finally {
       find.mockRestore()

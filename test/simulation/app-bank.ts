@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { defineApp, entity, UserError } from 'troupe'
+import { entity, UserError } from 'troupe'
 import type { SimulateAppOptions } from 'troupe/test'
+import { defineApp } from '../kits/app.ts'
 import { simulateBoth } from './simulate-both.ts'
 
 const account = entity('account', {

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { simulateData } from './app-data.ts'
+import { HAS_USUAL_SEEDS } from './seeds.ts'
 
 const SEEDS = 16
 /** The default seeds must reach each of these, or the checks would pass for want of anything to check. */
@@ -50,7 +51,7 @@ const RARE = [
   'commit with an unknown outcome',
 ]
 
-const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
+const { TROUPE_SEEDS } = process.env
 const seeds = Number(TROUPE_SEEDS ?? SEEDS)
 
 it(
@@ -58,7 +59,7 @@ it(
   async () => {
     const reached = await simulateData({ seeds })
     if (TROUPE_SEEDS !== undefined) console.log(reached)
-    if ((TROUPE_SEED ?? TROUPE_REPLAY) !== undefined || seeds < SEEDS) return
+    if (!HAS_USUAL_SEEDS || seeds < SEEDS) return
     const required = seeds < 100 ? SITUATIONS : [...SITUATIONS, ...RARE]
     expect(required.filter((situation) => reached[situation] === undefined)).toEqual([])
   },

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { simulateDeploys } from './app-deploys.ts'
+import { HAS_USUAL_SEEDS } from './seeds.ts'
 
 const SEEDS = 8
 /** The default seeds must reach each of these, or the checks would pass for want of anything to check. */
@@ -13,7 +14,7 @@ const SITUATIONS = [
   'found a newer state',
 ]
 
-const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
+const { TROUPE_SEEDS } = process.env
 const seeds = Number(TROUPE_SEEDS ?? SEEDS)
 
 it(
@@ -21,7 +22,7 @@ it(
   async () => {
     const reached = await simulateDeploys({ seeds })
     if (TROUPE_SEEDS !== undefined) console.log(reached)
-    if ((TROUPE_SEED ?? TROUPE_REPLAY) !== undefined || seeds < SEEDS) return
+    if (!HAS_USUAL_SEEDS || seeds < SEEDS) return
     expect(SITUATIONS.filter((situation) => !(situation in reached))).toEqual([])
   },
   1_500_000 + 5_000 * seeds,

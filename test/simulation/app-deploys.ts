@@ -1,7 +1,8 @@
 /** Four releases of one app are deployed and rolled back under faults, while clients change and find its entities. */
-import { defineApp, entity, type Self } from 'troupe'
+import { entity, type Self } from 'troupe'
 import type { SimulateAppOptions } from 'troupe/test'
 import { expect } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 import { complaints } from '../troupe/app/watched-store.ts'
 import { simulateBoth } from './simulate-both.ts'
 
@@ -87,7 +88,9 @@ export async function simulateDeploys(options: SimulateAppOptions) {
   const count = (situation: string) => void (reached[situation] = (reached[situation] ?? 0) + 1)
   const releases = [1, 2, 3, 4].map(releaseOf)
   const name = 'deploys and rollbacks lose no confirmed change'
-  await simulateBoth(releases[0]!, { name, logger: complaints().logger, ...options }, async (t) => {
+  // After a rollback, a node reports each state of a newer version that it cannot load.
+  const fixed = { name, logger: complaints().logger, strict: false }
+  await simulateBoth(releases[0]!, { ...fixed, ...options }, async (t) => {
     const { random } = t
     /** By entity, then by operation: the release that has confirmed it, or undefined while it is in doubt. */
     const model = new Map(IDS.map((id) => [id, new Map<number, number | undefined>()]))

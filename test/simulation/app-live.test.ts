@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { simulateLive } from './app-live.ts'
+import { HAS_USUAL_SEEDS } from './seeds.ts'
 
 const SEEDS = 12
 /** The default seeds must reach each of these, or the checks would pass for want of anything to check. */
@@ -43,7 +44,7 @@ const RARE_SITUATIONS = [
   'closed: the client did not reply to a ping',
 ]
 
-const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
+const { TROUPE_SEEDS } = process.env
 const seeds = Number(TROUPE_SEEDS ?? SEEDS)
 
 it(
@@ -51,7 +52,7 @@ it(
   async () => {
     const reached = await simulateLive({ seeds })
     if (TROUPE_SEEDS !== undefined) console.log(reached)
-    if ((TROUPE_SEED ?? TROUPE_REPLAY) !== undefined || seeds < SEEDS) return
+    if (!HAS_USUAL_SEEDS || seeds < SEEDS) return
     const required = seeds < 1_000 ? SITUATIONS : [...SITUATIONS, ...RARE_SITUATIONS]
     expect(required.filter((situation) => !(situation in reached))).toEqual([])
   },

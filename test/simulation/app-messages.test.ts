@@ -1,8 +1,9 @@
-import { actor, defineApp, entity, refOf } from 'troupe'
+import { actor, entity, refOf } from 'troupe'
 import { Behaviors } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
 import type { SimulatedApp, TestNode } from 'troupe/test'
 import { expect, it } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 import { seeds } from './seeds.ts'
 import { simulateBoth } from './simulate-both.ts'
 
@@ -141,7 +142,8 @@ function traffic(run: Run, node: Node, from: string): () => Promise<unknown> {
 }
 
 it('actors handle each message once and in order despite exceptions, slow resource setup and deploys, unless the setup keeps failing', async () => {
-  await simulateBoth(app, { name: 'app messages', nodes: 3, seeds: seeds(300, 4) }, async (t) => {
+  const options = { name: 'app messages', nodes: 3, seeds: seeds(300, 4), strict: false }
+  await simulateBoth(app, options, async (t) => {
     const r = (run = new Run(t))
     try {
       let lives = 0

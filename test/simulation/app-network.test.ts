@@ -1,11 +1,12 @@
-/** The faults of `test/processes/tools/real-network.long.test.ts`, with the same app, checks and outcomes. */
+/** The faults of `test/processes/system/real-network.long.test.ts`, with the same app, checks and outcomes. */
 import type { App } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
-import { checkSimulation, type PlayOptions, type Simulation } from 'troupe/testkit/simulator'
+import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
 import { afterEach, expect, it, vi } from 'vitest'
 import { Arbitration } from '../../packages/cluster/src/arbiter/arbitration.ts'
 import { harness, whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
+import { checkSimulation } from '../kits/simulator.ts'
 import {
   expected,
   type Fault,
@@ -14,6 +15,7 @@ import {
   runFault,
 } from '../processes/support/network-faults.ts'
 import sample, { NODES, type Observer, type Report } from '../processes/support/network-sample.ts'
+import { useFixedSeeds } from '../kits/simulation.ts'
 import { seeds } from './seeds.ts'
 
 const app = sample as unknown as App
@@ -75,6 +77,7 @@ it('the network simulation detects lost writes, stale reads and duplicate actors
   vi.spyOn(Arbitration.prototype, 'isCutOff').mockReturnValue(false)
   vi.spyOn(Arbitration.prototype, 'leaseUntil', 'get').mockReturnValue(Infinity)
   const fault = FAULTS.find(({ name }) => name.endsWith('the smaller side'))!
+  useFixedSeeds()
   await expect(simulate(fault, { seeds: 1, shrinkRunsMax: 0 })).rejects.toThrow(
     /"lostWrites":[1-9].*"staleReads":[1-9].*"doubledActors":\[[^\]]*"singleton"/,
   )

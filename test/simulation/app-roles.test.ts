@@ -1,7 +1,8 @@
-import { actor, type App, defineApp, entity, type NodeContext, refOf } from 'troupe'
+import { actor, type App, entity, type NodeContext, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
-import { simulateApp } from 'troupe/test'
 import { expect, it } from 'vitest'
+import { defineApp } from '../kits/app.ts'
+import { simulateApp } from '../kits/simulator.ts'
 import { seeds } from './seeds.ts'
 
 type Host = NodeContext & { isReady: boolean; app: App }

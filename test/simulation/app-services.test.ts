@@ -1,8 +1,8 @@
 /** Services with numbered calls and idempotency keys, under socket, node, network and store faults. */
 import assert from 'node:assert/strict'
-import { type App, defineApp, entity } from 'troupe'
+import { type App, entity } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
-import { checkSimulation, type PlayOptions, type Simulation } from 'troupe/testkit/simulator'
+import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
 import { afterEach, expect, it, vi } from 'vitest'
 import { SocketClient } from '../../packages/troupe/src/client/socket-client.ts'
 import { ClientSessions } from '../../packages/troupe/src/record/history/client-sessions.ts'
@@ -10,8 +10,11 @@ import { ReceiptRows } from '../../packages/troupe/src/record/history/receipt-ro
 import { whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { injectFaults } from '../../packages/troupe/src/test/inject-faults.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
+import { checkSimulation } from '../kits/simulator.ts'
+import { defineApp } from '../kits/app.ts'
+import { useFixedSeeds } from '../kits/simulation.ts'
 import { Device } from './app-live-sockets.ts'
-import { arbiter, IS_SHORT_RUN } from './seeds.ts'
+import { arbiter, RUNS_MUTANTS } from './seeds.ts'
 
 const STORM_MS = 20_000
 const till = entity('till', {
@@ -101,17 +104,19 @@ it("a service client's call is applied at most once under faults, and every retr
   await simulate({ seeds: 4 })
 })
 
-if (!IS_SHORT_RUN)
+if (RUNS_MUTANTS)
   it("the service simulation detects a call applied twice if the lookup of a client session's earlier calls finds nothing", async () => {
     vi.spyOn(ClientSessions.prototype, 'find').mockReturnValue(undefined)
+    useFixedSeeds()
     await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
   })
 
-if (!IS_SHORT_RUN)
+if (RUNS_MUTANTS)
   it('the service simulation detects a call applied twice if the scan for stored idempotency receipts finds none', async () => {
     const scanned = Reflect.get(ReceiptRows.prototype, 'scanned')
     vi.spyOn(ReceiptRows.prototype, 'scanned').mockImplementation(function (this: ReceiptRows) {
       scanned.call(this, [], true)
     })
+    useFixedSeeds()
     await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
   })

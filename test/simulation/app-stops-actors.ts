@@ -1,5 +1,5 @@
 /** The app of `app-stops`. Each job says how to work on it, and the actors report each step to the ledger. */
-import { actor, defineApp, entity, UserError } from 'troupe'
+import { actor, entity, UserError } from 'troupe'
 import {
   type ActorContext,
   type ActorRef,
@@ -11,6 +11,7 @@ import {
 } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
+import { defineApp } from '../kits/app.ts'
 import { sleep } from '../troupe/app/watched-store.ts'
 import { current, type Instance, type Job } from './app-stops-ledger.ts'
 
@@ -134,11 +135,10 @@ const account = entity('entity', {
   },
 })
 
-export function appOf(defaults: '0.9' | '0.10') {
+export function appOf() {
   const settings = { shards: 6, passivateAfterMs: 4_000, entitiesMax: 2 }
   return defineApp({
     name: 'stops',
-    defaults,
     entities: { sharded: { type: Sharded, settings }, stored: { type: Stored, settings }, account },
     actors: [Local, Single],
     deps: { node: (node) => ({ system: node.system }) },

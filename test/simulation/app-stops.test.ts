@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { simulateStops } from './app-stops.ts'
-import { seeds } from './seeds.ts'
+import { HAS_USUAL_SEEDS, seeds } from './seeds.ts'
 
 const SEEDS = 40
 const ACTORS = ['local', 'singleton', 'sharded', 'stored']
@@ -20,9 +20,9 @@ const SITUATIONS = [
   'rebalance',
 ]
 /** The few seeds of a short run must reach these. */
-const FEWER_SITUATIONS = ['leave during a slow read', 'counted as piped', 'passivation']
+const FEWER_SITUATIONS = ['leave during a slow read', 'counted as running', 'passivation']
 
-const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
+const { TROUPE_SEEDS } = process.env
 const count = Number(TROUPE_SEEDS ?? seeds(SEEDS, 4))
 
 it(
@@ -30,7 +30,7 @@ it(
   async () => {
     const reached = await simulateStops({ name: 'app stops', seeds: count })
     if (TROUPE_SEEDS !== undefined) console.log(reached)
-    if ((TROUPE_SEED ?? TROUPE_REPLAY) !== undefined) return
+    if (!HAS_USUAL_SEEDS) return
     const expected = count < SEEDS ? FEWER_SITUATIONS : SITUATIONS
     expect(expected.filter((situation) => !(situation in reached))).toEqual([])
   },

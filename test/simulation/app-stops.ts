@@ -1,9 +1,10 @@
 /** Nodes leave and join gracefully, while actors and entities of each kind work on slow jobs. No fault is injected. */
 import { refOf } from 'troupe'
 import { request } from 'troupe/actor'
-import { simulateApp, type SimulateAppOptions, type SimulatedApp } from 'troupe/test'
+import type { SimulateAppOptions, SimulatedApp } from 'troupe/test'
 import { vi } from 'vitest'
 import { ShardingLinks } from '../../packages/sharding/src/links.ts'
+import { simulateApp } from '../kits/simulator.ts'
 import { complaints, range } from '../troupe/app/watched-store.ts'
 import { appOf, Local, Sharded, Single, Stored } from './app-stops-actors.ts'
 import { current, isTold, type Job, Ledger } from './app-stops-ledger.ts'
@@ -50,10 +51,7 @@ function draw({ random }: SimulatedApp) {
 }
 
 /** Resolves with how often each situation was reached. */
-export async function simulateStops(
-  options: SimulateAppOptions,
-  defaults: '0.9' | '0.10' = '0.10',
-) {
+export async function simulateStops(options: SimulateAppOptions) {
   const reached: Record<string, number> = {}
   const count = (situation: string) => void (reached[situation] = (reached[situation] ?? 0) + 1)
   // Sharding reports its count of lost timers only in a log line with a rate limit.
@@ -62,7 +60,7 @@ export async function simulateStops(
     .mockImplementation((_entity, key) => current.ledger.drop(Number(key), 'lost timer'))
   const fixed = { arbiter: true, strict: false, logger: complaints().logger }
 
-  await simulateApp(appOf(defaults), { ...fixed, ...options }, async (t) => {
+  await simulateApp(appOf(), { ...fixed, ...options }, async (t) => {
     const ledger = (current.ledger = new Ledger(count))
     const { jobs, steps, delays, stopsUnderLoad } = draw(t)
     const check = () => {

@@ -1,5 +1,6 @@
 /** The app of `app-work.ts`. Each entity records in its state what was applied, so only commits count. */
-import { defineApp, entity, UserError } from 'troupe'
+import { entity, UserError } from 'troupe'
+import { defineApp } from '../kits/app.ts'
 
 /** The world outside the app, as one node sees it. */
 export interface Outside {

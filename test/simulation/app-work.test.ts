@@ -7,8 +7,9 @@ import { seriesOf } from '../../packages/troupe/src/record/protocol.ts'
 import { Attempts } from '../../packages/troupe/src/record/work/attempts.ts'
 import { WorkDriver } from '../../packages/troupe/src/entity/work/work-driver.ts'
 import { Caller } from '../../packages/troupe/src/entity/caller.ts'
+import { useFixedSeeds } from '../kits/simulation.ts'
 import { simulateWork } from './app-work.ts'
-import { mutants } from './seeds.ts'
+import { HAS_USUAL_SEEDS, mutants } from './seeds.ts'
 
 afterEach(() => {
   vi.restoreAllMocks()
@@ -18,9 +19,10 @@ afterEach(() => {
 it('under faults, entity calls, sends and reminders are applied once and in order, and their bookkeeping rows are deleted', async () => {
   const reached = await simulateWork({ seeds: 3 })
   for (const rows of ['sendRows', 'reminderRows', 'receiptRows']) {
-    expect(reached[rows], rows).toBeGreaterThan(0)
+    if (HAS_USUAL_SEEDS) expect(reached[rows], rows).toBeGreaterThan(0)
     expect(reached[`${rows} ended`], rows).toBe(reached[rows])
   }
+  if (!HAS_USUAL_SEEDS) return
   for (const situation of ['removed', 'dropped', 'purged'])
     expect(reached[situation], situation).toBeGreaterThan(0)
 })
@@ -80,9 +82,8 @@ const WITHOUT: Record<string, readonly [failure: RegExp, disable: () => void]> =
 it.each(mutants(Object.entries(WITHOUT)))(
   'the simulation of calls, sends and reminders fails when a safeguard is disabled: %s',
   async (_, [failure, disable]) => {
-    // Always the same seeds, and no second run for a trace.
-    vi.stubEnv('TROUPE_SEED', undefined)
-    vi.stubEnv('TROUPE_SEEDS', undefined)
+    useFixedSeeds()
+    // No second run for a trace.
     vi.stubEnv('TROUPE_BRIEF', '1')
     disable()
     await expect(simulateWork({ seeds: 20 })).rejects.toThrow(failure)

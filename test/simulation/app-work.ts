@@ -10,7 +10,7 @@ import { inspect } from 'node:util'
 import { memoryStore, type PersistenceStore } from 'troupe/persistence'
 import type { TestApp } from 'troupe/test'
 import type { SimulatedNode } from 'troupe/testkit/cluster'
-import { checkSimulation, type PlayOptions, type Simulation } from 'troupe/testkit/simulator'
+import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
 import type { App } from '../../packages/troupe/src/api/app.ts'
 import type { Attempt } from '../../packages/troupe/src/node/attempt.ts'
 import { withMethods } from '../../packages/troupe/src/store/open-store.ts'
@@ -20,6 +20,7 @@ import type { Backend } from '../../packages/troupe/src/test/backend.ts'
 import { harness, whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { injectFaults } from '../../packages/troupe/src/test/inject-faults.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
+import { checkSimulation } from '../kits/simulator.ts'
 import {
   type Change,
   type Harm,

@@ -5,12 +5,11 @@ import { pino } from 'pino'
 import { describe, expect, it, vi } from 'vitest'
 import { Arbitration } from '../../packages/cluster/src/arbiter/arbitration.ts'
 import { arbiterUnderFaults, arbitrated } from './arbiter.ts'
-import { IS_SHORT_RUN } from './seeds.ts'
+import { IS_SHORT_RUN, seedList } from './seeds.ts'
 
-const seeds = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
 const names = (nodes: readonly { name: string }[]) => nodes.map(({ name }) => name).sort()
 
-describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2))))(
+describe.each(seedList(IS_SHORT_RUN ? 1 : 2))(
   'a cluster whose membership is arbitrated by the store, seed %i',
   (seed) => {
     it.each([
@@ -195,7 +194,7 @@ it('an isolated node stops its entities before another node starts them, unless 
   })
 })
 
-it.each(seeds(8))(
+it.each(seedList(8))(
   'no entity or singleton has two owners under random faults, seed %i',
   async (seed) => {
     expect((await arbiterUnderFaults(seed)).faults).toBeGreaterThan(0)

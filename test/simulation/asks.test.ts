@@ -1,6 +1,7 @@
 import { localClusterSettings } from '@troupe/cluster'
-import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { noFalseDenials } from './asks.ts'
 import { seeds } from './seeds.ts'
 

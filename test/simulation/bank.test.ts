@@ -1,5 +1,7 @@
-import { runSimulation, shrink, simulation } from '@troupe/testkit/simulation'
+import { shrink } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { carefulAccount, carelessAccount, everyTransferCountsOnce } from './bank.ts'
 
 const BANK = { nodes: ['branch', 'headoffice'] }

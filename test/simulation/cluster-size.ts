@@ -2,11 +2,12 @@ import { type App, refOf } from 'troupe'
 import { askAgain } from 'troupe/actor'
 import type { Arbiter } from 'troupe/cluster'
 import { memoryStore } from 'troupe/persistence'
-import { type SimulatedNode, TestCluster } from 'troupe/testkit/cluster'
+import type { SimulatedNode } from 'troupe/testkit/cluster'
 import { expect } from 'vitest'
 import { LINK_SETTINGS } from '../../packages/troupe/src/node/running-node.ts'
 import { withMethods } from '../../packages/troupe/src/store/open-store.ts'
 import { virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
+import { TestCluster } from '../kits/cluster.ts'
 import app, { ENTITIES, KEYS, type Ping, Single } from './cluster-size-app.ts'
 
 const IDLE_SECONDS = 10
@@ -41,6 +42,8 @@ async function runningApp(size: number, seed: number, hasArbiter: boolean) {
   const cluster: TestCluster = new TestCluster({
     nodes: hasArbiter ? 2 * size : size,
     seed,
+    // This scenario brings its own arbiter.
+    arbiter: false,
     settings: (node) => ({ ...LINK_SETTINGS, ...(hasArbiter && { arbiter: arbiterOf(node) }) }),
     ...(hasArbiter && { seedNodes: async () => [] }),
   })

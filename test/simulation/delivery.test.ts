@@ -1,8 +1,9 @@
 import { type Behavior, Behaviors, type Random } from '@troupe/actor'
 import type { ConsumerControllerCommand, Delivery } from '@troupe/actor/delivery'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
-import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { allWorkIsDone, noReceiptIsBroken } from './delivery-crashes.ts'
 import {
   type ConsumerRef,

@@ -1,6 +1,7 @@
 import { type ActorRef, type ActorSystem, type Behavior, Behaviors } from '@troupe/actor'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
-import { faults, runSimulation, type RunResult, type Simulation } from '@troupe/testkit/simulation'
+import { faults, type RunResult, type Simulation } from '@troupe/testkit/simulation'
+import { runSimulation } from '../kits/simulator.ts'
 
 type Ping = { readonly type: 'Ping'; readonly count: number; readonly replyTo: ActorRef<number> }
 

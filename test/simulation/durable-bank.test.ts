@@ -1,7 +1,8 @@
 import { localClusterSettings } from '@troupe/cluster'
 import { memoryStore, type PersistenceStore, type Write } from '@troupe/persistence'
-import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { everyDepositCountsOnce } from './durable-bank.ts'
 import { seeds } from './seeds.ts'
 

@@ -1,4 +1,4 @@
-import { simulation } from '@troupe/testkit/simulation'
+import { simulation } from '../kits/simulation.ts'
 import { powerCuts } from './durable-power-cuts.ts'
 import { seeds } from './seeds.ts'
 

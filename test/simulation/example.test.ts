@@ -1,6 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import { faults, simulation } from '@troupe/testkit/simulation'
+import { faults } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
 
 type Count = { readonly type: 'Count'; readonly replyTo: ActorRef<number> }
 

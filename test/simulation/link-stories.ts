@@ -61,6 +61,8 @@ export function inOrder(
         const heal = network.partition([a], [b])
         await clock.advance(draws.below(1_500))
         heal()
+        // On the arbiter, a healed link is silent until its next retransmission, and long silence evicts a node.
+        if (a.cluster.settings.arbiter !== undefined) await clock.advance('2s')
       }
       if (draws.next() < 0.02) {
         network.delay({ minMs: draws.below(5), meanExtraMs: draws.below(40) })

@@ -1,4 +1,4 @@
-import { simulation } from '@troupe/testkit/simulation'
+import { simulation } from '../kits/simulation.ts'
 import { eachEndOnce, inOrder, LINK_WORLD } from './link-stories.ts'
 import { seeds } from './seeds.ts'
 

@@ -1,4 +1,4 @@
-import { TestCluster } from '@troupe/testkit/cluster'
+import { TestCluster } from '../kits/cluster.ts'
 
 /** What a cluster of many nodes took. */
 export interface Crowded {

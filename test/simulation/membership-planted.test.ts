@@ -1,10 +1,11 @@
-import { runSimulation, type SimulationBody } from '@troupe/testkit/simulation'
+import type { SimulationBody } from '@troupe/testkit/simulation'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Downing } from '../../packages/cluster/src/downing/downing.ts'
 import { FailureDetector } from '../../packages/cluster/src/failure-detection/failure-detector.ts'
 import { Heartbeats } from '../../packages/cluster/src/failure-detection/heartbeats.ts'
 import { Joining } from '../../packages/cluster/src/membership/joining.ts'
 import { Membership } from '../../packages/cluster/src/membership/membership.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import {
   cleanSplit,
   joiningInSplit,
@@ -42,7 +43,7 @@ describe('the membership simulations with an injected bug', () => {
   /** What the story says of the first seed that fails. */
   async function found(story: SimulationBody): Promise<string> {
     for (let seed = 1; seed <= SEEDS_MAX; seed++) {
-      const { error } = await runSimulation(seed, { nodes: 5 }, story)
+      const { error } = await runSimulation(seed, { nodes: 5, arbiter: false }, story)
       if (error instanceof Error) return error.message
     }
     throw new Error(`not found with ${SEEDS_MAX} seeds`)

@@ -1,7 +1,8 @@
 import { Behaviors } from '@troupe/actor'
 import { type ClusterEvent, type ClusterSettings, localClusterSettings } from '@troupe/cluster'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
-import { simulation, type SimulationBody } from '@troupe/testkit/simulation'
+import type { SimulationBody } from '@troupe/testkit/simulation'
+import { simulation } from '../kits/simulation.ts'
 import { MembershipHistory } from './membership-history.ts'
 
 /**
@@ -15,7 +16,8 @@ export function scenario(
   more: Partial<ClusterSettings> = {},
 ): void {
   const settings = { ...localClusterSettings(), ...more }
-  simulation(name, { nodes, settings, seeds: 2, startWithin: '1s' }, async (world) => {
+  const options = { nodes, settings, arbiter: false, seeds: 2, startWithin: '1s' } as const
+  simulation(name, options, async (world) => {
     const history = new MembershipHistory()
     await world.onStart(history.start)
     await body(world)

@@ -1,7 +1,8 @@
 import { localClusterSettings } from '@troupe/cluster'
-import { type Simulation, simulation } from '@troupe/testkit/simulation'
+import type { Simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
 import { oldestFirst } from '../cluster/ages.ts'
+import { simulation } from '../kits/simulation.ts'
 import { heardOn, leaderOf, scenario, sees, statuses } from './membership-scenario.ts'
 
 scenario(
@@ -68,7 +69,12 @@ scenario(
 
 simulation(
   'MemberWeaklyUpSpec: a node that joins while a member is unreachable is WeaklyUp, and becomes Up after the partition heals',
-  { nodes: 4, seeds: 2, settings: { ...localClusterSettings(), stableAfterMs: 60_000 } },
+  {
+    nodes: 4,
+    arbiter: false,
+    seeds: 2,
+    settings: { ...localClusterSettings(), stableAfterMs: 60_000 },
+  },
   async ({ cluster, clock, network, nodes }) => {
     const [a, b, c, d] = nodes
     await d.stop()

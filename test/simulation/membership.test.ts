@@ -1,4 +1,5 @@
-import { faults, simulation } from '@troupe/testkit/simulation'
+import { faults } from '@troupe/testkit/simulation'
+import { simulation } from '../kits/simulation.ts'
 import {
   cleanSplit,
   healedCore,
@@ -39,7 +40,7 @@ simulation(
 
 simulation(
   'after a partition into equal halves, the half with the lowest address survives',
-  { nodes: 4, seeds: seeds(50) },
+  { nodes: 4, arbiter: false, seeds: seeds(50) },
   cleanSplit,
 )
 
@@ -53,7 +54,7 @@ simulation(
 
 simulation(
   'a node that restarts while joining becomes a member, and its two incarnations are never Up at the same time',
-  { nodes: 4, seeds: seeds(50) },
+  { nodes: 4, arbiter: false, seeds: seeds(50) },
   restartWhileJoining,
 )
 
@@ -71,7 +72,7 @@ simulation(
 
 simulation(
   'a node does not mark other nodes unreachable because of its own process pause',
-  { nodes: 5, seeds: seeds(25) },
+  { nodes: 5, arbiter: false, seeds: seeds(25) },
   ownStandstill,
 )
 

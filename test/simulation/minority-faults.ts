@@ -29,6 +29,11 @@ export class MinorityFaults {
     }
     network.heal()
     await Promise.all(this.#crashes)
+    // The arbiter may have expelled a node, which its host would restart.
+    for (let i = 0; i < 30 && !cluster.isFormed(); i++) {
+      for (const node of cluster.nodes) if (!node.isRunning) await node.start()
+      await clock.advance('1s')
+    }
     await clock.until(() => cluster.isFormed(), '120s', 'a cluster of all nodes')
     await clock.until(() => cluster.nodes.every(isInAction), '30s', 'all nodes complete')
   }

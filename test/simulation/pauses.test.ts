@@ -1,5 +1,5 @@
 import { localClusterSettings } from '@troupe/cluster'
-import { simulation } from '@troupe/testkit/simulation'
+import { simulation } from '../kits/simulation.ts'
 import { pausedEntities } from './paused-entities.ts'
 import { pausedSingleton } from './paused-singleton.ts'
 import { seeds } from './seeds.ts'

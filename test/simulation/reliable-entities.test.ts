@@ -1,7 +1,8 @@
 import { Behaviors } from '@troupe/actor'
 import { localClusterSettings } from '@troupe/cluster'
-import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { everyOrderIsDone, everyOrderIsDoneOnce } from './reliable-entities.ts'
 import { seeds } from './seeds.ts'
 

@@ -1,9 +1,10 @@
 import { localClusterSettings, type Member } from '@troupe/cluster'
-import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { ArrivalRegister } from './planted-types.ts'
 import { replicasAgree, replicasConverge } from './replicator-convergence.ts'
-import { IS_SHORT_RUN, seeds } from './seeds.ts'
+import { RUNS_MUTANTS, seeds } from './seeds.ts'
 
 // Nobody is downed here: what a partition costs is delay, not members.
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
@@ -32,7 +33,7 @@ simulation(
   },
 )
 
-if (!IS_SHORT_RUN)
+if (RUNS_MUTANTS)
   it('the convergence simulation fails with a faulty register that keeps the first value to arrive', async () => {
     let failed = 0
     for (let seed = 1; seed <= 5; seed++) {

@@ -1,12 +1,10 @@
-import { runSimulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { runSimulation } from '../kits/simulator.ts'
 import { DEPLOYS, replaceProcesses } from './replicator-deploys.ts'
+import { IS_SHORT_RUN, seedList } from './seeds.ts'
 
-// The quick suite has the first 8 seeds, and replays any seed that is given in TROUPE_SEED.
-const count = process.env['TROUPE_FEWER_SEEDS'] === '1' ? 4 : 292
-const seeds = Array.from({ length: count }, (_, i) => 9 + i)
-
-it.each(seeds)(
+// `replicator-deploys.test.ts` has the first 8 seeds.
+it.each(seedList(IS_SHORT_RUN ? 4 : 292, 9))(
   'replicated data survives deploys that replace every process, seed %i',
   { timeout: 120_000 },
   async (seed) => {

@@ -10,11 +10,12 @@ import {
 import { replicatorOf } from '@troupe/replicator/spi'
 import { MemoryStore } from '@troupe/testkit'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
-import { type Simulation, simulation } from '@troupe/testkit/simulation'
+import type { Simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
 import { dataOf } from './replicator-deploys-model.ts'
 import { EXPIRY_MS, HousekeepingInvariants } from './replicator-housekeeping-invariants.ts'
-import { seeds } from './seeds.ts'
+import { arbiter, HAS_USUAL_SEEDS, seeds } from './seeds.ts'
 
 const Views = GCounterKey.create('views')
 const Stock = BoundedCounterKey.create('stock')
@@ -26,7 +27,7 @@ const Prices = LWWMapKey.create<string, number>('prices')
 
 simulation(
   "the replicator's pruning, key expiry and tombstone cleanup stay correct under restarts, process pauses and partitions",
-  // No node is downed, so every running node is a member.
+  // Without the arbiter, no node is downed, so a cut-off node stays a member.
   { nodes: 3, seeds: seeds(8, 2), settings: { stableAfterMs: 3_600_000 } },
   forgetUnderFaults,
 )
@@ -38,6 +39,16 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
   const invariants = new HousekeepingInvariants(clock)
   const { model } = invariants
   let round = 0
+  /** The processes that were cut off or paused. One that the arbiter has evicted may still run, but is no member. */
+  const away = new Set<string>()
+  const isEvicted = ({ uid }: { uid: string }): boolean =>
+    away.has(uid) &&
+    nodes.some(
+      (node) =>
+        node.isRunning &&
+        node.isStarted &&
+        !node.cluster.state.members.some((each) => each.node.uid === uid),
+    )
 
   const formed = () =>
     clock.until(() => cluster.isFormed() && nodes.every((node) => dataOf(node).isComplete), '3m')
@@ -67,10 +78,17 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
   }
   /** A member misses a deletion and a removal, often for longer than the others would keep them. */
   const cutOff = async (index: number, forMs: number, isPause: boolean): Promise<void> => {
+    away.add(nodes[index]!.cluster.self.uid)
     const undo = isPause ? nodes[index]!.pause() : network.isolate(nodes[index]!, nodes)
     write(nodes[(index + 1) % 3]!)
     await clock.advance(forMs)
     undo()
+    // The arbiter evicts a node that was cut off for long, and its host restarts it.
+    if (arbiter(world.seed)) {
+      await clock.advance('20s')
+    }
+    away.clear()
+    for (const node of nodes) if (!node.isRunning) await node.start()
     await formed()
   }
 
@@ -83,7 +101,11 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
       tombstoneMs: 120_000,
       ...(world.seed % 2 === 0 && { durable: { keys, store: new MemoryStore(disk) } }),
     })
-    invariants.watch(node.name, replicatorOf(data), () => node.isRunning && node.system === system)
+    invariants.watch(
+      node.name,
+      replicatorOf(data),
+      () => node.isRunning && node.system === system && !isEvicted(system),
+    )
   })
   await formed()
   const plan = Array.from({ length: 4 }, (_, i) => ({
@@ -112,9 +134,10 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
   expect([...invariants.violations].join('; ')).toBe('')
   // A shrunk run may have nothing to forget.
   if (steps.length < plan.length) return
-  expect([...invariants.checked].toSorted().join(', ')).toBe(
-    'Counts, Deletion, Expiry, Ids, Recorded changes, Release, Rights',
-  )
+  if (HAS_USUAL_SEEDS)
+    expect([...invariants.checked].toSorted().join(', ')).toBe(
+      'Counts, Deletion, Expiry, Ids, Recorded changes, Release, Rights',
+    )
   const replicas = nodes.map(dataOf)
   for (const data of replicas) expect(data.read(Views)?.value).toBe(model.views)
   expect(replicas.reduce((sum, data) => sum + data.read(Stock)!.rights, 0)).toBe(model.stock)

@@ -1,11 +1,12 @@
 import { writeLocal } from '@troupe/replicator'
-import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { AddingCounter } from './planted-types.ts'
 import { impressionsLast, type ImpressionOptions } from './replicator-impressions.ts'
 import { seeds } from './seeds.ts'
 
-// Nobody is downed here: members change by crashes and restarts only.
+// Without the arbiter, no node is downed here: members change by crashes and restarts only.
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
 
 simulation(

@@ -1,7 +1,7 @@
 import { localClusterSettings } from '@troupe/cluster'
 import { DistributedData, GCounterKey, LWWMapKey, writeMajority } from '@troupe/replicator'
-import { simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
 import { areEqual, dataOf } from '../replicator/fixture.ts'
 import { seeds } from './seeds.ts'
 

@@ -1,16 +1,19 @@
 import { readLocal, writeLocal } from '@troupe/replicator'
-import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { ForgetfulMap } from './planted-types.ts'
 import {
   removalOutlivesItsMajority,
   type RemovalOptions,
   removalsLast,
 } from './replicator-removals.ts'
-import { IS_SHORT_RUN, seeds } from './seeds.ts'
+import { RUNS_MUTANTS, seeds } from './seeds.ts'
 
-// Nobody is downed here: members change by crashes and restarts only.
+// Without the arbiter, no node is downed here: members change by crashes and restarts only.
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
+/** The options under which the regression seeds failed. */
+const AS_FOUND = { ...WORLD, arbiter: false, defaults: undefined }
 
 simulation(
   'the removal of a map entry, once acknowledged by a majority, is never undone by older puts',
@@ -32,29 +35,32 @@ simulation(
 
 simulation(
   'a removed map entry stays removed when all nodes that acknowledged the removal crash permanently, one after the other',
-  { ...WORLD, seeds: seeds(10, 3) },
+  // The arbiter would evict the cut-off nodes, which must outlive the others here.
+  { ...WORLD, arbiter: false, seeds: seeds(10, 3) },
   removalOutlivesItsMajority,
 )
 
 it('the map removal simulation passes with regression seed 649 (two of the three nodes that hold a removal restart at once)', async () => {
-  expect((await runSimulation(649, WORLD, (world) => removalsLast(world))).error).toBeUndefined()
+  expect((await runSimulation(649, AS_FOUND, (world) => removalsLast(world))).error).toBeUndefined()
 })
 
 it("the map removal simulation passes with regression seed 7657 (the reader's own replica changes during a majority read)", async () => {
-  expect((await runSimulation(7657, WORLD, (world) => removalsLast(world))).error).toBeUndefined()
+  expect(
+    (await runSimulation(7657, AS_FOUND, (world) => removalsLast(world))).error,
+  ).toBeUndefined()
 })
 
-if (!IS_SHORT_RUN)
+if (RUNS_MUTANTS)
   it('the map removal simulation fails with a faulty map that stores no tombstones', async () => {
     expect(await isFoundOut({ mapType: ForgetfulMap })).toBe(true)
   })
 
-if (!IS_SHORT_RUN)
+if (RUNS_MUTANTS)
   it('the map removal simulation fails when removals use writeLocal instead of a majority', async () => {
     expect(await isFoundOut({ removal: writeLocal })).toBe(true)
   })
 
-if (!IS_SHORT_RUN)
+if (RUNS_MUTANTS)
   it('the map removal simulation fails when clocks are skewed and a removal follows a local read instead of a majority read', async () => {
     expect(await isFoundOut({ areClocksOff: true, readFirst: readLocal })).toBe(true)
   })

@@ -1,5 +1,6 @@
-import { runSimulation, simulation } from 'troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { repliesAreTrue, worldOf } from './replicator-replies.ts'
 import { seeds } from './seeds.ts'
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { timerTask } from '@troupe/actor/spi'
 import { replicatorOf } from '@troupe/replicator/spi'
-import { actor, type App, Behaviors, defineApp, type NodeContext } from 'troupe'
+import { actor, type App, Behaviors, type NodeContext } from 'troupe'
 import { SHUTDOWN_PHASES } from 'troupe/actor'
 import type { GSet } from 'troupe/crdt'
 import { memoryStore } from 'troupe/persistence'
@@ -23,6 +23,7 @@ import {
 import type { Simulation } from 'troupe/testkit/simulator'
 import { harness, whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
+import { defineApp } from '../kits/app.ts'
 
 export type Defaults = '0.10' | '0.11'
 

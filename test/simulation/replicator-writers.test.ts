@@ -1,7 +1,8 @@
 import { localClusterSettings } from '@troupe/cluster'
 import { writeLocal } from '@troupe/replicator'
-import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { ordersOutliveTheirWriter } from './replicator-writers.ts'
 import { seeds } from './seeds.ts'
 

@@ -11,8 +11,8 @@ import { type Crdt, encodeState, MVRegister } from '@troupe/crdt'
 import { DistributedData, ORMapKey } from '@troupe/replicator'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
-import { simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
 import { seeds } from './seeds.ts'
 
 const Listeners = ServiceKey.create<string>('listeners')

@@ -5,13 +5,15 @@ import {
   consistentHashing,
   externalAllocation,
 } from '@troupe/sharding'
-import { type FaultKind, faults, runSimulation, simulation } from '@troupe/testkit/simulation'
+import { type FaultKind, faults } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
+import { simulation } from '../kits/simulation.ts'
+import { runSimulation } from '../kits/simulator.ts'
 import { minorityWithoutDecider } from './minority-faults.ts'
 import { nothingIsLost } from './nothing-lost.ts'
 import { oneInstanceEach } from './one-instance.ts'
 import { saysDrainedTooEarly, saysStoppedTooEarly, trustsRemoval } from './planted-sharding.ts'
-import { IS_SHORT_RUN, mutants, seeds } from './seeds.ts'
+import { mutants, RUNS_MUTANTS, seeds } from './seeds.ts'
 
 const WORLD = { nodes: 5, settings: localClusterSettings() }
 
@@ -112,7 +114,7 @@ simulation(
   (world) => nothingIsLost(world, { rememberEntities: true }),
 )
 
-if (!IS_SHORT_RUN)
+if (RUNS_MUTANTS)
   it('the sharding simulation detects reordered messages when a node acknowledges a handoff before it starts buffering', async () => {
     let found = false
     for (let seed = 1; seed <= 20 && !found; seed++) {

@@ -1,5 +1,5 @@
 import { localClusterSettings } from '@troupe/cluster'
-import { simulation } from '@troupe/testkit/simulation'
+import { simulation } from '../kits/simulation.ts'
 import {
   anySplit,
   bridge,
@@ -18,6 +18,9 @@ import {
 } from './split-brain-stories.ts'
 import { seeds } from './seeds.ts'
 
+const withDowning: typeof simulation = (name, options, body) =>
+  simulation(name, { ...options, arbiter: false }, body)
+
 // Named after the scenarios of Akka's and Pekko's multi-node tests.
 
 const larger: Expectation = (part, rest) => (part.length > rest.length ? part : rest)
@@ -27,13 +30,13 @@ const withOldest: Expectation = (part, rest) => {
   return its.length === 1 ? others : its
 }
 
-simulation(
+withDowning(
   'SplitBrainSpec: KeepMajority keeps the larger side of a partition',
   { nodes: 5, seeds: seeds(3, 2) },
   cleanSplit(larger),
 )
 
-simulation(
+withDowning(
   'SplitBrainSpec: StaticQuorum keeps the side of a partition that has the quorum',
   {
     nodes: 5,
@@ -43,7 +46,7 @@ simulation(
   cleanSplit(larger),
 )
 
-simulation(
+withDowning(
   'SplitBrainSpec: StaticQuorum downs every side with fewer than quorumSize nodes, even if that is both sides',
   {
     nodes: 5,
@@ -53,73 +56,73 @@ simulation(
   cleanSplit((part, rest) => [part, rest].find((each) => each.length >= 4)),
 )
 
-simulation(
+withDowning(
   'SplitBrainSpec: KeepOldest keeps the side with the oldest node, unless that node is alone',
   { nodes: 5, seeds: seeds(3, 2), settings: { downing: { strategy: 'KeepOldest' } } },
   cleanSplit(withOldest),
 )
 
-simulation(
+withDowning(
   'SplitBrainSpec: DownAll downs both sides of a partition',
   { nodes: 5, seeds: 2, settings: { downing: { strategy: 'DownAll' } } },
   cleanSplit(() => undefined),
 )
 
-simulation(
+withDowning(
   'SplitBrainSpec: the larger side survives a one-way partition',
   { nodes: 5, seeds: seeds(3, 2) },
   oneWaySplit(larger),
 )
 
-simulation(
+withDowning(
   'the larger side survives a partition, even if a link between the sides often stalled before',
   { nodes: 3, seeds: seeds(10, 4), settings: localClusterSettings() },
   splitAfterSilences(2_000, larger),
 )
 
-simulation(
+withDowning(
   "when a partition's sides change just before the downing decision, the new larger side survives with all its members",
   { nodes: 5, seeds: seeds(10, 4) },
   movingCut,
 )
 
-simulation(
+withDowning(
   'a partition that changes at the moment of the downing decision never results in two clusters',
   { nodes: 6, seeds: seeds(20) },
   cutMovingAtDecision,
 )
 
-simulation(
+withDowning(
   'IndirectlyConnected3NodeSpec: both nodes of a broken link are downed, and the third node survives',
   { nodes: 3, seeds: 2 },
   brokenLinks(['bc'], 'a'),
 )
 
-simulation(
+withDowning(
   "IndirectlyConnected5NodeSpec: with a partition and a broken link on the majority side, only that side's third node survives",
   { nodes: 5, seeds: 2 },
   brokenLinks(['bc', 'da', 'db', 'dc', 'ea', 'eb', 'ec'], 'a'),
 )
 
-simulation(
+withDowning(
   'DownAllIndirectlyConnected5NodeSpec: all nodes are downed when every node has a broken link',
   { nodes: 5, seeds: 2 },
   brokenLinks(['ab', 'cd', 'ea'], ''),
 )
 
-simulation(
+withDowning(
   'when two sides cannot reach each other but both reach a third side, only the third side survives',
   { nodes: 5, seeds: seeds(3, 2) },
   bridge,
 )
 
-simulation(
+withDowning(
   'after a three-way partition, only a side with a majority survives, if there is one',
   { nodes: 5, seeds: seeds(3, 2) },
   threeParts,
 )
 
-simulation(
+withDowning(
   'DownAllUnstable5NodeSpec: all nodes are downed when reachability does not become stable',
   { nodes: 5, seeds: 2 },
   unstable,
@@ -132,31 +135,31 @@ const leaseMajority = {
   },
 } as const satisfies Parameters<typeof simulation>[1]
 
-simulation(
+withDowning(
   'LeaseMajority5NodeSpec: the larger side of a partition acquires the lease and survives',
   { ...leaseMajority, seeds: seeds(3, 2) },
   leaseSplit('Nobody'),
 )
 
-simulation(
+withDowning(
   'LeaseMajority5NodeSpec: the smaller side of a partition survives when the larger side cannot acquire the lease',
   { ...leaseMajority, seeds: 2 },
   leaseSplit('Larger'),
 )
 
-simulation(
+withDowning(
   'LeaseMajority5NodeSpec: all nodes are downed when the lease service does not respond',
   { ...leaseMajority, seeds: 2 },
   leaseSplit('All', 'IsSilent'),
 )
 
-simulation(
+withDowning(
   'SurviveNetworkInstabilitySpec: partitions that heal before a downing decision remove no member',
   { nodes: 5, seeds: seeds(3, 2) },
   shortSplits,
 )
 
-simulation(
+withDowning(
   'random partitions never leave two clusters running for longer than a downing decision may take',
   { nodes: 5, seeds: seeds(6, 2) },
   anySplit,

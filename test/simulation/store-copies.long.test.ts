@@ -3,10 +3,11 @@ import { Arbitration } from '../../packages/cluster/src/arbiter/arbitration.ts'
 import { JoinGate } from '../../packages/cluster/src/membership/join-gate.ts'
 import { SharedStore } from '../../packages/cluster/src/arbiter/shared-store.ts'
 import { arbitrated, type Database } from './arbiter.ts'
+import { seedList } from './seeds.ts'
 
 type Run = Awaited<ReturnType<typeof arbitrated>>
 
-const SEEDS = Array.from({ length: Number(process.env['TROUPE_SEEDS'] ?? 2) }, (_, i) => i + 1)
+const SEEDS = seedList(2)
 const names = (nodes: readonly { name: string }[]) => nodes.map(({ name }) => name)
 
 /** Starts the last two of five nodes on a copy, and checks that the live three are not affected. */

@@ -1,6 +1,7 @@
 import { type ActorRef, Behaviors, nodePlatform } from '@troupe/actor'
-import { ActorTestKit, ManualClock, MemoryDisk } from '@troupe/testkit'
+import { ManualClock, MemoryDisk } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 
 type Ask = { readonly type: 'Ask'; readonly replyTo: ActorRef<Answer> }
 type Answer = { readonly type: 'Answer'; readonly value: number } | { readonly type: 'Refused' }

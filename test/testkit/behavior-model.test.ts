@@ -1,6 +1,7 @@
 import { type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { ActorTestKit, BehaviorTestKit, KeyedRandom } from '@troupe/testkit'
+import { KeyedRandom } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit, BehaviorTestKit } from '../kits/actor.ts'
 
 type Command =
   | { readonly type: 'Note'; readonly id: number }

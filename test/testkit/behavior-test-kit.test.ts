@@ -1,6 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { BehaviorTestKit, TestInbox } from '@troupe/testkit'
+import { TestInbox } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { BehaviorTestKit } from '../kits/actor.ts'
 
 type Account =
   | { readonly type: 'Deposit'; readonly amount: number }

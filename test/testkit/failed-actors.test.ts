@@ -1,7 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { ActorTestKit } from '@troupe/testkit'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
+import { TestCluster } from '../kits/cluster.ts'
 
 type Question = { readonly type: 'Question'; readonly replyTo?: ActorRef<string> }
 
@@ -41,7 +41,7 @@ describe('the timeout error of a test in which an actor has thrown', () => {
   })
 
   it("has the actor's error as its cause when an ask times out, even if supervision resumed the actor", async () => {
-    await using cluster = await TestCluster.start({ nodes: 1 })
+    await using cluster = await TestCluster.start({ nodes: 1, defaults: '0.9' })
     const { system } = cluster.nodes[0]
     const stubborn = Behaviors.supervise(buggy).onFailure(SupervisorStrategy.resume)
     const ref = system.systemActorOf(stubborn, 'stubborn')

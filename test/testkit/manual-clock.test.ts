@@ -1,6 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { ActorTestKit, ManualClock } from '@troupe/testkit'
+import { ManualClock } from '@troupe/testkit'
 import { describe, expect, it, vi } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 
 describe('ManualClock', () => {
   it('advances from timer to timer, and finishes each async handler before the next timer fires', async () => {

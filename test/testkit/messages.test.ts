@@ -1,12 +1,14 @@
-import { defineApp, entity, UserError } from 'troupe'
+import { entity, UserError } from 'troupe'
 import { type ActorRef, type Behavior, Behaviors } from 'troupe/actor'
 import { tracerOf } from '@troupe/actor/spi'
 import { ClusterSingleton } from 'troupe/cluster'
 import { ClusterSharding, EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
-import { type MessageTools, type SimulatedNode, TestCluster } from 'troupe/testkit/cluster'
+import type { MessageTools, SimulatedNode } from 'troupe/testkit/cluster'
 import { runSimulation } from 'troupe/testkit/simulator'
 import { describe, expect, it } from 'vitest'
+import { defineApp } from '../kits/app.ts'
+import { TestCluster } from '../kits/cluster.ts'
 
 type Command =
   | { type: 'Ping'; replyTo: ActorRef<string> }

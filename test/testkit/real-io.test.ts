@@ -7,9 +7,10 @@ import tls from 'node:tls'
 import { Behaviors } from '@troupe/actor'
 import { World } from '@troupe/testkit/cluster'
 import { checkSimulation } from '@troupe/testkit/simulator'
-import { defineApp, entity } from 'troupe'
+import { entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 import { certificateAuthority } from '../processes/support/test-certificates.ts'
 
 const host = '127.0.0.1'
@@ -177,9 +178,7 @@ it(
       state: {},
       methods: { summarize: async () => (await fetch(`http://${host}:${port}`)).text() },
     })
-    await using t = await testApp(
-      defineApp({ name: 'notes', defaults: '0.11', entities: { note } }),
-    )
+    await using t = await testApp(defineApp({ name: 'notes', entities: { note } }))
 
     expect(await t.client.note('1').summarize()).toBe('late')
   },

@@ -1,6 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import { SimulatedNode, TestCluster, World } from '@troupe/testkit/cluster'
+import { SimulatedNode, World } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 type Greeting = { readonly type: 'Greet'; readonly replyTo: ActorRef<string> }
 
@@ -43,7 +44,7 @@ describe('TestCluster', () => {
   })
 
   it('uses only the first ten nodes as seeds', async () => {
-    const cluster = new TestCluster({ nodes: 12 })
+    const cluster = new TestCluster({ nodes: 12, arbiter: false })
     const last = cluster.nodes.at(-1) as SimulatedNode
     await last.start()
 
@@ -53,7 +54,11 @@ describe('TestCluster', () => {
 
   it('holds messages sent during a partition, and delivers them when it heals', async () => {
     const greeters = new Greeters()
-    await using cluster = await TestCluster.start({ nodes: 2, start: greeters.start })
+    await using cluster = await TestCluster.start({
+      nodes: 2,
+      start: greeters.start,
+      arbiter: false,
+    })
     const { clock, network } = cluster
     const [a, b] = cluster.nodes
     await cluster.run(greeters.ask(a, b))

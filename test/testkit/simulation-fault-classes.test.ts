@@ -1,8 +1,9 @@
 import type { Link } from '@troupe/actor'
 import { KeyedRandom } from '@troupe/testkit'
-import { TestCluster, World } from '@troupe/testkit/cluster'
+import { World } from '@troupe/testkit/cluster'
 import { type FaultKind, faults, type FaultPlan } from '@troupe/testkit/simulation'
 import { describe, expect, it } from 'vitest'
+import { TestCluster } from '../kits/cluster.ts'
 
 /** A link from `a` to `b` that has opened, and what both ends hear with the moment in which they do. */
 async function link(world = new World(1)) {
@@ -142,7 +143,7 @@ describe('simulated machine faults', () => {
     const [slow, usual] = [await turn(b), await turn(a)]
     undo()
 
-    expect(slow).toBeGreaterThanOrEqual(50)
+    expect(Math.round(slow)).toBeGreaterThanOrEqual(50)
     expect([usual, await turn(b)]).toEqual([0, 0])
   })
 

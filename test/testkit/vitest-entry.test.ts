@@ -1,7 +1,8 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import { ActorTestKit, type TestProbe } from '@troupe/testkit'
+import type { TestProbe } from '@troupe/testkit'
 import { actorTest } from '@troupe/testkit/vitest'
 import { describe, expect, expectTypeOf, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
 
 type Answer = { readonly type: 'Answer'; readonly value: number }
 const answer = (value: number): Answer => ({ type: 'Answer', value })

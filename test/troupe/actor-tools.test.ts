@@ -1,5 +1,5 @@
 import { downingSuspended } from '@troupe/cluster/spi'
-import { actor, defineApp } from 'troupe'
+import { actor } from 'troupe'
 import { Behaviors, SupervisorStrategy } from 'troupe/actor'
 import { ShardedDaemonProcess } from 'troupe/sharding'
 import { type Inspection, testApp } from 'troupe/test'
@@ -15,6 +15,7 @@ import { Monitor } from '../../packages/troupe/src/node/monitor.ts'
 import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
 import { shownJson } from '../../packages/troupe/src/node/shown-json.ts'
 import { keyReport } from '../../packages/troupe/src/server/gateway/actor-routes.ts'
+import { defineApp } from '../kits/app.ts'
 import sample, { votes } from '../processes/support/actors-sample.ts'
 
 /** The sample, with the monitors that its servers would start. */

@@ -1,6 +1,7 @@
-import { actor, type ActorRef, Behaviors, defineApp, EntityType, refOf, request } from 'troupe'
+import { actor, type ActorRef, Behaviors, EntityType, refOf, request } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 
 type Take = { type: 'Take'; amount: number; replyTo: ActorRef<string> }
 
@@ -23,7 +24,7 @@ it.for([
         },
       }),
     )
-    const app = defineApp({ name: 'shop', defaults: '0.11', actors: [Audit], entities: { Shelf } })
+    const app = defineApp({ name: 'shop', actors: [Audit], entities: { Shelf } })
     const t = await testApp(app)
     expect(await request(refOf(t.nodes[asker], Shelf, '1'), { type: 'Take', amount: 1 })).toBe(
       reply,

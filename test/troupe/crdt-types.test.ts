@@ -1,6 +1,6 @@
 /** The ways that a CRDT type must work: as a replica, in a message, and for offline clients. */
 import fc from 'fast-check'
-import { defineApp, refOf } from 'troupe'
+import { refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import * as crdt from 'troupe/crdt'
 import type { ByteReader, ByteWriter } from 'troupe/crdt/wire'
@@ -11,6 +11,7 @@ import { testApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
 import type { Subject } from '../crdt/laws.ts'
 import * as subjects from '../crdt/subjects.ts'
+import { defineApp } from '../kits/app.ts'
 
 const Echo = EntityType.create<{ value: crdt.Crdt; replyTo: ActorRef<crdt.Crdt> }>('echo', () =>
   Behaviors.receive(({ value, replyTo }) => {
@@ -132,7 +133,6 @@ it('a stored key of an unknown custom type stays in the store until a release li
   const release = (types: (typeof type)[]) =>
     defineApp({
       name: 'game',
-      defaults: '0.11',
       durableKeys: ['top'],
       settings: { replicator: { types, expireAfterMs: { top: 86_400_000 } } },
     })

@@ -1,19 +1,14 @@
-import { ActorTestKit, BehaviorTestKit } from '@troupe/testkit'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { checkSimulation } from '@troupe/testkit/simulator'
-import { actor, defineApp, refOf } from 'troupe'
-import {
-  type ActorContext,
-  type ActorRef,
-  ActorSystem,
-  type Behavior,
-  Behaviors,
-  request,
-} from 'troupe/actor'
+import { actor, refOf } from 'troupe'
+import { type ActorContext, type ActorRef, type Behavior, Behaviors, request } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit, BehaviorTestKit } from '../kits/actor.ts'
+import { ActorSystem } from '../kits/actor-system.ts'
+import { defineApp } from '../kits/app.ts'
+import { TestCluster } from '../kits/cluster.ts'
 
 type Start = (context: ActorContext<string>, delayMs: number) => void
 const TIMERS = {
@@ -83,7 +78,7 @@ it('each node in testApp uses the `defaults` version of its own release', async 
   const Timer = actor('timer', ({ name }) =>
     overdue((outcome) => (fired[name] = outcome === 'fired')),
   )
-  const old = defineApp({ name: 'app', actors: [Timer] })
+  const old = defineApp({ name: 'app', actors: [Timer], defaults: undefined })
   await using t = await testApp(old, { arbiter: true })
   await t.deploy(defineApp({ ...old, defaults: '0.9' }), { nodes: ['b', 'c'] })
   expect(fired).toEqual({ a: false, b: true, c: true })

@@ -5,7 +5,6 @@ import {
   type ActorRef,
   type Behavior,
   Behaviors,
-  defineApp,
   entity,
   EntityType,
   refOf,
@@ -15,6 +14,7 @@ import {
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
+import { defineApp } from '../kits/app.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const range = (count: number) => Array.from({ length: count }, (_, i) => i)
@@ -182,10 +182,10 @@ describe('the report of unfinished actor messages that are dropped when a node l
     const Listed = actor('worker', () => behavior, { singleton: kind === 'singleton' })
     const Sharded = EntityType.create('worker', () => behavior, { shardBy: () => 'one' })
     const parts = kind === 'sharded' ? { entities: { worker: Sharded } } : { actors: [Listed] }
-    await using t = await testApp(
-      defineApp({ name: 'jobs', defaults: '0.10', entities: {}, ...parts } as never),
-      { nodes: 2, logger: logs.logger },
-    )
+    await using t = await testApp(defineApp({ name: 'jobs', entities: {}, ...parts } as never), {
+      nodes: 2,
+      logger: logs.logger,
+    })
     const refs =
       kind === 'sharded'
         ? range(20).map((id) => refOf(t.nodes[0], Sharded, `${id}`))
@@ -255,10 +255,13 @@ it.each(['sharded', 'singleton', 'local'])(
     const device = EntityType.create('device', create)
     const actors =
       kind === 'sharded' ? [] : [actor('hub', create, { singleton: kind === 'singleton' })]
-    await using t = await testApp(defineApp({ name: 'plant', entities: { device }, actors }), {
-      nodes: 1,
-      logger: new CapturedLogs().logger,
-    })
+    await using t = await testApp(
+      defineApp({ name: 'plant', defaults: undefined, entities: { device }, actors }),
+      {
+        nodes: 1,
+        logger: new CapturedLogs().logger,
+      },
+    )
     if (kind === 'sharded') t.client.device('1').tell('start')
     await t.clock.advance(500)
     expect(starts).toBe(1)
@@ -408,7 +411,7 @@ describe('a request with retryTimeouts: false', () => {
 it('a cluster that stops with open watches after prepareForFullShutdown logs no warning', async () => {
   const ride = entity('ride', { state: 0, methods: {}, queries: { get: (self) => self.state } })
   const logs = new CapturedLogs()
-  const app = defineApp({ name: 'rides', defaults: '0.10', entities: { ride } })
+  const app = defineApp({ name: 'rides', entities: { ride } })
   await using t = await testApp(app, { logger: logs.logger })
   for (const id of range(6)) await t.client.ride.watch(`${id}`).get()[Symbol.asyncIterator]().next()
 

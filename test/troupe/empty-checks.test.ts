@@ -1,7 +1,7 @@
-import { TestCluster } from '@troupe/testkit/cluster'
-import { defineApp } from 'troupe'
 import { type Harness, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { defineApp } from '../kits/app.ts'
+import { TestCluster } from '../kits/cluster.ts'
 
 function printed() {
   const lines: string[] = []

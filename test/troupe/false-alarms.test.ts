@@ -4,19 +4,11 @@ import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as realSleep } from 'node:timers/promises'
 import { CapturedLogs } from '@troupe/testkit'
-import {
-  type ActorRef,
-  actor,
-  Behaviors,
-  defineApp,
-  entity,
-  EntityType,
-  refOf,
-  request,
-} from 'troupe'
+import { type ActorRef, actor, Behaviors, entity, EntityType, refOf, request } from 'troupe'
 import { Effect, EventSourced, Persistence } from 'troupe/persistence'
 import { exploreApp, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 
 const { logger } = new CapturedLogs()
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
@@ -237,7 +229,7 @@ describe('a mock HTTP server that an actor under testApp calls with the real fet
         return Behaviors.same
       }),
     )
-    const app = defineApp({ name: 'shop', ...(defaults && { defaults }), actors: [worker] })
+    const app = defineApp({ name: 'shop', defaults, actors: [worker] })
     await using t = await testApp(app, { nodes: 1 })
     refOf(t.nodes[0], worker).tell('Run')
     for (let ms = 0; ms < 10_000; ms += stepMs) await t.clock.advance(stepMs)
@@ -309,7 +301,7 @@ describe('exploreApp', () => {
         ({ type }) => (seen.push(type), Behaviors.same),
       ),
     )
-    const app = defineApp({ name: 'jobs', defaults: '0.10', entities: { boss: Boss } })
+    const app = defineApp({ name: 'jobs', entities: { boss: Boss } })
     const options = { nodes: 1, faults: ['delay', 'overtake'], messages: { type: 'Done' } } as const
 
     const { runs } = await exploreApp(app, options, async (t) => {
@@ -356,7 +348,7 @@ describe('exploreApp', () => {
 
 it('t.messages({ to }) warns about an overflowed message log only if messages to that recipient were evicted', async () => {
   const Box = EntityType.create<string>('box', () => Behaviors.ignore)
-  const app = defineApp({ name: 'post', defaults: '0.10', entities: { box: Box } })
+  const app = defineApp({ name: 'post', entities: { box: Box } })
   await using t = await testApp(app, { nodes: 1, logger })
   t.client.box('early').tell('Letter')
   await t.clock.advance('1s')
@@ -388,7 +380,7 @@ it(
           if (!hangs) realTimeout(() => resolve(void events.push('ended')), 500)
         }),
     })
-    const app = defineApp({ name: 'shop', defaults: '0.10', deps: { poller: open } })
+    const app = defineApp({ name: 'shop', deps: { poller: open } })
     await (await testApp(app, { nodes: 2 })).stop()
 
     hangs = false
@@ -408,7 +400,7 @@ it(
       open++,
       { [Symbol.asyncDispose]: () => realSleep(closeMs).then(() => void open--) }
     )
-    const app = defineApp({ name: 'shop', defaults: '0.10', deps: { pool } })
+    const app = defineApp({ name: 'shop', deps: { pool } })
     await (await testApp(app, { nodes: 2 })).stop()
     await vi.waitUntil(() => open === 0, 30_000)
 

@@ -1,11 +1,12 @@
 /** Each kind of actor, with accepted work in each place, through each graceful stop. */
 import { CapturedLogs } from '@troupe/testkit'
-import { actor, defineApp, refOf } from 'troupe'
+import { actor, refOf } from 'troupe'
 import { type ActorRef, type Behavior, Behaviors, request, Routers } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType, type ShardAllocation, type ShardHost } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 
 type Job = { type: 'Job' | 'Done'; id: number }
 type Place = (done: (id: number) => void) => Behavior<Job>

@@ -3,7 +3,6 @@ import {
   type ActorRef,
   type Behavior,
   Behaviors,
-  defineApp,
   entity,
   EntityType,
   LWWMapKey,
@@ -16,6 +15,7 @@ import { type ActorContext, Routers } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
@@ -27,7 +27,7 @@ const fail = (): never => {
 
 type Parts = Partial<Parameters<typeof defineApp>[0]>
 const start = (parts: Parts, options: Parameters<typeof testApp>[1] = {}) =>
-  testApp(defineApp({ name: 'failing', defaults: '0.10', entities: {}, ...parts }), {
+  testApp(defineApp({ name: 'failing', entities: {}, ...parts }), {
     nodes: 1,
     strict: false,
     logger,

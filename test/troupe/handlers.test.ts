@@ -4,7 +4,6 @@ import {
   type ActorRef,
   type Behavior,
   Behaviors,
-  defineApp,
   EntityType,
   GCounterKey,
   refOf,
@@ -15,8 +14,9 @@ import * as actorLayer from 'troupe/actor'
 import * as replicatorLayer from 'troupe/replicator'
 import * as shardingLayer from 'troupe/sharding'
 import { testApp } from 'troupe/test'
-import { ActorTestKit, BehaviorTestKit } from 'troupe/testkit'
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { ActorTestKit, BehaviorTestKit } from '../kits/actor.ts'
+import { defineApp } from '../kits/app.ts'
 
 type Echo = { type: 'Echo'; value: unknown; replyTo: ActorRef<unknown> }
 const echo = Behaviors.handle<Echo>({ Echo: ({ value }) => value })
@@ -162,10 +162,9 @@ describe('a reply of undefined', () => {
         Done: () => 'adapted',
       }),
     )
-    await using t = await testApp(
-      defineApp({ name: 'pings', defaults: '0.10', actors: [Pinged, Pinger] }),
-      { nodes: 2 },
-    )
+    await using t = await testApp(defineApp({ name: 'pings', actors: [Pinged, Pinger] }), {
+      nodes: 2,
+    })
     const probe = t.createProbe<void>()
     for (const node of t.nodes) {
       expect(await request(refOf(node, Pinged), { type: 'Ping' })).toBeUndefined()
@@ -225,10 +224,9 @@ describe('the main entry point of the troupe package', () => {
           View: async () => (await data.update(Views, (views) => views.increment())).type,
         }),
     )
-    await using t = await testApp(
-      defineApp({ name: 'pages', defaults: '0.10', entities: { page: Page } }),
-      { nodes: 1 },
-    )
+    await using t = await testApp(defineApp({ name: 'pages', entities: { page: Page } }), {
+      nodes: 1,
+    })
     expect(await request(t.client.page('a'), { type: 'View' })).toBe('UpdateSuccess')
     expect(t.nodes[0].data.read(Views)?.value).toBe(1)
   })

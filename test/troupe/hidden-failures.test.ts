@@ -1,8 +1,9 @@
-import { ActorTestKit } from '@troupe/testkit'
-import { actor, defineApp } from 'troupe'
+import { actor } from 'troupe'
 import { type ActorContext, type Behavior, Behaviors } from 'troupe/actor'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
+import { defineApp } from '../kits/app.ts'
 
 const broken = (): never => {
   throw new Error('no such row')
@@ -52,7 +53,10 @@ it('testApp prints the cause of the error when an actor fails', async () => {
   const Failing = actor('failing', () => {
     throw new Error('not loaded', { cause: new Error('events are missing') })
   })
-  await using t = await testApp(defineApp({ name: 'app', actors: [Failing] }), { nodes: 1 })
+  await using t = await testApp(defineApp({ name: 'app', actors: [Failing] }), {
+    nodes: 1,
+    strict: false,
+  })
   await t.clock.advance(10)
   expect(printed.mock.calls).toEqual([[expect.stringContaining('caused by: events are missing')]])
 })

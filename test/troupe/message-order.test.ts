@@ -1,12 +1,10 @@
 /** The table of docs/guarantees.md#order: each pair of ways from a worker to each kind of actor. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorCell } from '@troupe/actor/spi'
-import { ActorTestKit } from '@troupe/testkit'
-import { actor, defineApp, refOf } from 'troupe'
+import { actor, refOf } from 'troupe'
 import {
   type ActorContext,
   type ActorRef,
-  ActorSystem,
   type Askable,
   type Behavior,
   Behaviors,
@@ -15,6 +13,9 @@ import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
+import { ActorTestKit } from '../kits/actor.ts'
+import { ActorSystem } from '../kits/actor-system.ts'
+import { defineApp } from '../kits/app.ts'
 
 const WAYS = ['tell', 'adapter', 'reply', 'refOf', 'Terminated'] as const
 type Way = (typeof WAYS)[number]

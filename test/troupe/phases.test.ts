@@ -1,8 +1,9 @@
 // Each operation of an app, in each phase of its node's life. Node c runs the operations.
 import { inspect } from 'node:util'
-import { actor, Behaviors, defineApp, EntityType, type NodeContext, refOf, writeAll } from 'troupe'
+import { actor, Behaviors, EntityType, type NodeContext, refOf, writeAll } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 import { Doomed, Flags, Marks, type Result, targets } from './phase-operations.ts'
 
 const STARTS = ['factory', 'actor()', 'setup', 'http', 'singleton', 'sharded actor'] as const

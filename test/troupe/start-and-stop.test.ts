@@ -4,7 +4,6 @@ import {
   type App,
   Behaviors,
   BoundedCounterKey,
-  defineApp,
   entity,
   EntityType,
   GCounterKey,
@@ -17,6 +16,7 @@ import {
 import { decrementOnDemand, grantOnDemand } from 'troupe/replicator'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 
 const Views = GCounterKey.create('views')
 const Flags = LWWMapKey.create<string, string>('flags')
@@ -43,7 +43,6 @@ function reporting(started: string[]) {
   const Gate = EntityType.create<string>('gate', () => report('sharded'))
   return defineApp({
     name: 'site',
-    defaults: '0.11',
     entities: { gate: { type: Gate, role: 'late', rememberEntities: true } },
     actors: [
       actor('local', () => report('actor'), { role: 'late' }),
@@ -122,7 +121,7 @@ describe("a starting node with defaults: '0.11'", () => {
     )
     const follow = (node: NodeContext) =>
       node.data.subscribe(Flags, ({ value }) => refOf(node, Board).tell(value.get('gifts')!))
-    const app = defineApp({ name: 'site', defaults: '0.11', actors: [Board], deps: { follow } })
+    const app = defineApp({ name: 'site', actors: [Board], deps: { follow } })
     await using t = await testApp(app)
     await t.nodes[2].leave()
     await t.nodes[0].data.update(Flags, (flags) => flags.put('gifts', 'on'))
@@ -138,7 +137,6 @@ describe("a starting node with defaults: '0.11'", () => {
     const deps = { pool: ({ name }: NodeContext) => sleep(name === 'a' ? 2_000 : 50) }
     const app = defineApp({
       name: 'site',
-      defaults: '0.11',
       entities: { Gate },
       actors: [Office],
       deps,
@@ -181,7 +179,7 @@ it(
   { tags: 'long' },
   async () => {
     const { logger } = recorder()
-    const app = defineApp({ name: 'site', defaults: '0.11' })
+    const app = defineApp({ name: 'site' })
     await using t = await testApp(app, { real: true, logger, cluster: { minMembers: 2 } })
     const [, b, c] = t.nodes
     await c.leave()
@@ -287,7 +285,7 @@ describe('a stopping node', () => {
     const { logger, linesOf } = recorder()
     const { deps } = flushing('0.11', [])
     const stuck = () => ({ [Symbol.asyncDispose]: () => new Promise<void>(() => {}) })
-    const app = defineApp({ name: 'site', defaults: '0.11', deps: { views: deps!.views, stuck } })
+    const app = defineApp({ name: 'site', deps: { views: deps!.views, stuck } })
     await using t = await testApp(app, { logger, disposeDeps: false })
     await t.nodes[2].leave()
 
@@ -303,7 +301,6 @@ describe('a stopping node', () => {
     const steps = new Set<string>()
     const app = defineApp({
       name: 'site',
-      defaults: '0.11',
       deps: {
         pool: () => ({
           async [Symbol.asyncDispose]() {
@@ -331,7 +328,6 @@ describe('a stopping node', () => {
     const Stock = BoundedCounterKey.create('stock')
     const app = defineApp({
       name: 'shop',
-      defaults: '0.11',
       deps: { pool: () => ({ [Symbol.asyncDispose]: async () => void (await sleep(4_000)) }) },
       setup: ({ data }) => void grantOnDemand(data, Stock),
     })
@@ -348,7 +344,7 @@ describe('a stopping node', () => {
   it('disposes its dependencies once in a shutdown that skips the leave', async () => {
     let count = 0
     const pool = () => ({ [Symbol.dispose]: () => void count++ })
-    const app = defineApp({ name: 'site', defaults: '0.11', deps: { pool } })
+    const app = defineApp({ name: 'site', deps: { pool } })
     await using t = await testApp(app, { nodes: 1, disposeDeps: false })
     void t.nodes[0].system.coordinatedShutdown.run('skipped', 'cluster-shutdown')
     await t.clock.advance('1s')

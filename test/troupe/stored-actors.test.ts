@@ -1,14 +1,6 @@
 import { traceMessages } from '@troupe/actor/spi'
-import { ActorTestKit } from '@troupe/testkit'
-import { actor, defineApp, refOf } from 'troupe'
-import {
-  type ActorRef,
-  ActorSystem,
-  type Behavior,
-  Behaviors,
-  request,
-  SupervisorStrategy,
-} from 'troupe/actor'
+import { actor, refOf } from 'troupe'
+import { type ActorRef, type Behavior, Behaviors, request, SupervisorStrategy } from 'troupe/actor'
 import { DurableState, Effect, EventSourced, memoryStore, Persistence } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
@@ -18,6 +10,9 @@ import { MessageRecorder } from '../../packages/troupe/src/entity/timeline/messa
 import { Timeline } from '../../packages/troupe/src/entity/timeline/timeline.ts'
 import { actorsReport } from '../../packages/troupe/src/node/actor-tools.ts'
 import { Monitor } from '../../packages/troupe/src/node/monitor.ts'
+import { ActorTestKit } from '../kits/actor.ts'
+import { ActorSystem } from '../kits/actor-system.ts'
+import { defineApp } from '../kits/app.ts'
 
 interface Command {
   readonly type: 'Add' | 'Get' | 'Delete'

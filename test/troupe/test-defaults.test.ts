@@ -1,7 +1,8 @@
-import { TestCluster } from '@troupe/testkit/cluster'
-import { defineApp, entity } from 'troupe'
+import { entity } from 'troupe'
 import { exploreApp, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
+import { defineApp } from '../kits/app.ts'
+import { TestCluster } from '../kits/cluster.ts'
 
 const base = { name: 'shop', defaults: '0.9' } as const
 const downing = { strategy: 'KeepMajority' } as const

@@ -1,6 +1,7 @@
-import { Behaviors, defineApp, EntityType } from 'troupe'
+import { Behaviors, EntityType } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
+import { defineApp } from '../kits/app.ts'
 
 it.each([2, 4, 6])(
   'a handoff keeps its timers if a partition hides the backlog from the next host, %d ms into a leave',
@@ -13,7 +14,7 @@ it.each([2, 4, 6])(
         return Behaviors.same
       }),
     )
-    const app = defineApp({ name: 'site', defaults: '0.11', entities: { gate } })
+    const app = defineApp({ name: 'site', entities: { gate } })
     await using t = await testApp(app, { seed: 1 })
     for (let id = 0; id < 30; id++) t.client.gate(`${id}`).tell('Arm')
     await t.clock.advance('1s')

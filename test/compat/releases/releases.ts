@@ -18,17 +18,28 @@ export const COMMITS: Record<string, string> = {
   '0.10.0': '795661dfd56c',
 }
 
-export const RUNS_ALL_RELEASES = Boolean(process.env['TROUPE_ALL_RELEASES'])
+const EXTENT = process.env['TROUPE_ALL_RELEASES']
 
-/** The latest release, or all of them with `TROUPE_ALL_RELEASES=1`. */
-export const COMPARED = Object.keys(COMMITS).slice(RUNS_ALL_RELEASES ? 0 : -1)
+/** Whether the fixtures of every release are tested. */
+export const RUNS_ALL_RELEASES = Boolean(EXTENT)
+
+/** The latest of `releases`. `TROUPE_ALL_RELEASES=fixtures` adds the first, and any other value adds all. */
+function comparedOf(releases: string[]): string[] {
+  if (EXTENT === 'fixtures') return [releases[0]!, releases.at(-1)!]
+  return releases.slice(EXTENT ? 0 : -1)
+}
+
+/** The releases whose code runs beside this checkout. */
+export const COMPARED = comparedOf(Object.keys(COMMITS))
 
 export function isAtLeast(release: string, first: string): boolean {
   return release.localeCompare(first, 'en', { numeric: true }) >= 0
 }
 
 /** The compared releases that have the `troupe` package and the ad server's command. */
-export const COMPARED_APPS = COMPARED.filter((release) => isAtLeast(release, '0.2.0'))
+export const COMPARED_APPS = comparedOf(
+  Object.keys(COMMITS).filter((release) => isAtLeast(release, '0.2.0')),
+)
 
 /** The folder of a release, installed and built from its commit on first use. */
 export function checkoutOf(release: string): string {
@@ -74,5 +85,6 @@ function build(commit: string, folder: string): void {
 /** Vitest's global set-up, so that parallel test files do not each build a release. */
 export function setup(): void {
   // Some files, such as `since-07-commands.test.ts`, always compare with one of these three releases.
-  for (const release of [...COMPARED, '0.7.0', '0.8.0', '0.9.0']) checkoutOf(release)
+  for (const release of [...COMPARED, ...COMPARED_APPS, '0.7.0', '0.8.0', '0.9.0'])
+    checkoutOf(release)
 }

@@ -1,4 +1,4 @@
-import { ActorSystem, Behaviors } from '@troupe/actor'
+import { Behaviors } from '@troupe/actor'
 import {
   bootstrapSeeds,
   Cluster,
@@ -8,6 +8,7 @@ import {
 } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
 import { afterEach, describe, expect, it } from 'vitest'
+import { ActorSystem } from '../../kits/actor-system.ts'
 import { NodeProcess } from '../support/node-process.ts'
 import {
   freePorts,

@@ -7,7 +7,6 @@ import {
   actor,
   type ActorRef,
   Behaviors,
-  defineApp,
   entity,
   GCounterKey,
   LWWMapKey,
@@ -16,6 +15,7 @@ import {
 } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { ALERTS, hasPrometheus, Recording, startPrometheus } from '../support/prometheus.ts'
 import { sampleFolder, troupeStart } from '../support/troupe-command.ts'

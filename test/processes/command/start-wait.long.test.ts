@@ -3,10 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { ActorSystem, Behaviors } from 'troupe/actor'
+import { Behaviors } from 'troupe/actor'
 import { Cluster } from 'troupe/cluster'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { LINK_SETTINGS } from '../../../packages/troupe/src/node/running-node.ts'
+import { ActorSystem } from '../../kits/actor-system.ts'
 import { troupe } from '../support/troupe-command.ts'
 
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }

@@ -5,11 +5,12 @@ import { text } from 'node:stream/consumers'
 import { nodePlatform } from '@troupe/actor'
 import { memoryStore } from '@troupe/persistence'
 import { CapturedLogs } from '@troupe/testkit'
-import { defineApp, entity, type HttpListener, TroupeError } from 'troupe'
+import { entity, type HttpListener, TroupeError } from 'troupe'
 import { connect } from 'troupe/client'
 import { expect, it, onTestFinished } from 'vitest'
 import { type Backend, gateway } from '../../../packages/troupe/src/server/gateway/http-gateway.ts'
 import { startNode } from '../../../packages/troupe/src/node/start.ts'
+import { defineApp } from '../../kits/app.ts'
 
 const account = entity('account', {
   state: { cents: 0 },

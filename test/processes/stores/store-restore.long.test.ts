@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pino } from 'pino'
-import { defineApp, entity, start, storeLeases } from 'troupe'
+import { entity, start, storeLeases } from 'troupe'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 import { postgresCopies, sql, until } from '../support/postgres-copies.ts'
 import { postgresPrograms } from '../support/postgres-server.ts'
 

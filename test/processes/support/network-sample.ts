@@ -56,6 +56,7 @@ const Sharded = EntityType.create<Message>('sharded', ({ id }) => reporting(id))
 
 export default defineApp({
   name: 'network',
+  defaults: '0.11',
   entities: { sharded: Sharded },
   actors: [Singleton],
   deps: {

@@ -29,6 +29,7 @@ function chat(socket) {
 
 const app = defineApp({
   name: 'odd',
+  defaults: '0.11',
   entities: { room },
   authenticate: ({ token }) => ({ id: token }),
   edge: { read: [PNCounterKey.create('vues/é')], authorize: () => true },

@@ -1,4 +1,4 @@
-import { actor, defineApp, depsOf, entity, refOf } from 'troupe'
+import { actor, depsOf, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { ClusterSingleton } from 'troupe/cluster'
 import { GCounterKey } from 'troupe/replicator'
@@ -6,6 +6,7 @@ import { type EntityRef, EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 
 type Command = { type: 'Count'; replyTo: ActorRef<string> } | { type: 'Fail' }
 
@@ -70,9 +71,9 @@ describe('the app runtime', () => {
   })
 
   it.each([Local, Single])(
-    'restarts a failed actor with fresh state after a backoff, and keeps its mailbox: $name',
+    "with defaults: '0.9', restarts a failed actor with fresh state after a backoff, and keeps its mailbox: $name",
     async (each) => {
-      await using t = await testApp(app, { nodes: 1 })
+      await using t = await testApp({ ...app, defaults: '0.9' }, { nodes: 1, strict: false })
       const ref = refOf({ system: t.nodes[0].system }, each)
       await t.run(count(ref))
       const failedAt = t.clock.now()
@@ -82,8 +83,15 @@ describe('the app runtime', () => {
     },
   )
 
-  it("increases an actor's restart backoff only for consecutive failures", async () => {
-    await using t = await testApp(app, { nodes: 1, logger: new CapturedLogs().logger })
+  it("with defaults: '0.9', increases an actor's restart backoff only for consecutive failures", async () => {
+    await using t = await testApp(
+      { ...app, defaults: '0.9' },
+      {
+        nodes: 1,
+        logger: new CapturedLogs().logger,
+        strict: false,
+      },
+    )
     const ref = refOf(t.nodes[0], Local)
     async function timeOfFailures(between: () => void) {
       const startedAt = t.clock.now()

@@ -1,12 +1,13 @@
 import { injectedDelayMs } from '@troupe/cluster/spi'
 import { pino } from 'pino'
-import { actor, type AppSettings, defineApp, entity, refOf } from 'troupe'
+import { actor, type AppSettings, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
 import type { ClusterEvent } from 'troupe/cluster'
 import { GSetKey, readMajority, writeLocal, writeMajority, writeTo } from 'troupe/replicator'
 import { type ClusterHarness, exploreApp, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { TestStore } from '../../../packages/troupe/src/test/test-store.ts'
+import { defineApp } from '../../kits/app.ts'
 
 const Orders = GSetKey.create<string>('orders')
 const Stored = GSetKey.create<string>('stored')
@@ -128,7 +129,7 @@ describe('writes and readiness during a partition', () => {
   })
 
   it('without an arbiter, a node on the majority side confirms a majority write although it cannot reach the store', async () => {
-    await using t = await testApp(app)
+    await using t = await testApp(app, { arbiter: false })
     loseZone(t)
     await t.clock.advance('3s')
     expect(await write(t, 1)).toBe('UpdateSuccess')

@@ -1,8 +1,8 @@
-import { defineApp } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 
 type Command = { type: 'Join' | 'Close' | 'Throw'; replyTo: ActorRef<'Done'> }
 const Room = EntityType.create<Command>('room', (entity) =>
@@ -26,7 +26,12 @@ const logger = {
 
 describe('the failure report of testApp', () => {
   it('lists passivated actors with the reason for each passivation, but not an actor that stopped by throwing', async () => {
-    await using t = await testApp(app, { nodes: 1, logger, sharding: { passivateAfterMs: 2_000 } })
+    await using t = await testApp(app, {
+      nodes: 1,
+      logger,
+      sharding: { passivateAfterMs: 2_000 },
+      strict: false,
+    })
     await request(t.client.room('idle'), { type: 'Join' })
     await request(t.client.room('closed'), { type: 'Close' })
     t.client.room('burnt').tell({ type: 'Throw', replyTo: t.createProbe().ref })

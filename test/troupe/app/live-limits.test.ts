@@ -1,7 +1,8 @@
-import { defineApp, entity } from 'troupe'
+import { entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
+import { defineApp } from '../../kits/app.ts'
 import { complaints, range } from './watched-store.ts'
 
 const ledger = entity('ledger', {

@@ -1,8 +1,9 @@
-import { defineApp, entity, UserError, type View } from 'troupe'
+import { entity, UserError, type View } from 'troupe'
 import { testApp, type TestApp } from 'troupe/test'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
+import { defineApp } from '../../kits/app.ts'
 import { all } from './conformance/backend.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
 
@@ -132,7 +133,7 @@ describe('a query', () => {
 describe('an end user (the `as` option)', () => {
   it('can use only the methods, queries and streams whose access rule returns true', async () => {
     const { logger, phrases } = complaints()
-    await using t = await testApp(app, { logger })
+    await using t = await testApp(app, { logger, strict: false })
     await t.client.room('r').invite('ann')
     const [member, stranger] = [ann, bob].map((as) => t.client.room('r', { as }))
     const calls = {

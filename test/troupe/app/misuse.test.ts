@@ -1,4 +1,4 @@
-import { actor, defineApp, entity, refOf } from 'troupe'
+import { actor, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { encodeState, GSet, mergeState, ORSet } from 'troupe/crdt'
 import { DurableState, Effect } from 'troupe/persistence'
@@ -6,6 +6,7 @@ import { GSetKey, ORMapKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { beforeEach, expect, it, vi } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 
 type Command = { type: string; replyTo: ActorRef<number> }
 const till = EntityType.create('till', ({ id, epoch }) =>
@@ -73,7 +74,7 @@ it.each([
 it.each(['tags', 'lists'])(
   'testApp prints a warning when an update function returns a different CRDT instance than it was given (CRDT key name: %s)',
   async (key) => {
-    await using t = await testApp(app, { nodes: 1 })
+    await using t = await testApp(app, { nodes: 1, strict: false })
     const { data } = t.nodes[0]
     const [Tags, Lists] = [
       GSetKey.create('tags'),
@@ -96,7 +97,9 @@ it.each([
 ])(
   "a request's timeout error suggests how to fix the missing reply (message type: %s, advice: %s)",
   async (type, advice) => {
-    await using t = await testApp(app, { nodes: 1 })
+    // From '0.10' on, a throw fails the request at once.
+    const release = type === 'Throw' ? ({ ...app, defaults: '0.9' } as const) : app
+    await using t = await testApp(release, { nodes: 1, strict: false })
     await expect(request(refOf(t.nodes[0], Desk), { type })).rejects.toThrow(advice)
   },
 )
@@ -118,7 +121,10 @@ it('entity() rejects a function as the initial state, and asks for the value ins
 it('a call under an asynchronous access rule fails with FORBIDDEN, and testApp prints that rules must be synchronous', async () => {
   const access = { open: (async () => true) as never }
   const door = entity('door', { state: 0, methods: { open: () => 1 }, access })
-  await using t = await testApp(defineApp({ name: 'a', entities: { door } }), { nodes: 1 })
+  await using t = await testApp(defineApp({ name: 'a', entities: { door } }), {
+    nodes: 1,
+    strict: false,
+  })
   const opened = t.client.door('a', { as: { id: 'ann' } }).open()
   await expect(opened).rejects.toMatchObject({ code: 'FORBIDDEN' })
   expect(printed).toEqual([expect.stringContaining('must be synchronous')])
@@ -129,7 +135,7 @@ const Labels = GSetKey.create<string>('labels')
 it.each(['the end', 'an update', 'a tick'])(
   'testApp prints a warning when a CRDT is mutated outside data.update (first check after the mutation: %s)',
   async (by) => {
-    const t = await testApp(app, { nodes: 1 })
+    const t = await testApp(app, { nodes: 1, strict: false })
     const { data } = t.nodes[0]
     await data.update(Labels, (labels) => {
       labels.add('tea')

@@ -1,6 +1,7 @@
-import { defineApp, entity } from 'troupe'
+import { entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 import { complaints, sleep } from './watched-store.ts'
 
 type Method = 'place' | 'catches' | 'paysFirst' | 'paysMeanwhile' | 'readsCallId' | 'doesNotWait'

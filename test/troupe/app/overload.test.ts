@@ -1,8 +1,9 @@
-import { type AppSettings, defineApp, entity, TroupeError, UserError } from 'troupe'
+import { type AppSettings, entity, TroupeError, UserError } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp, type TestAppOptions } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
+import { defineApp } from '../../kits/app.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
 
 const moderated = {
@@ -505,6 +506,7 @@ describe("a node's diagnostics", () => {
     expect([...reminders, ...outbox, ...tasks].map(({ lastError }) => lastError)).toEqual(
       range(3).map(() => expect.stringMatching(/^query failed: select .*: connect ECONNREFUSED$/)),
     )
+    expect(app.t.errors.splice(0)).not.toEqual([])
   })
 })
 

@@ -1,7 +1,8 @@
-import { defineApp, entity } from 'troupe'
+import { entity } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 import { complaints, range, sleep } from './watched-store.ts'
 
 async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -187,7 +188,7 @@ it('a node warns once per undeclared entity type that it finds in the store, and
       },
     })
   const entities = { a: typeOf('a'), ab: typeOf('ab'), gone: typeOf('gone'), z: typeOf('z') }
-  await using t = await testApp(defineApp({ name: 'app', entities }), { nodes: 1 })
+  await using t = await testApp(defineApp({ name: 'app', entities }), { nodes: 1, strict: false })
   for (const type of Object.values(t.client)) for (const id of ['1', '2']) await type(id).save()
   for (const id of ['1', '2']) await t.client.gone(id).erase()
   const a = typeOf('a', { count: 0, optional: undefined })
@@ -279,7 +280,7 @@ describe("testApp's deploy", () => {
       })
       const deps = { pool: () => ({ [Symbol.dispose]: () => void events.push('disposed') }) }
       const app = defineApp({ name: 'jobs', entities: { job }, deps })
-      await using t = await testApp(app, { nodes: 1 })
+      await using t = await testApp(app, { nodes: 1, disposeDeps: false })
       await t.client.job('1').begin()
       await t.deploy(app)
       await t.clock.advance('2s')
@@ -324,7 +325,7 @@ describe('a state field added in a later release', () => {
   it('causes one warning per field if migrate returns undefined or NaN for it', async () => {
     const { logger } = complaints()
     const warn = vi.spyOn(logger, 'warn')
-    await using t = await testApp(release({}), { nodes: 1, logger })
+    await using t = await testApp(release({}), { nodes: 1, logger, strict: false })
     for (const id of ['ann', 'bob']) await t.client.profile(id).set('name', undefined)
     const migrate = ({ points, name, note }: Record<string, number>) => ({
       name,

@@ -1,10 +1,12 @@
-import { actor, type App, defineApp, entity, type ListedEntities, refOf } from 'troupe'
+import { actor, type App, entity, type ListedEntities, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import type { RemoteClient, UserClient } from 'troupe/client'
 import { EntityType } from 'troupe/sharding'
 import { expectSteady, exploreApp, testApp } from 'troupe/test'
-import { ActorTestKit, CapturedLogs } from 'troupe/testkit'
+import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, expectTypeOf, it, vi } from 'vitest'
+import { ActorTestKit } from '../../kits/actor.ts'
+import { defineApp } from '../../kits/app.ts'
 
 type Where = { type: 'Where'; replyTo: ActorRef<string> }
 const answering = (name: string) =>
@@ -373,7 +375,7 @@ describe('a periodic timer of a sharded actor', () => {
     )
     const logs = new CapturedLogs()
     const tickers = defineApp({ name: 'shop', entities: { ticker: Ticker } })
-    await using t = await testApp(tickers, { nodes: 1, logger: logs.logger })
+    await using t = await testApp(tickers, { nodes: 1, logger: logs.logger, strict: false })
     for (const id of ids) t.client.ticker(id).tell('Tick')
     await t.clock.advance('5m')
     expect(await t.inspect('ticker')).toEqual([])

@@ -1,8 +1,9 @@
 import { execFile } from 'node:child_process'
 import { memoryStore } from '@troupe/persistence'
-import { defineApp, entity } from 'troupe'
+import { entity } from 'troupe'
 import { simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
@@ -92,10 +93,10 @@ it('settled() does not wait for later occurrences of a repeating reminder', asyn
 
 it('settled() waits for the stored work of entities that are not loaded', async () => {
   const store = memoryStore()
-  const first = await testApp(app, { store, logger })
+  const first = await testApp(app, { store, logger, strict: false })
   await first.client.job('a').chain(30_000)
   await first.stop()
-  await using t = await testApp(app, { store, logger })
+  await using t = await testApp(app, { store, logger, strict: false })
   await t.client.job('b').chain(30_000)
   await t.restart()
   await t.settled()
@@ -106,7 +107,7 @@ it('settled() waits for the stored work of entities that are not loaded', async 
 })
 
 it('settled() waits for a chain of a reminder, a task and sends under random faults in simulateApp', async () => {
-  await simulateApp(app, { seeds: 2, logger }, async (t) => {
+  await simulateApp(app, { seeds: 2, logger, strict: false }, async (t) => {
     const faults = t.faults({ duration: '20s' })
     await t.client.job('a', { timeout: '10m' }).chain(10_000)
     await t.settled()
@@ -178,7 +179,7 @@ it('settled() works on a store without peek() or a due-time index', async () => 
 })
 
 it('settled() rejects for a task that has no attempts left, and shows its last error', async () => {
-  await using t = await testApp(app, { logger })
+  await using t = await testApp(app, { logger, strict: false })
   await t.client.job('a').run('doomed')
   await expect(t.settled()).rejects.toThrow(/no attempts left\n.*2 failed attempts.*out of paper/)
 })

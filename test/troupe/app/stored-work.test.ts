@@ -1,7 +1,8 @@
-import { defineApp, entity, UserError } from 'troupe'
+import { entity, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
+import { defineApp } from '../../kits/app.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
 
 const seen = { running: 0, mostRunning: 0, isDown: false, rangAt: 0, aborts: [] as string[] }
@@ -131,7 +132,7 @@ describe('a reminder', () => {
       Buffer.from(change.state?.bytes ?? []).includes('"isClosed":true')
         ? Promise.resolve({ type: 'Refused', reason: 'against the rules' })
         : store.write(change)
-    await using t = await testApp(app, { store: { ...store, write }, nodes: 1 })
+    await using t = await testApp(app, { store: { ...store, write }, nodes: 1, strict: false })
     await t.client.job('a').plan('close', 0)
     await t.clock.advance('1m')
     const [reminder] = (await t.inspect('job', 'a')).reminders
@@ -158,7 +159,7 @@ describe('a reminder', () => {
       await t.client.trial('a').start()
     }
     {
-      await using t = await testApp(release(1), { store, nodes: 1 })
+      await using t = await testApp(release(1), { store, nodes: 1, strict: false })
       for (let minute = 0; minute < 5; minute++) await t.clock.advance('1m')
       expect(counts.loads).toBeLessThan(15)
     }

@@ -1,7 +1,8 @@
-import { defineApp, entity } from 'troupe'
+import { entity } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 import { all } from './conformance/backend.ts'
 
 const room = entity('room', {

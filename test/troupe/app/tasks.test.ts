@@ -1,4 +1,4 @@
-import { defineApp, entity, type Self, type Task, UserError } from 'troupe'
+import { entity, type Self, type Task, UserError } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp, type TestApp, type TestAppOptions } from 'troupe/test'
 import { beforeEach, describe, expect, it } from 'vitest'
@@ -6,6 +6,7 @@ import { MetricSources } from '@troupe/actor/spi'
 import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import type { RawRecord, WorkPage } from '../../../packages/troupe/src/client/repair-reports.ts'
+import { defineApp } from '../../kits/app.ts'
 import { all, until } from './conformance/backend.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
 
@@ -195,7 +196,7 @@ describe('a task', () => {
 
   it('that has failed is counted in the stored_work_failing metric after a restart', async () => {
     const job = jobOf(() => Promise.reject(new Error('down')), { attempts: 1 })
-    await using t = await start(job, { logger: complaints().logger })
+    await using t = await start(job, { logger: complaints().logger, strict: false })
     for (const i of range(10)) await t.client.job(`${i}`).expire(600_000)
     await t.client.job('a').start()
     await t.clock.advance('1s')
@@ -229,7 +230,7 @@ describe('a task', () => {
         if (callIds.length < 2) throw new UserError('NOT_YET')
       },
     })
-    await using t = await start(job)
+    await using t = await start(job, { strict: false })
     await t.client.job('a').start()
     await t.clock.advance('40s')
     const shares = [1, 2, 3].map((i) => (times[i]! - times[i - 1]!) / (500 * 2 ** i))
@@ -294,7 +295,7 @@ describe('task.commit', () => {
   })
 
   it("is discarded if the task's attempt times out while the commit runs, and the entity then serves the next call", async () => {
-    await using t = await running({}, { timeout: 500, attempts: 1 })
+    await using t = await running({ strict: false }, { timeout: 500, attempts: 1 })
     const commit = t.task.commit((self) => (self.state.push(1), sleep(20_000)))
     const before = t.clock.now()
     expect([await t.run(codeOf(commit)), await t.a.get()]).toEqual(['CALL_ENDED', []])

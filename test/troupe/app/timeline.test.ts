@@ -1,7 +1,8 @@
-import { defineApp, entity, UserError } from 'troupe'
+import { entity, UserError } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { simulateApp, testApp, type TimelineEntry } from 'troupe/test'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { defineApp } from '../../kits/app.ts'
 import { complaints, range, sleep } from './watched-store.ts'
 
 const stock = entity('stock', {
@@ -252,7 +253,10 @@ describe('the error list of testApp (t.errors)', () => {
       migrate: (): number => JSON.parse('{'),
       methods: {},
     })
-    await using t = await testApp(defineApp({ name: 'shop', entities: { order: next } }), { store })
+    await using t = await testApp(defineApp({ name: 'shop', entities: { order: next } }), {
+      store,
+      strict: false,
+    })
     await t.clock.advance('20s')
     expect(t.errors).toMatchObject([{ code: 'STATE_UNREADABLE' }])
   })
@@ -264,7 +268,10 @@ describe('the error list of testApp (t.errors)', () => {
       reminders: { bare: () => Promise.reject(Object.create(null)) },
       tasks: { hang: { timeout: '1s', attempts: 1, run: () => new Promise(() => {}) } },
     })
-    await using t = await testApp(defineApp({ name: 'odd', entities: { odd } }), { nodes: 1 })
+    await using t = await testApp(defineApp({ name: 'odd', entities: { odd } }), {
+      nodes: 1,
+      strict: false,
+    })
     await t.client.odd('1').begin()
     await t.clock.advance('2s')
     expect(t.errors.splice(0)).toMatchObject([{ code: 'TASK_TIMED_OUT' }])
@@ -279,7 +286,7 @@ describe('the error list of testApp (t.errors)', () => {
 
   it('lists an error without printing it when the test has a logger', async () => {
     const { logger } = complaints()
-    await using t = await testApp(app, { logger })
+    await using t = await testApp(app, { logger, strict: false })
     await t.client.order('1').arm('typo')
     await t.clock.advance('2s')
     expect([t.errors.length, printed]).toEqual([1, []])

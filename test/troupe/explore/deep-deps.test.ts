@@ -1,10 +1,11 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { defineApp, entity } from 'troupe'
+import { entity } from 'troupe'
 import { exploreApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import { BlindSpots } from '../../../packages/troupe/src/test/blind-spots.ts'
 import { LateDeps } from '../../../packages/troupe/src/test/late-deps.ts'
+import { defineApp } from '../../kits/app.ts'
 
 // oxlint-disable-next-line typescript/no-explicit-any -- each test has other dependencies
 type Deps = Record<string, any>
@@ -17,6 +18,7 @@ async function warningsOf(
   deps: Record<string, (node: Deps) => unknown>,
   use: (deps: Deps) => unknown,
   options = {},
+  appOptions = {},
 ) {
   const user = entity('user', {
     state: {},
@@ -24,7 +26,7 @@ async function warningsOf(
   })
   using warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const result = await exploreApp(
-    defineApp({ name: 'shop', entities: { user }, deps }),
+    defineApp({ name: 'shop', entities: { user }, deps, ...appOptions }),
     { nodes: 1, faults: [], randomRuns: 6, ...options },
     (t) => t.client.user('ann').use(),
   )
@@ -135,7 +137,7 @@ describe("exploreApp's warnings about dependency calls that its random runs did 
   )
 
   it.each([false, true])(
-    'name a call that exploreApp stopped delaying because the delay kept a database query waiting (deepDeps: %s)',
+    'without `defaults`, name a call that exploreApp stopped delaying because the delay kept a database query waiting (deepDeps: %s)',
     async (deepDeps) => {
       const server = createServer().listen(0, '127.0.0.1')
       await once(server, 'listening')
@@ -151,6 +153,7 @@ describe("exploreApp's warnings about dependency calls that its random runs did 
           await once(waiter, 'data')
         },
         { deepDeps },
+        { defaults: undefined },
       ).finally(() => (waiter.destroy(), (database as Socket).destroy(), server.close()))
 
       expect(warnings).toEqual([

@@ -1,7 +1,8 @@
 import fc from 'fast-check'
-import { defineApp, entity, type EntriesOptions, UserError } from 'troupe'
+import { entity, type EntriesOptions, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it, type TestOptions } from 'vitest'
+import { defineApp } from '../../../kits/app.ts'
 import { range } from '../watched-store.ts'
 import { all, type Backend } from './backend.ts'
 

@@ -1,6 +1,7 @@
-import { defineApp, entity, type FindOptions, type IndexPart, type Self, UserError } from 'troupe'
+import { entity, type FindOptions, type IndexPart, type Self, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it, type TestOptions } from 'vitest'
+import { defineApp } from '../../../kits/app.ts'
 import { range } from '../watched-store.ts'
 import { all, type Backend, until } from './backend.ts'
 

@@ -1,6 +1,7 @@
-import { defineApp, entity, UserError } from 'troupe'
+import { entity, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
 import { beforeEach, expect, it } from 'vitest'
+import { defineApp } from '../../../kits/app.ts'
 import { range, sleep } from '../watched-store.ts'
 import { all, type Backend, until } from './backend.ts'
 
@@ -111,6 +112,7 @@ export function tasks(backend: Backend) {
     await until(t, async () => (await t.client.job('a').get()).error !== '')
     expect(await t.client.job('a').get()).toMatchObject({ error: 'DECLINED attempt 2' })
     expect(await t.client.job('b').get()).toEqual({ count: 0, error: 'TASK_TIMED_OUT' })
+    t.errors.splice(0)
     expect(seen).toEqual([seen[0], seen[0]])
   })
 }

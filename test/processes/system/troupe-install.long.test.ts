@@ -75,6 +75,8 @@ it('the API reference documents each entry point of the troupe package and its p
   expect(exported).toContain('troupe/edge openEdge')
   // These are marked `@internal`.
   expect(exported.filter((name) => !documented.has(name)).sort()).toEqual([
+    'troupe/crdt crdtTypeNamed',
+    'troupe/crdt elementKey',
     'troupe/persistence indexRules',
     'troupe/persistence isKeyBefore',
     'troupe/persistence/lmdb lmdbLayout',
@@ -82,7 +84,9 @@ it('the API reference documents each entry point of the troupe package and its p
     'troupe/persistence/postgres postgresRowsLayout',
     'troupe/persistence/postgres postgresTags',
     'troupe/replicator/postgres postgresLayout',
+    'troupe/testkit HeapTimers',
     'troupe/testkit/cluster MessageLog',
+    'troupe/testkit/simulation simulationFailure',
   ])
 })
 
