@@ -22,7 +22,7 @@ const CASES: readonly (readonly [name: string, run: Case])[] = [
   ],
 ]
 
-/** The simulated figures of "Cluster size" and "Failover" in docs/benchmarks.md. */
+/** The simulated figures of "Cluster size" and "Failover" in docs/reference/benchmarks.md. */
 export const clusterSize: AcceptanceTest = played<Record<string, number[]>>({
   name: 'cluster-size',
   proves:

@@ -15,7 +15,7 @@ import type bank from './restore-sample.ts'
 type Servers = Awaited<ReturnType<typeof postgresCopies>>
 type Bank = Awaited<ReturnType<typeof startBank>>
 
-/** Takes a backup. Each call of the result restores it as docs/backup.md describes, and returns the new URL. */
+/** Takes a backup. Each call of the result restores it as docs/operating/backup.md describes, and returns the new URL. */
 type Backup = (servers: Servers) => Promise<(name: string, port: number) => Promise<string>>
 
 const LIVE_PORT = 5432

@@ -84,7 +84,7 @@ function hello({ address, uid, stream }: Claim, to: string): Uint8Array {
   return writer.finish()
 }
 
-/** As docs/reference/wire-protocol.md describes it: what is proven is all that was said before. */
+/** As docs/internals/wire-protocol.md describes it: what is proven is all that was said before. */
 function proof(greeting: Uint8Array, challenge: Uint8Array): Uint8Array {
   // A Challenge ends in its proof of 32 bytes, after their number.
   const unproven = Uint8Array.of(...challenge.subarray(0, -33), 0)

@@ -10,6 +10,8 @@ import { root } from './repository.ts'
 export interface Example {
   /** `README-1`: the page and the number of the block in it. */
   readonly name: string
+  /** The page's path from the root of the checkout. */
+  readonly page: string
   readonly file: string
   readonly code: string
   /** What it says it prints: the texts after `// prints`. */
@@ -49,7 +51,7 @@ function examplesOf(checkout: string, page: string, output: string): Example[] {
     mkdirSync(join(output, folder), { recursive: true })
     writeFileSync(file, code)
     const prints = [...code.matchAll(/\/\/ prints (.*)$/gm)].map(([, line = '']) => line)
-    return { name, file, code, prints, kind }
+    return { name, page, file, code, prints, kind }
   })
 }
 

@@ -9,19 +9,19 @@ function tableUnder(file: string, heading: string) {
   return /(^\|.*\n)+/m.exec(text)![0].trim().split('\n')
 }
 
-const published = tableUnder('docs/benchmarks.md', 'Beside the alternatives')
+const published = tableUnder('docs/reference/benchmarks.md', 'Beside the alternatives')
 
-it("every decimal number in the README's Figures section appears in a table of docs/benchmarks.md or docs/ad-server.md", () => {
+it("every decimal number in the README's Figures section appears in a table of docs/reference/benchmarks.md or docs/recipes/ad-server.md", () => {
   const read = (file: string) => readFileSync(join(root, file), 'utf8')
   const section = read('README.md').split('\n## Figures\n')[1]!.split('\n## ')[0]!
   const quoted = section.match(/\d+\.\d+/g)!
-  const cells = read('docs/benchmarks.md') + read('docs/ad-server.md')
+  const cells = read('docs/reference/benchmarks.md') + read('docs/recipes/ad-server.md')
 
   expect(quoted.length).toBeGreaterThan(2)
   expect(quoted.filter((figure) => !cells.includes(`| ${figure} `))).toEqual([])
 })
 
-it('each median ratio in the comparison table of docs/benchmarks.md lies within its stated range', () => {
+it('each median ratio in the comparison table of docs/reference/benchmarks.md lies within its stated range', () => {
   for (const row of published.slice(2)) {
     const [, median, least, most] = /([\d.]+) \(([\d.]+) to ([\d.]+)\) \|$/.exec(row) ?? []
     expect(Number(least) <= Number(median) && Number(median) <= Number(most), row).toBe(true)

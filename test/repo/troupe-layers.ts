@@ -1,6 +1,6 @@
 /**
  * The folders of `packages/troupe/src`, from the top down. A file imports only from its own folder, from the rows
- * below it, and from the files in the root. Type imports count. `docs/architecture.md` has the same table.
+ * below it, and from the files in the root. Type imports count. `docs/internals/architecture.md` has the same table.
  */
 export const TROUPE_LAYERS: readonly (readonly string[])[] = [
   ['cli', 'test', 'layers'],

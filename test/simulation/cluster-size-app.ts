@@ -1,4 +1,4 @@
-/** The app of "Cluster size" in docs/benchmarks.md, for simulated nodes and for processes. */
+/** The app of "Cluster size" in docs/reference/benchmarks.md, for simulated nodes and for processes. */
 import { actor, defineApp, entity } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
 import { GCounterKey } from 'troupe/replicator'

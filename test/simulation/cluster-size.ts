@@ -159,7 +159,7 @@ export async function appAtSize(size: number, seed: number) {
   const idle = await during(() => clock.advance(IDLE_SECONDS * 1_000))
   const rosterBytes = run.rosterBytes()
 
-  // The order of docs/deployment.md: start a node, stop an old one when it is ready, and stop the oldest last.
+  // The order of docs/operating/deployment.md: start a node, stop an old one when it is ready, and stop the oldest last.
   const old = run.byAge()
   // A whole deploy of 30 nodes takes minutes to simulate, so a large cluster replaces only three.
   const fresh = cluster.nodes.slice(size, size + (size <= 10 ? size : 3))

@@ -1,4 +1,4 @@
-/** The table of docs/guarantees.md#order: each pair of ways from a worker to each kind of actor. */
+/** The table of docs/reference/guarantees.md#order: each pair of ways from a worker to each kind of actor. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorCell } from '@troupe/actor/spi'
 import { actor, refOf } from 'troupe'

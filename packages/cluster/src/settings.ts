@@ -78,7 +78,7 @@ export interface ClusterSettings extends LinkSettings, SecuritySettings {
   readonly stableAfterMs: number
   /**
    * Chooses which nodes are downed in a partition; must match on all nodes. Default: the smaller side. See
-   * docs/seeds-and-downing.md.
+   * docs/runtime/seeds-and-downing.md.
    */
   readonly downing: DowningSettings
   /** How long a leaving node waits to become Exiting before it shuts down anyway, in milliseconds. */

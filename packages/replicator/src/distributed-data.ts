@@ -247,7 +247,7 @@ export class DistributedData {
   /**
    * Deletes a key whose name will not be used again. Updates of that name get `DataDeleted` for about a minute, or for
    * `tombstoneMs` (24 hours) if the key is durable. So to empty a cart or a cache entry, use {@link update}, and let
-   * the key expire; see docs/replicated-recipes.md. Rejects with KEY_HAS_OTHER_TYPE.
+   * the key expire; see docs/recipes/replicated-recipes.md. Rejects with KEY_HAS_OTHER_TYPE.
    */
   delete<T extends Crdt, View>(
     key: Key<T, View>,

@@ -45,7 +45,7 @@ export interface ReplicatorSettings {
    * time for all keys.
    *
    * Every read postpones the expiry, so code that regularly reads all keys keeps them all. For a value that must end on
-   * time, store its deadline in it; see docs/replicated-recipes.md.
+   * time, store its deadline in it; see docs/recipes/replicated-recipes.md.
    */
   readonly expireAfterMs: Readonly<Record<string, number>>
   /**

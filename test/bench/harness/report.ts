@@ -62,7 +62,7 @@ export function table(suite: string, all: readonly Measured[]): string {
   return [suite, ...[...lines, ...notes].map((line) => `  ${line}`), ''].join('\n')
 }
 
-/** The same as a table of Markdown, for `docs/benchmarks.md`. */
+/** The same as a table of Markdown, for `docs/reference/benchmarks.md`. */
 export function markdown(suite: string, all: readonly Measured[]): string {
   const lines = [
     '| Suite | Case | Value | Range | Unit | Floor | Ratio to it | Range | Goal, reached, met |',

@@ -18,7 +18,7 @@ function project(head: string, settings: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-last-output-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
-  const manual = readFileSync(join(root, 'docs/monitoring.md'), 'utf8')
+  const manual = readFileSync(join(root, 'docs/operating/monitoring.md'), 'utf8')
   writeFileSync(join(folder, 'tracing.mjs'), /^\/\/ tracing\.mjs[^`]*/m.exec(manual)![0])
   writeFileSync(
     join(folder, 'app.ts'),

@@ -49,7 +49,7 @@ it.skipIf(!programs)(
     })
     await once(collector.listen(0, '127.0.0.1'), 'listening')
     onTestFinished(() => collector.close().closeAllConnections())
-    const manual = readFileSync(join(root, 'docs/monitoring.md'), 'utf8')
+    const manual = readFileSync(join(root, 'docs/operating/monitoring.md'), 'utf8')
     const folder = project({
       'tracing.mjs': /^\/\/ tracing\.mjs[^`]*/m.exec(manual)![0],
       'app.ts': `import pg from 'pg'

@@ -6,7 +6,7 @@ import { root } from '../../repo/repository.ts'
 
 // The page's own snippets, each in a file of its own behind the page's protocol, are compiled once.
 const folder = join(root, 'test/.examples/compiler-errors')
-const page = readFileSync(join(root, 'docs/troubleshooting.md'), 'utf8')
+const page = readFileSync(join(root, 'docs/operating/troubleshooting.md'), 'utf8')
 const blocks = [...page.matchAll(/^```(\S+) ?(\w*)\n([\s\S]*?)^```$/gm)].map(
   ([, language, kind, text = '']) => ({ kind: kind === '' ? language : kind, text }),
 )
@@ -17,7 +17,7 @@ const snippets = blocks.flatMap(({ kind, text }, index) =>
     : [],
 )
 
-describe('the compiler error examples in docs/troubleshooting.md', () => {
+describe('the compiler error examples in docs/operating/troubleshooting.md', () => {
   const said = compile()
 
   it('include more than five faulty snippets and at least one fixed snippet', () => {

@@ -166,7 +166,7 @@ it.each([
 )
 
 it('the installed troupe package passes the race detection tests for Drizzle, Kysely and Knex queries', async () => {
-  const manual = readFileSync(join(root, 'docs/exploring.md'), 'utf8')
+  const manual = readFileSync(join(root, 'docs/testing/exploring.md'), 'utf8')
   writeFileSync(join(shop, 'manual.spec.ts'), /^```ts drizzle\n(.*?)^```$/ms.exec(manual)![1]!)
   cpSync(join(import.meta.dirname, 'query-builders.spec.js'), join(shop, 'query-builders.spec.js'))
   await succeed(shop, [...INSTALL, ...QUERY_BUILDERS])
@@ -183,7 +183,7 @@ it.skipIf(!postgresPrograms())(
     const [port] = await freePorts(1)
     const server = await startPostgres(postgresPrograms()!, 'off', '127.0.0.1', port)
     onTestFinished(() => server.stop())
-    const manual = readFileSync(join(root, 'docs/real-io.md'), 'utf8')
+    const manual = readFileSync(join(root, 'docs/testing/real-io.md'), 'utf8')
     writeFileSync(join(shop, 'manual-app.ts'), /^```ts postgres\n(.*?)^```$/ms.exec(manual)![1]!)
     cpSync(join(import.meta.dirname, 'real-database.spec.js'), join(shop, 'real-database.spec.js'))
     await succeed(shop, [...INSTALL, ...QUERY_BUILDERS])

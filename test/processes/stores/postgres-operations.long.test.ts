@@ -152,7 +152,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
   })
 
   it("the manual's cleanup SQL deletes only the empty records of the chosen entity type", async () => {
-    const manual = readFileSync(join(root, 'docs/persistence.md'), 'utf8')
+    const manual = readFileSync(join(root, 'docs/runtime/persistence.md'), 'utf8')
     const [sql] = /^delete from troupe\.entities.*/m.exec(manual)!
     const store = await opened({ url, schema: 'purged' })
     for (const id of ['account|kept', 'account|deleted', 'basket|deleted'])

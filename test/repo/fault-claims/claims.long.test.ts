@@ -22,8 +22,8 @@ function runningNode(t: Pick<Harness, 'nodes'>): NodeContext {
   return t.nodes.find(({ isRunning }) => isRunning) as NodeContext
 }
 
-describe('the recipes in docs/recipes.md, under injected faults', async () => {
-  const payment = await manualApp('recipes', 'self.deps.charge(cents, self.callId)')
+describe('the recipes in docs/recipes, under injected faults', async () => {
+  const payment = await manualApp('recipes/', 'self.deps.charge(cents, self.callId)')
   const keys = new Set<string>()
   const charge = async (_cents: number, key: string) => `charge-${keys.add(key).size}`
   survives(
@@ -40,7 +40,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const transfer = await manualApp('recipes', 'transfer(self, to: string')
+  const transfer = await manualApp('recipes/', 'transfer(self, to: string')
   survives(
     'the transfer recipe either credits or refunds each transfer once',
     transfer.app,
@@ -58,7 +58,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const purchase = await manualApp('recipes', 'async buy(self, item: string)')
+  const purchase = await manualApp('recipes/', 'async buy(self, item: string)')
   survives(
     'the purchase recipe charges only the buyer that gets the last item',
     purchase.app,
@@ -81,7 +81,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const limiter = await manualApp('recipes', "entity('bucket'")
+  const limiter = await manualApp('recipes/', "entity('bucket'")
   survives(
     'the rate limiter recipe enforces its limit and deletes an idle key',
     limiter.app,
@@ -102,7 +102,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const leaderboard = await manualApp('recipes', "entity('player'")
+  const leaderboard = await manualApp('recipes/', "entity('player'")
   survives(
     "the leaderboard recipe shows a player's latest total",
     leaderboard.app,
@@ -117,7 +117,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const cron = await manualApp('recipes', 'new Cron(')
+  const cron = await manualApp('recipes/', 'new Cron(')
   survives(
     'the cron recipe runs its nightly job once',
     cron.app,
@@ -135,7 +135,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const sink = await manualApp('recipes', "entity('searchSink'")
+  const sink = await manualApp('recipes/', "entity('searchSink'")
   survives(
     'the search sink recipe delivers the latest edit to the search index',
     sink.app,
@@ -152,7 +152,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const list = await manualApp('recipes', 'queries: { version:')
+  const list = await manualApp('recipes/', 'queries: { version:')
   survives(
     'the live list recipe shows a watcher the latest change',
     list.app,
@@ -174,7 +174,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const fanOut = await manualApp('recipes', 'addFollowers(self')
+  const fanOut = await manualApp('recipes/', 'addFollowers(self')
   survives(
     'the fan-out recipe reaches each follower once',
     fanOut.app,
@@ -192,7 +192,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const permits = await manualApp('recipes', "entity('permits'")
+  const permits = await manualApp('recipes/', "entity('permits'")
   survives(
     'the permits recipe neither loses nor duplicates a permit',
     permits.app,
@@ -210,7 +210,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const deletion = await manualApp('recipes', 'addNote(self')
+  const deletion = await manualApp('recipes/', 'addNote(self')
   survives(
     'the account deletion recipe removes the account and its note',
     deletion.app,
@@ -230,7 +230,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const route = await manualApp('recipes', "fastify.post('/messages'")
+  const route = await manualApp('recipes/', "fastify.post('/messages'")
   survives(
     'the HTTP route recipe posts a message once when the request is repeated',
     route.app,
@@ -253,7 +253,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const push = await manualApp('recipes', 'export const Ticker')
+  const push = await manualApp('recipes/', 'export const Ticker')
   survives(
     'the server-sent events recipe shows the latest headline',
     push.app,
@@ -277,7 +277,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const workers = await manualApp('recipes', "role: 'worker'")
+  const workers = await manualApp('recipes/', "role: 'worker'")
   const roles = { api: ['a', 'b'], worker: ['c'] }
   survives(
     'the roles recipe renders the report on the node with the worker role',
@@ -291,7 +291,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
     },
   )
 
-  const deadline = await manualApp('recipes', "entity('deadline'")
+  const deadline = await manualApp('recipes/', "entity('deadline'")
   survives(
     "the deadline recipe expires a cart after the cart's deadline",
     deadline.app,
@@ -324,7 +324,7 @@ describe('the recipes in docs/recipes.md, under injected faults', async () => {
 })
 
 describe('the code in the guides, under injected faults', async () => {
-  const tutorial = await manualApp('tutorial', 'carrier.book(')
+  const tutorial = await manualApp('entities/tutorial.md', 'carrier.book(')
   survives(
     'the order in tutorial.md gets a parcel booked after it is paid',
     tutorial.app,
@@ -341,7 +341,7 @@ describe('the code in the guides, under injected faults', async () => {
     },
   )
 
-  const entities = await manualApp('entities', "idempotencyKey: 'payment-17'")
+  const entities = await manualApp('entities.md', "idempotencyKey: 'payment-17'")
   survives(
     'the account in entities.md applies a repeated deposit once',
     entities.app,
@@ -358,7 +358,7 @@ describe('the code in the guides, under injected faults', async () => {
     },
   )
 
-  const tasks = await manualApp('tasks', 'page < 60')
+  const tasks = await manualApp('entities/tasks.md', 'page < 60')
   survives(
     'the task in tasks.md ends with exactly 60 pages committed',
     tasks.app,
@@ -374,7 +374,7 @@ describe('the code in the guides, under injected faults', async () => {
     },
   )
 
-  const mail = await manualApp('failing-work', "entity('invoice'")
+  const mail = await manualApp('entities/failing-work.md', "entity('invoice'")
   survives(
     'the invoice in failing-work.md uses the same idempotency key for every attempt to mail it',
     mail.app,
@@ -390,9 +390,9 @@ describe('the code in the guides, under injected faults', async () => {
     },
   )
 
-  const meter = await manualApp('recipes', 'context.pipeToSelf(')
+  const meter = await manualApp('recipes/', 'context.pipeToSelf(')
   survives(
-    'the meter in recipes.md charges a trip once',
+    'the meter in the recipes charges a trip once',
     meter.app,
     {},
     async (t: Untyped, faults) => {
@@ -409,9 +409,9 @@ describe('the code in the guides, under injected faults', async () => {
     },
   )
 
-  const publisher = await manualApp('recipes', "entity('publisher'")
+  const publisher = await manualApp('recipes/', "entity('publisher'")
   survives(
-    'the publisher in recipes.md publishes a committed price to every node',
+    'the publisher in the recipes publishes a committed price to every node',
     publisher.app,
     { needsAllFaults: true },
     async (t: Untyped, faults) => {
@@ -428,7 +428,7 @@ describe('the code in the guides, under injected faults', async () => {
     },
   )
 
-  const stock = await manualApp('stock', 'async function sell(')
+  const stock = await manualApp('runtime/stock.md', 'async function sell(')
   survives(
     'the counter in stock.md sells no more items than are in stock',
     stock.app,
@@ -463,7 +463,7 @@ describe('the code in the guides, under injected faults', async () => {
     },
   )
 
-  const counter = await manualApp('persistence', 'DurableState.behavior({')
+  const counter = await manualApp('runtime/persistence.md', 'DurableState.behavior({')
   survives(
     'the counter in persistence.md never loses a confirmed increment',
     counter.app,

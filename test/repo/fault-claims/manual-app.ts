@@ -25,13 +25,13 @@ const folder = join(
 )
 const examples = writeExamples(root, folder)
 
-/** Imports the only block of `page` that contains `text`. */
-export async function manualApp(page: string, text: string): Promise<ManualApp> {
+/** Imports the only block that contains `text`. `place` is a page or a folder, relative to `docs/`. */
+export async function manualApp(place: string, text: string): Promise<ManualApp> {
   const [block, ...others] = examples.filter(
-    ({ file, code }) => basename(dirname(file)) === page && code.includes(text),
+    ({ page, code }) => page.startsWith(`docs/${place}`) && code.includes(text),
   )
   if (block === undefined || others.length > 0)
-    throw new Error(`docs/${page}.md must have exactly one block with: ${text}`)
+    throw new Error(`docs/${place} must have exactly one block with: ${text}`)
 
   const [definitions = ''] = block.code.split(/^(?:it\(|const \w+ = await testApp\()/m)
   const [, testAppArguments] = /await testApp\((.*|\n[\s\S]*?\n)\)$/m.exec(block.code) ?? []

@@ -1,4 +1,4 @@
-/** Runs the code of docs/replicated-recipes.md for a simulated week, and likewise the forms that the page warns of. */
+/** Runs the code of docs/recipes/replicated-recipes.md for a simulated week, and likewise the forms that the page warns of. */
 import {
   type App,
   defineApp,
@@ -13,7 +13,7 @@ import { manualApp, type Untyped } from './manual-app.ts'
 import { cache, cart, flags, position, presence, quota } from './uses.ts'
 import { week } from './week.ts'
 
-const recipeWith = (text: string) => manualApp('replicated-recipes', text)
+const recipeWith = (text: string) => manualApp('recipes/replicated-recipes.md', text)
 const recipes = {
   flags: await recipeWith('const Flags'),
   presence: await recipeWith('const Heartbeats'),

@@ -52,7 +52,7 @@ describe('expectSteady (the leak check for tests)', () => {
     expect((await failureOf(check)).split('\n')).toEqual([
       'the footprint grows from day to day:',
       '  replicated keys rate:*: 22, 24, 26',
-      'These are the values after the days 11, 12, 13. For remedies, see docs/leaks.md. If they level off later, raise warmUpDays or roundsPerDay.',
+      'These are the values after the days 11, 12, 13. For remedies, see docs/testing/leaks.md. If they level off later, raise warmUpDays or roundsPerDay.',
       "If they are meant to grow, add to the options: allow: ['replicated keys rate:*']",
     ])
   })

@@ -29,7 +29,7 @@ export interface ConsumerControllerOptions<in out A> {
 /** Creates consumer controllers. */
 export const ConsumerController: {
   /**
-   * Creates the receiving end of reliable delivery, which serves one producer at a time. See docs/delivery.md.
+   * Creates the receiving end of reliable delivery, which serves one producer at a time. See docs/runtime/delivery.md.
    *
    * Do not restart it through supervision: let it stop, and start another.
    */

@@ -31,7 +31,7 @@ export type ProducerControllerCommand<A> =
 /** Creates producer controllers. */
 export const ProducerController: {
   /**
-   * Creates the sending end of reliable delivery to one consumer; see docs/delivery.md. `producerId` must uniquely
+   * Creates the sending end of reliable delivery to one consumer; see docs/runtime/delivery.md. `producerId` must uniquely
    * identify the stream. With a durable queue, keep it across restarts. Without one, use a new id for each controller:
    * numbering restarts at 1, so a consumer that deduplicates by `producerId` and `seqNr` would discard the messages.
    *

@@ -60,7 +60,7 @@ export interface Workers<in out A> {
 /** Creates producer controllers that distribute messages among workers. */
 export const WorkPullingProducerController: {
   /**
-   * Creates the sending end of reliable delivery to any available worker; see docs/delivery.md. Each worker serves one
+   * Creates the sending end of reliable delivery to any available worker; see docs/runtime/delivery.md. Each worker serves one
    * producer at a time.
    *
    * Do not restart the controller through supervision: let it stop, and start another. If it stops without a durable

@@ -3,7 +3,7 @@ import { clusterError, ClusterError } from '../errors.ts'
 import type { Lease } from '../lease.ts'
 import type { UniqueAddress } from '../node-address.ts'
 
-/** The strategies for choosing which side of a partition survives. See docs/seeds-and-downing.md. */
+/** The strategies for choosing which side of a partition survives. See docs/runtime/seeds-and-downing.md. */
 export const DOWNING_STRATEGIES = [
   /** Keeps the side with more voting members, or in a tie the lowest address. */
   'KeepMajority',
@@ -18,7 +18,7 @@ export const DOWNING_STRATEGIES = [
   /** Leaves downing to an operator. */
   'Manual',
 ] as const
-/** The rule that chooses which side of a partition survives. See docs/seeds-and-downing.md. */
+/** The rule that chooses which side of a partition survives. See docs/runtime/seeds-and-downing.md. */
 export type DowningStrategy = (typeof DOWNING_STRATEGIES)[number]
 
 /** How the cluster chooses which members to down in a partition. Must match on all nodes. */

@@ -1,4 +1,4 @@
-/** Reliable delivery with flow control to entities, wherever they live: see docs/delivery.md. */
+/** Reliable delivery with flow control to entities, wherever they live: see docs/runtime/delivery.md. */
 export type {
   Addressed,
   Deliver,

@@ -20,7 +20,7 @@ export type Delivered<M> = M extends Delivery<infer A> ? Deliverable<A> : M
 /** Wraps entities so that they receive messages reliably. */
 export const ShardingConsumerController: {
   /**
-   * Wraps an entity's behavior as the receiving end of reliable delivery; see docs/delivery.md. As with
+   * Wraps an entity's behavior as the receiving end of reliable delivery; see docs/runtime/delivery.md. As with
    * `ConsumerController`, `consumer` gets a `Delivery` for each message, and must confirm it to get that producer's
    * next one. Other messages pass through unchanged.
    *

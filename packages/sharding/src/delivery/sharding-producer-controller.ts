@@ -44,7 +44,7 @@ export interface ShardingProducerOptions<in out A> {
 /** Creates controllers that send messages reliably to entities. */
 export const ShardingProducerController: {
   /**
-   * Creates the sending end of reliable delivery to one entity type; see docs/delivery.md. One per sending node is
+   * Creates the sending end of reliable delivery to one entity type; see docs/runtime/delivery.md. One per sending node is
    * enough. `producerId` identifies the sender to entities, so give each node its own. With a durable queue, keep the
    * id across restarts. Without one, use a new id for each controller: it numbers its messages from 1 again, and an
    * entity that deduplicates by `producerId` and `seqNr` would discard them.

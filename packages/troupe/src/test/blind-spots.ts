@@ -35,7 +35,7 @@ export class BlindSpots {
     for (const [dep, calls] of this.#calls) {
       if (this.#delayed.has(dep)) calls.delete('Chance')
       const reasons = [...calls].map(([kind, path]) => `\`${path}\` ${REASONS[kind]}`).join('. ')
-      const text = `exploreApp(${app}): the random runs can miss a race on the dependency ${dep}. ${reasons}. See docs/exploring.md#what-is-delayed`
+      const text = `exploreApp(${app}): the random runs can miss a race on the dependency ${dep}. ${reasons}. See docs/testing/exploring.md#what-is-delayed`
       if (calls.size > 0) process.emitWarning(printable(text), { code: 'TROUPE_NOT_DELAYED' })
     }
   }

@@ -46,7 +46,7 @@ export class OwnedDeps {
       if (await finishes({ factory, node }, Promise.resolve(disposerOf(dep)?.()))) return
       warn(
         `the disposer of ${name} did not finish within ${WAIT_MS} ms`,
-        'A handler of a crashed node may still hold a connection, and its locks. See docs/real-io.md#a-real-database',
+        'A handler of a crashed node may still hold a connection, and its locks. See docs/testing/real-io.md#a-real-database',
       )
     } catch (error) {
       warn(

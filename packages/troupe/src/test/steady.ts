@@ -182,7 +182,7 @@ export class SteadyCheck {
       ...timers
         .slice(0, 5)
         .map(([line, count]) => `Of one day's timers, ${printable(line)} left ${count} running.`),
-      `These are the values after the days ${days.join(', ')}${this.#daysNote}. For remedies, see docs/leaks.md. If they level off later, raise warmUpDays or roundsPerDay.`,
+      `These are the values after the days ${days.join(', ')}${this.#daysNote}. For remedies, see docs/testing/leaks.md. If they level off later, raise warmUpDays or roundsPerDay.`,
       `If they are meant to grow, add to the options: allow: [${names}]`,
     ]
     throw new TestKitError('EXPECTATION_FAILED', lines.join('\n'))
