@@ -49,7 +49,7 @@ describe('the documentation pages', () => {
       (text) => text.match(/\bdocs\/[\w/-]+\.md(#[\w-]+)?/g) ?? [],
     )
 
-    expect(named).toContain('docs/recipes/recipes.md#a-large-fan-out')
+    expect(named).toContain('docs/recipes/background-work.md#a-large-fan-out')
     expect(named.filter((target) => isBroken(target, 'README.md'))).toEqual([])
   })
 

@@ -444,7 +444,7 @@ export function checkOutboxSize(count: number, characters: number, entity: strin
   if (count <= SENDS_MAX && characters <= CHARACTERS_MAX) return
   throw new TroupeError(
     'OUTBOX_FULL',
-    `one transaction of ${entity} made more than ${SENDS_MAX} sends or 8 MiB of them, so it changed nothing; send in batches from a reminder, as in docs/recipes/recipes.md#a-large-fan-out`,
+    `one transaction of ${entity} made more than ${SENDS_MAX} sends or 8 MiB of them, so it changed nothing; send in batches from a reminder, as in docs/recipes/background-work.md#a-large-fan-out`,
   )
 }
 
