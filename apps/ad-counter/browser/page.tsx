@@ -152,6 +152,7 @@ function applySwitches(): void {
   draw()
 }
 
+/** Opens an independent replica, with its own IndexedDB database and its own WebSocket. */
 async function openReplica(name: string): Promise<Replica> {
   const edge = await openEdge(location.origin, {
     storage: name,

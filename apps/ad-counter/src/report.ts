@@ -11,6 +11,7 @@ export interface Visit {
 export interface AdReport {
   readonly ad: string
   readonly shown: number
+  /** The part of `shown` that offline clients showed. */
   readonly shownOffline: number
   /** The lowest view count on any node. */
   readonly counted: number
@@ -41,6 +42,7 @@ export interface AdCounterReport {
   readonly clients: number
   readonly limit: number
   readonly seed: number
+  /** The views that were shown but not counted, in both rounds together. */
   readonly lost: number
   readonly replicasAgree: boolean
   /** The total messages sent between nodes, including membership traffic. */
@@ -51,6 +53,7 @@ export interface AdCounterReport {
 
 export interface NodeCounts {
   readonly digest: string
+  /** The counted views, by ad id. */
   readonly counts: ReadonlyMap<string, number>
 }
 

@@ -78,6 +78,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   readonly journal: SpendJournal
   readonly sync: CatalogSync
   readonly serving: NodeServing
+  /** The counts of the main thread only. `allCounters` adds those of the serving thread. */
   readonly counters: ServeCounters = new ServeCounters()
   readonly usedBeacons: UsedBeacons = usedBeacons()
   thread: ServingThread | undefined

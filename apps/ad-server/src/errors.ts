@@ -5,6 +5,9 @@ export type AdServerErrorCode =
   | 'PORT_UNUSABLE'
   | 'REPLAY_UNREADABLE'
 
+/**
+ * An error of the ad server. `code` is stable. The message states what was expected, what was received, and what to do.
+ */
 export class AdServerError extends Error {
   override readonly name = 'AdServerError'
   readonly code: AdServerErrorCode

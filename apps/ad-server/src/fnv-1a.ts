@@ -13,6 +13,7 @@ export function fnv1a32(text: string): number {
   return hash >>> 0
 }
 
+/** Hashes the UTF-8 bytes of `text`. Ids are nearly always ASCII, so only the others pay for an encoder. */
 function overBytes(text: string): number {
   let hash = 0x811c9dc5
   for (const byte of new TextEncoder().encode(text)) hash = Math.imul(hash ^ byte, 0x01000193)

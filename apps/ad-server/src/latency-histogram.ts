@@ -38,6 +38,7 @@ export class LatencyHistogram {
     return filled
   }
 
+  /** Returns what was counted after `earlier`, which must be a snapshot of this histogram. */
   since(earlier: HistogramSnapshot): LatencyHistogram {
     const later = new LatencyHistogram()
     later.merge(this.snapshot())

@@ -15,6 +15,7 @@ export function impressionMicros(cpmMicros: number): number {
   return Math.floor(cpmMicros / 1_000)
 }
 
+/** Converts a configured or recorded dollar amount, rounding away fractions of a micro. */
 export function microsOfDollars(dollars: number): number {
   return Math.round(dollars * MICROS_PER_DOLLAR)
 }

@@ -4,6 +4,7 @@
  * same `ScenarioOrigin`, so their scenario clocks differ only through wall clock skew, even after a restart.
  */
 export class ScenarioClock {
+  /** Scenario seconds per real second. */
   readonly speed: number
   readonly #realStartMs: number
   readonly #scenarioStartMs: number

@@ -175,6 +175,7 @@ export function countsOf({ nodes }: ClusterReport): Map<string, MessageReport> {
   return counts
 }
 
+/** Joins a type and a name. A name in parentheses, such as `(reply)`, describes messages that have no type. */
 function labelOf({ type, name }: MessageReport): string {
   return `${type}${name.startsWith('(') ? ' ' : '.'}${name}`
 }

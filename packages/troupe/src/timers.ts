@@ -4,6 +4,7 @@ import { detached, timerTask } from '@troupe/actor/spi'
 /** Clocks and timers for code outside of actors. No timer outlives the system. */
 export class Timers {
   readonly #platform: Platform
+  /** The running timers, each with the callback to run if the system terminates first. */
   readonly #running = new Map<TimerTask, (() => void) | undefined>()
   #isStopped = false
   /** The current time slice for background work: its start, and a promise for its end. */
@@ -25,10 +26,12 @@ export class Timers {
     return this.#isStopped
   }
 
+  /** Returns the time on the wall clock, in whole milliseconds. */
   now(): number {
     return Math.floor(this.#platform.clock.wallMs())
   }
 
+  /** Returns the time on the monotonic clock, in milliseconds. */
   elapsed(): number {
     return this.#platform.clock.monotonicMs()
   }

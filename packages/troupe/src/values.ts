@@ -65,6 +65,7 @@ interface Walk {
   readonly bytesMax: number
   /** A lower bound of the encoded size so far. The walk fails as soon as this bound exceeds `bytesMax`. */
   bytes: number
+  /** Whether the walk only validates the value, so that its result is not used. */
   readonly isCheck: boolean
 }
 
@@ -251,6 +252,7 @@ function fromBase64(text: string): Uint8Array {
   return bytes
 }
 
+/** Wraps `value` in a type tag. Counts only the tag's bytes, because `value` has been counted already. */
 function tagged(walk: Walk, $type: string, value: unknown): unknown {
   return counted(walk, { $type, value }, TAG_BYTES + $type.length)
 }

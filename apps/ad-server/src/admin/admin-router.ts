@@ -65,6 +65,7 @@ export class AdminRouter {
       const text = await readBody(c, 512 * 1024)
       const body = operation.body && parse(operation.body, () => JSON.parse(text))
       const format = c.req.header('accept')?.startsWith('text/csv') ? { format: 'csv' } : {}
+      // Clients may write the list as a repeated parameter, as well as with commas.
       const groupBy = c.req.queries('groupBy')?.join()
       const given = { ...format, ...c.req.query(), ...(groupBy && { groupBy }) }
       const query = operation.query && parse<Query>(operation.query, () => given)

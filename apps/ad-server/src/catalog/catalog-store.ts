@@ -64,6 +64,7 @@ export class CatalogStore {
     return this.#read(this.#clock.monotonicMs() + timeoutMs)
   }
 
+  /** Commits the result of `edit`. Runs `edit` again whenever another node has committed first. */
   write(timeoutMs: number, edit: Editor): Promise<void> {
     const deadline = this.#clock.monotonicMs() + timeoutMs
     const attempts = async (): Promise<void> => {

@@ -109,6 +109,7 @@ export class CatalogSync {
    * UNCONFIRMED if no majority of the nodes acknowledges the change.
    */
   async takeDown(takedown: Change): Promise<void> {
+    // Wait for the catalog entity only if this node does not know the item yet.
     if (!hasItem(this.#store.catalog, takedown)) await this.refresh()
     itemOf(this.#store.catalog, takedown)
     // `add` already stops the ads from being served, so do not wait for their removal from the index.

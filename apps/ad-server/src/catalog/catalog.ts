@@ -8,6 +8,7 @@ import type { Retired } from './retired.ts'
 
 export interface CatalogCampaign {
   readonly campaign: CampaignData
+  /** A hash of the campaign's configuration. */
   readonly hash: number
 }
 

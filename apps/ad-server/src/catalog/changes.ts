@@ -72,6 +72,7 @@ export function applyChange(catalog: CatalogData, change: Change): void {
   }
 }
 
+/** Applies a takedown. Ignores an item that is already gone, because nothing is left to do. */
 export function applyTakedown(catalog: CatalogData, takedown: Change): void {
   try {
     applyChange(catalog, takedown)

@@ -58,6 +58,7 @@ export function importEdit(
   const next = isRestart ? keepingTakedowns(file, previous, { head, catalog }, mustStay) : file
   if (isLatest && isDeepStrictEqual(next, previous)) return 'Unchanged'
   const result = merged(previous, next, catalog) as CatalogData
+  // A campaign that was already paused keeps the origin of that pause.
   for (const item of [...pausedIn(result), ...removedItems(catalog, result)])
     if (!paused.has(item)) fileTakedowns.set(item, isRestart ? null : node)
   return {

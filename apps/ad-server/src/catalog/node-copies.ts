@@ -20,6 +20,7 @@ export interface NodeCopy {
   readonly entries: Readonly<Record<string, number>>
 }
 
+/** What each node holds, by node uid. */
 const KEY = LWWMapKey.create<string, NodeCopy>('node-copies')
 
 export class NodeCopies {

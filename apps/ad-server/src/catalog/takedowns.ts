@@ -58,6 +58,7 @@ export class Takedowns {
     this.#read()
   }
 
+  /** Returns the catalog with the pending takedowns applied. Does not change `stored`. */
   appliedTo(stored: CatalogData): CatalogData {
     const catalog = this.pending.size > 0 ? structuredClone(stored) : stored
     for (const takedown of this.pending.values()) applyTakedown(catalog, takedown)

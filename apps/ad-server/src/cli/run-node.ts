@@ -40,6 +40,7 @@ export async function runNode(args: string[]): Promise<void> {
   await import(new URL(bin.troupe, manifest).href)
 }
 
+/** Applies `--host` and `--keep-alive-ms`, which are flags of `troupe start`, to the serving thread's port too. */
 function shareWithServingThread(args: string[]): void {
   const options = { host: { type: 'string' }, 'keep-alive-ms': { type: 'string' } } as const
   const { host, 'keep-alive-ms': keepAliveMs } = parseArgs({ args, options, strict: false }).values

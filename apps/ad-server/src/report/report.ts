@@ -103,6 +103,7 @@ export async function readReport(
   return { from: dateOf(from), to: dateOf(to), rows: sorted, totals }
 }
 
+/** Lists the campaign ids. A listing rejects with the store's own error, so this converts it to UNCONFIRMED. */
 async function* campaignIdsOf(client: ReportClient): AsyncGenerator<string> {
   try {
     yield* client.list()

@@ -111,6 +111,7 @@ export class NodeServing {
         )
   }
 
+  /** Copies the counts of all nodes to shared memory, because ad decisions count only this node's impressions. */
   shareCounts(creatives: Iterable<number> = this.table.creatives.keys()): void {
     const { wallMs } = this.parts.moment()
     for (const number of creatives) {

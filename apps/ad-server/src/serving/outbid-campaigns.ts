@@ -18,6 +18,7 @@ export class OutbidCampaigns {
   readonly #crowd: number
   /** Active campaigns by creative size, highest `maxCpmMicros` first. */
   #bySize = new Map<string, TableCampaign[]>()
+  /** The campaigns of `#bySize` that target a site and its page's categories. */
   readonly #byPlace = new Map<string, readonly TableCampaign[]>()
   #sorted: { readonly revision: number; readonly turn: number } | undefined
 

@@ -115,6 +115,7 @@ export class ServePath {
     return group.length > 0 ? fill() : undefined
   }
 
+  /** Applies the pacing gate. It is drawn once for each campaign and request, so all ad slots get the same result. */
   #takesPart(campaign: number): boolean {
     const gates = this.#gates
     const request = this.#request
@@ -145,6 +146,7 @@ export class ServePath {
   #draw(rows: Float64Array, row: number, bidMicros: number): void {
     const { counts } = this.#parts.memory
     const at = 2 * ((rows[row + Row.creative] as number) & (CREATIVES_MAX - 1))
+    // Prefer this node's counts, which are more recent than the auction's.
     const isCounted = (counts[at] as number) > 0
     const position = this.#sampling.draw(
       (isCounted ? counts[at] : rows[row + Row.impressions]) as number,
@@ -254,6 +256,7 @@ export const REASONS = ['noCandidates', 'floor', 'budget', 'paced', 'warmup', 's
 export type NoContentReason = (typeof REASONS)[number]
 
 export interface ServeSettings {
+  /** Identifies this incarnation of the node. */
   readonly nodeId: string
   readonly candidatesMax: number
   readonly pacing?: PacingSettings | undefined

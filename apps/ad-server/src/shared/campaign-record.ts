@@ -9,6 +9,7 @@ export interface CampaignRecord {
    * increase.
    */
   readonly epoch: number
+  /** A hash of the campaign's entry in the catalog. */
   readonly configHash: number
   readonly maxCpmMicros: number
   readonly categories: readonly string[]

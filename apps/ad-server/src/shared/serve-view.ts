@@ -19,6 +19,7 @@ export interface Candidate {
   readonly height: number
   readonly category: string
   readonly cpmMicros: number
+  /** The lowest price for which this ad slot sells; at most `cpmMicros`. */
   readonly floorMicros: number
   /** How well the page fits the category, 0 to 1. Used as the click rate of a creative without impressions. */
   readonly categoryScore: number

@@ -23,6 +23,7 @@ import type { Line, Spend } from './budget-protocol.ts'
 export class SpendJournal {
   readonly #data: DistributedData
   readonly #members: JournalMembers
+  /** What this node has written to each key, by lease id. */
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
   /**
@@ -30,6 +31,7 @@ export class SpendJournal {
    * second. Undefined after a successful update, and Infinity after a failed one.
    */
   #unconfirmedCalls: number | undefined
+  /** The start of the last minute in which tombstones were dropped. */
   #forgotAt = 0
 
   constructor(data: DistributedData, members: JournalMembers) {
@@ -148,6 +150,7 @@ export class SpendJournal {
       void this.#data.update(key, (map) => old.forEach((leaseId) => map.remove(leaseId)))
   }
 
+  /** Whether all members have written their mark, which means that they run release 0.7 or later. */
   get areAllMarked(): boolean {
     const map = this.#data.read(KEYS.memory)
     return this.#members.state.members.every(({ node }) => map?.has(markOf(node)))

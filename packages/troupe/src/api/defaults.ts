@@ -3,6 +3,7 @@ import { decode, encode } from '../values.ts'
 
 /** Default values for top-level fields missing from a stored state or row (`defaults` and `rowDefaults`). */
 export class Defaults {
+  /** Each field with its encoded value. */
   readonly fields: readonly (readonly [name: string, value: string])[]
 
   constructor(values: unknown, label: string) {

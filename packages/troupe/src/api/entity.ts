@@ -438,7 +438,9 @@ export type Handler = (self: Self<unknown>, ...args: unknown[]) => unknown
 /** A validated entity definition. It uses maps, so that inherited names such as `constructor` are not found. */
 export class Definition implements Entity<never, never, never> {
   readonly name: string
+  /** The initial state, encoded. */
   readonly initialState: string
+  /** The top-level fields that have a value in the initial state. */
   readonly fields: readonly string[]
   readonly defaults: Defaults
   readonly #rowDefaults = new Map<string, Defaults>()

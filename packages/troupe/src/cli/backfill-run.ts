@@ -15,6 +15,7 @@ export class BackfillRun {
   failed = 0
   /** The resume point: every entity up to this id has succeeded or been reported as failed. */
   after: string | undefined
+  /** Why no further visit starts. Undefined while the run continues, and after the last id. */
   stop:
     | { readonly type: 'Interrupted' }
     | { readonly type: 'Failed'; readonly error: unknown }

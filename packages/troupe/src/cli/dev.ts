@@ -160,5 +160,6 @@ function isFromRuntime({ actor }: Record<string, unknown>): boolean {
 
 const LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR']
 const INSPECT_PORT = 9_229
+/** Notices that Node.js prints again for each new process, although the inspector ports stay the same. */
 const INSPECTOR_NOTICE =
   /^(Debugger (listening|ending) on ws:|For help, see: https:\/\/nodejs\.org)/

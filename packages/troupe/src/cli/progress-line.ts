@@ -3,6 +3,10 @@ export class ProgressLine {
   #shownAt = performance.now()
   #phase: string | undefined
 
+  /**
+   * Shows `line`, unless another was shown just before, so it may be called often. The first line of each later `phase`
+   * is always shown.
+   */
   show(line: string, phase = ''): void {
     const { stderr } = process
     const isTerminal = this.#isTerminal
@@ -14,6 +18,7 @@ export class ProgressLine {
     stderr.write(isTerminal ? CLEAR + line.slice(0, (stderr.columns || 80) - 1) : `${line}\n`)
   }
 
+  /** Erases the line. Call it before any other output. */
   clear(): void {
     if (this.#isTerminal) process.stderr.write(CLEAR)
   }

@@ -106,6 +106,7 @@ function rowOf({
   return [type, id, workId, kind, work, String(attempts), status ?? due, lastError ?? '']
 }
 
+/** Asks for confirmation. Returns true without asking if there is no terminal, as in a script. */
 async function confirm(question: string): Promise<boolean> {
   if (!process.stdin.isTTY) return true
   const lines = createInterface({ input: process.stdin, output: process.stderr })

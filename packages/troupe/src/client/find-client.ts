@@ -103,6 +103,7 @@ export function findPath(request: FindRequest): string {
   return `find/${encodeURIComponent(type)}?${query.toString()}`
 }
 
+/** Copies a prefix, because the caller may change its array between two pages. */
 function copy(prefix: readonly unknown[]): readonly unknown[] {
   return Array.isArray(prefix) ? [...(prefix as unknown[])] : prefix
 }

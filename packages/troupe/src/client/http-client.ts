@@ -321,6 +321,7 @@ export function entityPath(type: string, id: string, method?: string): string {
 
 /** Marks an HTTP reply that came from a proxy or another server instead of Troupe. Used as an error's `cause`. */
 class ForeignReply extends Error {
+  /** The delay from the `Retry-After` header, which holds seconds or a date; 0 without that header. */
   readonly retryAfterMs: number
 
   constructor({ status, headers }: Reply) {

@@ -2,6 +2,7 @@
  * An auth token and its user. If the client's token changes, open calls and subscriptions keep their original identity.
  */
 export interface Identity {
+  /** A sequence number, which is higher for a later token. */
   readonly order: number
   /**
    * The token that a synchronous token function returned, or empty after a sign-out. Undefined before the first token,
@@ -118,6 +119,7 @@ export class Identities {
   }
 }
 
+/** Returns the token, or an empty one for anything but a string. The node refuses that with UNAUTHENTICATED. */
 function textOf(given: unknown): string {
   return typeof given === 'string' ? given : ''
 }

@@ -19,6 +19,7 @@ interface Target {
 
 export interface WatchRequest extends Target {
   readonly kind: 'Watch'
+  /** The arguments, encoded. */
   readonly args: string
 }
 

@@ -28,6 +28,7 @@ export class RemoteSubscription implements Subscription {
     this.#onClose = onClose
   }
 
+  /** Queues an event. An error is delivered after the events that are already waiting. */
   push(event: LiveEvent | Error): void {
     if (!(event instanceof Error) && event.type === 'Value') this.#events = []
     this.#events.push(event)

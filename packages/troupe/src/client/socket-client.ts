@@ -80,14 +80,17 @@ export class SocketClient {
   readonly #sent = new Map<number, OpenCall>()
   #sentCharacters = 0
   readonly #subscriptions = new Map<number, RemoteSubscription>()
+  /** The node's greeting on the current connection; undefined while there is no connection. */
   #welcome: Welcome | undefined
   /** The user of the latest connection. Empty for a service. */
   #user: string | undefined
+  /** The parts of large frames that have arrived so far, by ref. */
   readonly #parts = new Map<number, string>()
   /** The total length of received frames not yet acknowledged. */
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
+  /** One in this many polls checks for a new token. The others check only for a sign-out. */
   #pollStride = 1
   #pollsLeft = 1
   #cancelPoll: (() => void) | undefined
@@ -206,6 +209,7 @@ export class SocketClient {
     const tell = (t: 'more' | 'close'): void => {
       if (subscription.isSent && this.#subscriptions.has(ref)) this.#send({ t, ref })
     }
+    // A subscription that resumes has no timeout: it waits until a node is reachable again.
     const cancel = request.isRetry
       ? undefined
       : this.#platform.after(CALL_TIMEOUT_MS, () => {

@@ -38,6 +38,10 @@ export class SocketPool {
     }
   }
 
+  /**
+   * Picks the socket for a call. An extra socket is used only while it is online, so no call depends on opening a
+   * further connection.
+   */
   #next(): Socket {
     if (++this.#turn % SAMPLE_CALLS === 0) this.#renew()
     const extra = this.#extras[this.#turn % (this.#extras.length + 1)]

@@ -9,6 +9,7 @@ import { TroupeError } from '../errors.ts'
 
 export const KEY_BYTES_MAX = 900
 
+/** Returns the key of an index entry, in hexadecimal. Throws INVALID_KEY. */
 export function keyOf(tuple: unknown, subject: string): string {
   if (Array.isArray(tuple) && tuple.length > 0) return `${encodeParts(tuple, subject)}00`
   const given = Array.isArray(tuple) ? 'an empty array' : describe(tuple)

@@ -4,6 +4,7 @@ import type { Execution } from './guard.ts'
 
 /** The `Execution` (one attempt to run application code) to which running code is attributed. */
 export interface Owner {
+  /** Identifies the execution to the watchdog thread. Never 0. */
   readonly token: number
   /** The number that `Watchdog.add` gave the node. */
   readonly node: number
@@ -176,5 +177,6 @@ const TOKEN_MAX = 2 ** 30 - 1
  * stored.
  */
 const LINGER_MS = 1_000
+/** How long a method is followed at most, in case its promise never settles. */
 const FOLLOW_MS_MAX = 5 * 60_000
 const LONG_FOLLOW_MS_MAX = 6 * 3_600_000

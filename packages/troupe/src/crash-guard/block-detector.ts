@@ -1,4 +1,5 @@
 export interface Sample {
+  /** The time on the monotonic clock. */
   readonly now: number
   /** A counter that advances while the event loop runs. */
   readonly heartbeat: number

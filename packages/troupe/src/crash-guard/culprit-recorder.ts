@@ -10,6 +10,7 @@ export async function prepare(store: string): Promise<void> {
   await (await recordsAt(store)).close()
 }
 
+/** Stores an incident, over a store connection of its own. */
 export async function record(
   store: string,
   label: string,

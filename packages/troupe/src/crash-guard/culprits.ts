@@ -4,6 +4,7 @@ import type { Blame } from './guard.ts'
 export interface Culprit extends Blame {
   /** A hash of the entity, the method and the attempt id. */
   readonly key: string
+  /** The uid of the node's incarnation. */
   readonly node: string
 }
 

@@ -12,6 +12,7 @@ import { DeliveryLimit } from './work/delivery-limit.ts'
 
 export interface Resident extends Holder {
   readonly holding: Holding
+  /** The time of the last use, on the monotonic clock. */
   readonly usedAt: number
   report(now: number): EntityLoad
 }
@@ -47,6 +48,7 @@ export class Budget {
   /** Whether the app set `waitingBytesMax`. An explicit limit applies even while the heap has room. */
   readonly #isWaitingCapped: boolean
   #isSweeping = false
+  /** The memory of the entities that were released and have not stopped yet. */
   #passivatingBytes = 0
   #loadsPause: { readonly ended: Promise<void>; readonly end: () => void } | undefined
 
@@ -224,4 +226,5 @@ const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024
 /** How often to passivate entities that have no stored state and have been idle for at least this long. */
 const EMPTY_MS = 3_000
+/** A load report compares only this many of the most recently used entities, so that it takes a few milliseconds. */
 const REPORTED_MAX = 10_000

@@ -36,6 +36,7 @@ import type { Timers } from '../timers.ts'
 export interface StartedType {
   readonly definition: Definition
   readonly shards: Shards<Command>
+  /** False if this node lacks the entity type's role. */
   readonly mayHost: boolean
   /** If no cluster member has the role that this entity type requires, returns a message that explains this. */
   readonly roleProblem: () => string | undefined
@@ -68,6 +69,7 @@ type OpenCalls = OpenCall[] & { bytes: number }
 export class Caller {
   /** The entity types, by name and by key in the app's `entities`. */
   readonly types: Map<string, StartedType> = new Map()
+  /** Whether calls that start now come from the app's `setup`. */
   isInSetup = true
   readonly #system: ActorSystem
   readonly #uid: string

@@ -386,6 +386,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     return (this.#tasks ??= new TaskDriver(this))
   }
 
+  /** Stops the tasks. The entity starts no further task, even after a load or call that is still in progress. */
   #stopTasks(): void {
     if (this.definition.tasks.size > 0) this.#taskDriver.stop()
   }
@@ -489,6 +490,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.environment.recorder?.watchLoad(this, this.#loading)
   }
 
+  /** Replies with a view of the entity and its work, once everything in that view is durable. */
   #report(
     replyTo: ActorRef<Reply>,
     view: (entity: StoredEntity) => string | Promise<string>,
@@ -651,6 +653,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     return settle.then((end) => this.#conclude(entity, arrival, end(), now))
   }
 
+  /** Ends the call's turn. The call gets another turn when its asynchronous schema has finished. */
   #awaitSchema(entity: StoredEntity, arrival: Arrival, checking: Promise<Checked>): undefined {
     const lanes = (this.#lanes ??= new SchemaLanes())
     lanes.open(arrival)
@@ -742,5 +745,7 @@ const STAYS_MS = 60_000
 const LOOKAHEAD = 48
 /** A reminder due within this time prevents passivation under memory pressure. */
 const DUE_SOON_MS = 1_000
+/** The estimated memory of an entity, apart from its record. */
 const ACTOR_BYTES = 4_096
+/** The time constant of an entity's call rate: a call's weight falls to 1/e within this time. */
 const RECENT_MS = 10_000

@@ -41,10 +41,12 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   readonly workLimit: WorkLimit
   /** Limits work that is suspected of crashing a node: only one such reminder or send runs at a time. */
   readonly suspectLimit: WorkLimit
+  /** Limits how many pages of hidden rows are erased at a time. */
   readonly eraseLimit: WorkLimit
   readonly hub: { watchOver(publisher: Ticked): void }
   readonly budget: Budget
   readonly unconfirmedWrites: UnconfirmedWrites
   readonly taskRuns: TaskRuns
+  /** The task slots by entity type, then by task. */
   readonly taskSlots: ReadonlyMap<string, ReadonlyMap<string, TaskSlots>>
 }

@@ -43,7 +43,9 @@ export class AppMetrics {
   readonly #log: SparingLog
   readonly #slowCallMs: number
   readonly #logger: Logger
+  /** The methods about which `failedAfterNestedChange` has warned, so that it warns once for each. */
   readonly #resumable = new Set<string>()
+  /** The entity types about which `nestedCallsWait` has warned, so that it warns once for each. */
   readonly #backlogged = new Set<string>()
 
   constructor(

@@ -72,6 +72,7 @@ export class Shedder {
     this.#startedAt = undefined
   }
 
+  /** Returns undefined if the call may proceed to `step`. Otherwise the call is dropped with the returned reply. */
   dropBefore(step: 'Load' | 'Run', arrival: Arrival): Reply | undefined {
     const { budget, timers } = this.#owner.environment
     const { call, queuedAt, expiresAt, isFirst } = arrival

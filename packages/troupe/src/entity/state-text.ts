@@ -51,6 +51,7 @@ function* partsOf(
   yield `${separator === ' ' ? '' : ' '}${isList ? ']' : '}'}`
 }
 
+/** Returns whether a value's fields do not describe it. A ref, for example, prints as its path. */
 function isOpaque(value: object): boolean {
   return inspect.custom in value || value instanceof Date || ArrayBuffer.isView(value)
 }

@@ -67,6 +67,7 @@ export class Transaction implements Self<unknown> {
   #excess: Error | undefined
   #abort: AbortController | undefined
   #abortReason: string | undefined
+  /** How often each method of each other entity was called. The count is part of a nested call's id. */
   #callCounts: Map<string, number> | undefined
   /** The number of nested calls that may have changed something. */
   #changingCalls = 0
@@ -362,6 +363,7 @@ export class Transaction implements Self<unknown> {
     if (this.#isDeleted || this.#tasks !== undefined) owner.planTasks(entity)
   }
 
+  /** Records a change of a reminder. Undefined cancels it. */
   #schedule(name: Pick<Reminder, 'name' | 'key'>, reminder: Reminder | undefined): void {
     const id = reminderId(name)
     const changes = (this.#reminders ??= new Map<string, Reminder | undefined>())

@@ -8,6 +8,7 @@
 export class UnconfirmedWrites {
   readonly #ids = new Set<string>()
   #characters = 0
+  /** Until this time, any entity may be among those that did not fit in `#ids`. */
   #overflowEndsAt = -Infinity
 
   add(id: string, now: number): void {

@@ -151,6 +151,7 @@ export class Child {
     })
   }
 
+  /** Sends a request and ignores its outcome, because it can fail only when the process ends. */
   tell<Name extends keyof NodeApi>(name: Name, ...args: Parameters<NodeApi[Name]>): void {
     this.request(5_000, name, ...args).catch(() => {})
   }
@@ -174,6 +175,10 @@ function stopped(reason: string): TroupeError {
   return new TroupeError('NODE_STOPPED', `the node process ${reason}`)
 }
 
+/**
+ * Returns the Node.js flags that a node inherits: loaders, conditions and limits, but not `--eval`, `--test` or
+ * `--inspect`.
+ */
 function inheritedFlags(): string[] {
   const isKept = (flag = ''): boolean =>
     /^(-r$|-C$|--(import|require|conditions|enable-source-maps|max-|cpu-prof))/.test(flag)

@@ -1,5 +1,6 @@
 import Module from 'node:module'
 
+/** Makes the modules that load after this call reuse their compiled code from the last start. Needs Node.js 22. */
 export function useCompileCache(): void {
   // Skip the cache when measuring coverage, because cached code makes coverage less precise.
   if (process.env['NODE_V8_COVERAGE']) return

@@ -78,6 +78,7 @@ export class Debugging {
 
   async #send(child: Child, follower: Follower): Promise<void> {
     follower.waitingSince = hostMs()
+    // The request fails if the process ends, or is paused by an injected fault.
     const isIdle = await child.request(60_000, 'grant', this.#grant).catch(() => undefined)
     follower.waitingSince = undefined
     if (isIdle === undefined) return

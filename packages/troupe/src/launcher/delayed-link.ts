@@ -9,6 +9,7 @@ import { detached } from '@troupe/actor/spi'
 export class DelayedLink implements Link {
   readonly #link: Link
   readonly #handlers: LinkHandlers
+  /** The delayed frames of both directions, oldest first. */
   readonly #held: { readonly since: number; readonly pass: () => void }[] = []
   #heldBytes = 0
   #delayMs = 0
@@ -57,11 +58,13 @@ export class DelayedLink implements Link {
     this.#hold(() => this.#link.close(code, reason))
   }
 
+  /** Closes the link at once, without sending the held frames. */
   abort(code: number, reason: string): void {
     this.#link.close(code, reason)
     this.delay(0)
   }
 
+  /** Sets the delay, also for the frames that are already held. */
   delay(delayMs: number): void {
     this.#delayMs = delayMs
     this.#passDue()

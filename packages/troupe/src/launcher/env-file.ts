@@ -53,6 +53,7 @@ export function watchEnvFile(path: string, onChange: () => void): () => void {
   return () => files.forEach((file) => unwatchFile(file, listener))
 }
 
+/** Lists the files that override `path` by convention. Templates and the files of other modes do not. */
 function layersOf(path: string): string[] {
   const { NODE_ENV, APP_ENV } = { ...variablesIn(path, () => {}), ...process.env }
   const modes = ['development', 'dev', NODE_ENV, APP_ENV].filter(Boolean)

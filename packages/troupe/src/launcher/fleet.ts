@@ -414,6 +414,7 @@ export class Fleet {
     })
   }
 
+  /** Joins a node to the current members. If there are none, the first node to get here founds the cluster. */
   async #join(slot: Slot, child: Child): Promise<void> {
     const seeds = this.slots.flatMap((each) =>
       each.child && (each.url !== undefined || each.seeds?.length === 0) ? each.child : [],
@@ -495,6 +496,7 @@ function heal(slot: Slot): void {
   slot.delayMs = undefined
 }
 
+/** Parses a delay. The command and the HTTP route pass plain milliseconds as text, without a unit. */
 function delayMsOf(delay: Duration | undefined): number {
   const text = String(delay)
   const ms = parseDuration(/^[\d.]+$/.test(text) ? `${text}ms` : text)
@@ -511,6 +513,7 @@ function vacate(slot: Slot): void {
   slot.child = slot.url = slot.seeds = undefined
 }
 
+/** Returns the port if it is free, and otherwise 0, which selects any port. */
 async function portIfFree(port: number | undefined): Promise<number> {
   if (port === undefined) return 0
   const probe = createServer()

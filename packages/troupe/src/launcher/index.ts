@@ -66,6 +66,7 @@ async function serve(
       ...(fleet.debugging && { inspectPort: fleet.debugging.portOf(i) }),
     }))
 
+  // Reloads and faults run one at a time.
   let queue: Promise<unknown> = Promise.resolve()
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => {
     const done = queue.then(work)

@@ -25,6 +25,7 @@ export function storeOf({ store, data }: LaunchOptions): string {
   return url.href
 }
 
+/** Keeps other clusters from using the store. Returns the function that releases the lock. */
 export async function lockStore(store: string): Promise<() => void> {
   if (!store.includes('://')) return lockFolder(store, 'launcher')
   return (await import('../store/coordination/postgres-lock.ts')).lockDatabase(store)

@@ -6,6 +6,7 @@ import { hostMs } from './debugging.ts'
 import { inspectorPort } from './inspect-flags.ts'
 import { firstGrant, type Grant, timeOf } from './shared-clock.ts'
 
+/** Opens the inspector and returns its port. An inspector that an editor has already opened stays as it is. */
 export function openInspector(port: number): number {
   const inspector = process.getBuiltinModule('node:inspector')
   expectDebugger()

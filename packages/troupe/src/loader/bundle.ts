@@ -27,6 +27,7 @@ import {
 type Files = ReadonlyMap<string, Scanned>
 type Packages = Pick<Source, 'imports' | 'requires'>
 
+/** Decides whether the app must be bundled. It reads only the sources, so no module runs before the decision. */
 export async function needsBundle(main: string, files: Files): Promise<boolean> {
   const fileAt = (url = ''): Scanned | undefined =>
     url.startsWith('file:') ? files.get(fileURLToPath(url)) : undefined

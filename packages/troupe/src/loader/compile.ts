@@ -21,6 +21,7 @@ export interface CompileRequest {
 
 interface Output {
   readonly code: string
+  /** The source map, in base64. */
   readonly map: string
 }
 
@@ -30,6 +31,7 @@ export class OutputCache {
   readonly outputs: Map<string, Output & { readonly input: string }> = new Map()
 }
 
+/** A cache that lasts as long as the compiler's thread. */
 const COMPUTED_OUTPUTS: OutputCache = new OutputCache()
 
 /**
@@ -138,6 +140,7 @@ function link(
     const linked = linker.link(source, (specifier) => unwrapsDefault(path, specifier))
     const map = outputs.get(path)?.map
     const { code } = linked
+    // Files that were written as CommonJS keep CommonJS semantics, so they are not hoisted.
     const isHoisted =
       files.get(path)?.isInCycle && (source.format === 'module' || source.isConverted)
     const hoisted = {
@@ -149,6 +152,10 @@ function link(
   return snapshot
 }
 
+/**
+ * Compiles the files of one format. Without `bundle`, esbuild transforms each one separately, under its nearest
+ * tsconfig.
+ */
 async function emit(
   files: Map<string, Scanned>,
   format: 'module' | 'commonjs',

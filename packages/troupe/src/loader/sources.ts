@@ -89,6 +89,7 @@ export class Sources {
     try {
       this.#compile(path, dirname(path), kind)
     } catch (error) {
+      // Leave a JavaScript file to Node.js, which loads it or reports its own error.
       if (isTypeScript(path)) throw error
     }
     return this.#files.get(path)

@@ -10,6 +10,7 @@ import { TroupeError } from '../errors.ts'
 import type { EntityCall } from '../client/handles.ts'
 
 export interface Attempt {
+  /** The call's id, which is the same in all attempts. */
   readonly callId: string
   readonly isRetry: boolean
   /** When the client stops retrying, on the cluster's wall clock. Clients of release 0.2.0 send no deadline. */
@@ -20,6 +21,7 @@ export interface NodeCall extends EntityCall, Origin {
   readonly attempt?: Attempt | undefined
 }
 
+/** Throws CALL_EXPIRED if the request was delayed, or if its client's clock is wrong. */
 export function checkDeadline(deadline: number, timeoutMs: number, now: number): void {
   if (deadline < now - SKEW_MS) throw expired(`was ${now - deadline} ms ago`)
   if (deadline > now + timeoutMs + SKEW_MS)

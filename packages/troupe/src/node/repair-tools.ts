@@ -66,6 +66,10 @@ export class RepairTools {
     }
   }
 
+  /**
+   * Returns a type's name in the store. An unknown name passes, because the store may hold types that the app no longer
+   * has.
+   */
   #nameOf(type: string): string {
     return this.#environment.caller.types.get(type)?.definition.name ?? type
   }

@@ -126,6 +126,7 @@ export interface NodeOptions {
   /** Detects code that crashes nodes. Default `NO_GUARD`. */
   readonly guard?: CrashGuard | undefined
   readonly timeline?: TimelineSink | undefined
+  /** Records actor messages. Set only under `troupe dev`. */
   readonly messages?: MessageRecorder | undefined
   /** Whether the previous process with this node's name has certainly exited, as under `troupe dev`. */
   readonly isPredecessorGone?: boolean

@@ -14,6 +14,7 @@ export function shownJson(value: unknown): string {
 
 /** Like `shownJson(crdt.toJSON())`, but reads a large collection only until the text is certain to be truncated. */
 export function shownCrdt(crdt: Crdt): string {
+  // A lower bound of the length of the text so far.
   let length = 0
   const counted = <T>(value: T): T => {
     length += shownJson(value).length

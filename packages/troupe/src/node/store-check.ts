@@ -54,6 +54,7 @@ export class StoreCheck {
   readonly #definitions: ReadonlyMap<string, Definition>
   readonly #limit: number
   readonly #findings = new Map<string, Finding & { lastId?: string }>()
+  /** The checked entities that have rows. Filled only if there is a limit. */
   readonly #sampled = new Set<string>()
   /** For each entity that is still erasing deleted rows, the id (`era`) that the keys of its live rows contain. */
   readonly #eras = new Map<string, string | undefined>()
@@ -121,8 +122,10 @@ export class StoreCheck {
     this.counts.set(entity.type, count + 1)
     const stored = decodeRecordAndState(bytes, id)
     const { record } = stored
+    // Do not count a deleted entity, whose record stays in the store for a while.
     if (!('value' in stored)) this.counts.set(entity.type, count)
     if (definition === undefined) {
+      // A deleted entity still delivers its sends, so it needs its type too.
       if ('value' in stored || record.outbox || record.sendRows)
         this.#report('TYPE_MISSING', entity)
       return

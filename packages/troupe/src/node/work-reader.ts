@@ -15,6 +15,7 @@ import { DUE_TAG } from '../record/tags.ts'
 
 export interface EntityWork {
   readonly items: readonly WorkItem[]
+  /** Why some or all of the items are missing. */
   readonly damage: string | undefined
 }
 

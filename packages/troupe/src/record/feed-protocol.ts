@@ -8,6 +8,7 @@ import type { ActorRef } from '@troupe/actor'
 import type { Failure } from './failure.ts'
 
 export interface Subscriber {
+  /** Identifies the subscriber. Unique on its node. */
   readonly number: number
   readonly kind: 'Watch' | 'Follow'
   readonly name: string
@@ -21,6 +22,7 @@ export interface Subscriber {
 /** Opens, changes or closes a node's feed of updates from an entity. Nodes on release 0.2.0 do not reply. */
 export interface FeedRequest {
   readonly type: 'Feed'
+  /** The uid of the subscribing member. */
   readonly node: string
   /** The feed's id. A higher id replaces the node's earlier feed. */
   readonly feed: number

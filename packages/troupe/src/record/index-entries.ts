@@ -9,6 +9,7 @@ import type { InspectedIndex } from '../api/index-types.ts'
 export interface Entry extends IndexEntry {
   readonly name: string
   readonly parts?: InspectedIndex['parts']
+  /** Set if the index function failed. The entity is then missing from the index. */
   readonly error?: TroupeError
 }
 

@@ -20,6 +20,7 @@ export interface RecordEnvironment extends Capacity {
 }
 
 export interface Upgraded extends EntityRecord {
+  /** `state` as a value, if the load has already decoded it. */
   readonly decoded?: unknown
   readonly isUpgraded?: boolean
   /** The state as stored, before `migrate` ran; undefined if it needed no migration. */
@@ -41,6 +42,7 @@ export interface Load {
 }
 
 export interface Change {
+  /** The new state, encoded. Undefined if the entity has no state afterwards. */
   readonly state: string | undefined
   /** Returns the decoded `state`. Called only if the tags may have changed. */
   readonly decoded: () => unknown
@@ -98,6 +100,7 @@ export class LoadedRecord {
   #tasks: Tasks | undefined
   #revision: number
   #committed: Committed
+  /** Becomes `#revision` when the write in flight succeeds. */
   #writingRevision: number
   #committing: Committed
   /**
@@ -137,6 +140,7 @@ export class LoadedRecord {
     if (record.running ?? record.suspects) this.#attempts = new Attempts(record, isReload, now)
   }
 
+  /** The state, encoded. Undefined if the entity has no stored state. */
   get state(): string | undefined {
     return this.#state
   }
@@ -149,6 +153,7 @@ export class LoadedRecord {
     return this.#unmigrated
   }
 
+  /** The estimated memory of the record, without its caches. */
   get bytes(): number {
     const state = this.#state
     const older = this.#unmigrated?.state
@@ -167,6 +172,7 @@ export class LoadedRecord {
     return this.#committed
   }
 
+  /** The index entries of `state`. After a load, they are computed on first use. */
   get indexEntries(): readonly Entry[] | undefined {
     return (this.#indexEntries ??= entriesOf(this.#definition, this.#state))
   }
@@ -384,6 +390,7 @@ function roundUp(time: number, step: number): number {
   return Math.ceil(time / step) * step
 }
 
+/** The estimated memory of a reminder, task or tag, besides its strings. */
 const ENTRY_BYTES = 400
 /**
  * The time to erase the results in `ClientSessions` is rounded up to this interval, so that most writes leave the

@@ -126,4 +126,5 @@ class RecencyList {
 
 /** This test is fast: V8 rejects one-byte strings without scanning them. */
 const BEYOND_LATIN_1 = /[\u0100-\uFFFF]/
+/** One trim gives up after this many holders refuse release. This bounds its cost while most entities have work. */
 const KEPT_MAX = 8

@@ -70,6 +70,7 @@ export interface Call {
    * because those nodes cannot deduplicate numbered sends or apply access rules.
    */
   readonly type: 'Call' | 'Deliver' | 'CallAs'
+  /** The end user who made the call, encoded. */
   readonly user?: string | undefined
   readonly method: string
   readonly args: string
@@ -169,6 +170,7 @@ export function numberedId(series: string, number: number): string {
   return `${series}.${number}`
 }
 
+/** Returns the series to which a send belongs, or undefined for a send that has its own receipt. */
 export function seriesOf(callId: string): string | undefined {
   return callId.startsWith(SERIES_KEY) ? callId.slice(0, callId.lastIndexOf('.')) : undefined
 }
@@ -259,6 +261,7 @@ export interface Request {
 
 /** How long after its deadline a call is still accepted and deduplicated, to allow for clock skew. */
 export const SKEW_MS = 30_000
+/** The prefix of the keys of clients outside the cluster. Each such key stands for exactly one call. */
 export const CLIENT_KEY = 'client:'
 export const IDEMPOTENCY_KEY = 'key:'
 const SERIES_KEY = 'series:'
@@ -283,6 +286,7 @@ export function sizeOf(value: StoredOutcome): number {
   return value.message.length + (value.details?.length ?? 0) + (value.stack?.length ?? 0)
 }
 
+/** Returns a 132-bit hash in URL-safe characters. */
 export function digest(content: string): string {
   return createHash('sha256').update(content).digest('base64url').slice(0, 22)
 }

@@ -187,10 +187,12 @@ export function rowsOf(letter: string): KeyRange {
   return { from: `${letter}/`, to: `${letter}0` }
 }
 
+/** Returns a short, well-formed substitute for any id, for use in a row key. */
 export function rowId(id: string): string {
   return /^[ -}]{1,100}$/.test(id) ? id : `~${digest(JSON.stringify(id))}`
 }
 
+/** Pads a number so that its text sorts in numeric order. */
 export function sortable(number: number): string {
   return String(number).padStart(16, '0')
 }
@@ -244,6 +246,7 @@ export function decodeRecordAndState(
   return record.state === undefined ? { record } : { record, value: revived(record.state, text) }
 }
 
+/** Returns whether `entity()` wrote these bytes, and not a persistent behavior. The first ten bytes decide. */
 export function isEntityRecord(bytes: Uint8Array): boolean {
   return RECORD_START.every((byte, i) => bytes[i] === byte)
 }

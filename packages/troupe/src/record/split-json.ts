@@ -42,6 +42,7 @@ interface Part {
   /** The children's JSON, without the container's brackets. */
   readonly text: string
   readonly count: number
+  /** The parsed children, cached on first use. */
   children?: readonly unknown[]
   /** The number of object entries in this part, cached by `costlyLength`. Small nested objects are not counted. */
   entries?: number
@@ -61,6 +62,9 @@ function partCount(parts: readonly Part[]): number {
   return parts.reduce((sum, { inner }) => sum + (inner ? partCount(inner.parts) : 0), parts.length)
 }
 
+/**
+ * Sums the lengths of the parts that are not parsed yet, and of those with many small entries, which are slow to copy.
+ */
 function costlyLength(parts: readonly Part[], isArray: boolean): number {
   let length = 0
   for (const part of parts) {
@@ -97,6 +101,7 @@ function copyChildren(parts: readonly Part[], isArray: boolean): unknown[] {
   return children
 }
 
+/** Splits `children` into parts, reusing the unchanged ones. Returns `before` itself if nothing differs. */
 function nextParts(
   children: readonly unknown[],
   isArray: boolean,
@@ -105,6 +110,7 @@ function nextParts(
   const parts: Part[] = []
   let from = 0
   for (const [i, part] of before.entries()) {
+    // Appended children join the last part.
     const isOpen = i === before.length - 1 && part.inner === undefined
     const run = children.slice(from, isOpen ? undefined : from + part.count)
     if (run.length === 0) break

@@ -24,6 +24,7 @@ export class StateCache implements Holder {
     return split === undefined ? decode(text) : revived(split.copy(), text)
   }
 
+  /** Encodes `state`. `base` is the encoded state that it replaces. */
   encode(state: unknown, base: string): string {
     const before = this.#find(base)
     let next: SplitJson | undefined

@@ -26,6 +26,7 @@ export function isSameToken(given: string | undefined, token: string): boolean {
 export const FOREIGN_REQUEST =
   'a local cluster refuses a foreign Host or Origin; use localhost or 127.0.0.1'
 
+/** Checks the value of an `Authorization` header. Returns false if the node has no token. */
 export function hasToken(header: string | undefined, token: string | undefined): boolean {
   return token !== undefined && isSameToken(/^Bearer +(.+)$/i.exec(header ?? '')?.[1], token)
 }

@@ -8,6 +8,7 @@ export async function listen(server: Server, host: string, port: number): Promis
     await once(server.listen(port, host), 'listening')
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
+    // `::` means all addresses, also on a machine without IPv6.
     if (host === '::' && (code === 'EAFNOSUPPORT' || code === 'EADDRNOTAVAIL'))
       return listen(server, '0.0.0.0', port)
     const problem =

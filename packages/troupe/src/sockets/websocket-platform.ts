@@ -30,12 +30,14 @@ export function hostPlatform(hint: string, isWeak: boolean): SocketPlatform {
   }
 }
 
+/** Returns 128 random bits, in hexadecimal. */
 export function secret(): string {
   return Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
     n.toString(16).padStart(8, '0'),
   ).join('')
 }
 
+/** Undefined until a connection needs it, so that a program that opens none does not load `ws`. */
 let WsSocket: typeof NodeWebSocket | undefined
 
 /** Loads `ws` in advance if needed, so that a later `connect` throws synchronously for an invalid URL. */

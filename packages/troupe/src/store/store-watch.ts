@@ -222,4 +222,5 @@ const ADVANCE_MS = 1_000
  * costs two disk flushes.
  */
 const ADVANCE_FOLDER_MS = 5_000
+/** The record keeps the uids of this many node starts. */
 const ANNOUNCED_MAX = 500

@@ -69,6 +69,7 @@ export function clusterSettingsOf(
 /** A test node, across its restarts. */
 export interface Machine {
   readonly name: string
+  /** What the node runs. It stays the same when the node restarts. */
   readonly release: Release
   /** The running node; undefined while down or starting. */
   readonly node: RunningNode | undefined

@@ -88,6 +88,7 @@ export class Deploys {
     )
   }
 
+  /** Waits until a node is ready. Random faults may keep it out for as long as they last, so they extend the wait. */
   async #whenReady(machine: Machine): Promise<void> {
     const backend = this.#backend
     const isReady = (): boolean =>

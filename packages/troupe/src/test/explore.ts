@@ -67,6 +67,7 @@ class Search {
   readonly #blindSpots = new BlindSpots()
   readonly #showProgress = searchProgress()
   readonly #received: string[] = []
+  /** The virtual time that the run without a fault took. */
   #tookMs = Infinity
   #total = 1
 

@@ -107,6 +107,7 @@ export async function runScenario(
     let abort!: (error: unknown) => void
     const aborted = new Promise<never>((_, reject) => (abort = reject))
     let restart: Promise<void> | undefined
+    // The scenario resumes only after the restart, so that it never finds one of `t.nodes` down.
     const afterRestart = async <T>(wait: Promise<T>): Promise<T> => {
       try {
         return await wait

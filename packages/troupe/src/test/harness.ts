@@ -205,6 +205,7 @@ async function startAll(backend: Backend): Promise<void> {
   await whenAllReady(backend)
 }
 
+/** Starts the nodes for the first time. If that fails, nothing keeps running. */
 export async function startOrStop(backend: Backend, prepare: () => unknown): Promise<void> {
   let starts: Promise<void>[] = []
   try {

@@ -106,6 +106,7 @@ export class Invariants {
         this.#checks.delete(check)
       }
     } catch (cause) {
+      // A check that reads a node's `data` has no result while that node is down.
       if (!(cause instanceof TroupeError && cause.code === 'NODE_STOPPED'))
         fail(reasonOf(cause), { cause })
       else if (kind === 'always' && this.#messages.hasTestEnded)

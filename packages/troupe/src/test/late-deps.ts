@@ -205,6 +205,10 @@ function isBuiltIn(value: object): boolean {
   )
 }
 
+/**
+ * Recognizes a plain promise. A query builder may extend `Promise`, or add methods to one, and may start only when it
+ * is awaited.
+ */
 function isNativePromise(value: unknown): value is Promise<unknown> {
   return (
     types.isPromise(value) &&

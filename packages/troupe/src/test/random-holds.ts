@@ -95,6 +95,7 @@ export class RandomHolds {
     return holdMs
   }
 
+  /** Returns for how many milliseconds the next message, promise or request with this name is held, or 0. */
   #hold(name: string, event: (ms: number) => string): number {
     const count = (this.#counts.get(name) ?? 0) + 1
     this.#counts.set(name, count)

@@ -22,6 +22,7 @@ interface Outgoing {
 
 export class Routes {
   readonly #backend: Backend
+  /** One server for each incarnation of a node, which runs the app's `http` at its first request. */
   readonly #servers = new WeakMap<RunningNode, Promise<Server>>()
 
   constructor(backend: Backend) {

@@ -37,6 +37,7 @@ export class TestStore {
    */
   stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined
+  /** Called when a node begins a write, before the simulated latency. */
   onWrite: ((node: string, id: string) => void) | undefined
   /** Starts a timer that survives node crashes. Set by the backend. */
   after: (ms: number, happen: () => void) => void = () => {}
@@ -241,6 +242,7 @@ export class TestStore {
     throw injected()
   }
 
+  /** Runs `act` after a stall. If this call does not stall, returns undefined without running `act`. */
   #stalling(act: () => Promise<unknown>): Promise<unknown> | undefined {
     if (this.stall === undefined || this.#random.below(2) === 0) return undefined
     const stalled = this.stall().then(act)

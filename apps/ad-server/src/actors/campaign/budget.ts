@@ -60,6 +60,7 @@ export class Budget {
     this.#assertCovered()
   }
 
+  /** The number of the day that `spentMicros` covers. */
   get day(): number {
     return this.#day
   }
@@ -257,6 +258,9 @@ export class Budget {
     return lease
   }
 
+  /**
+   * Moves money from outstanding to spent, never beyond the lease's grant. The charges add up to exactly that amount.
+   */
   #book(lease: Lease, { spentMicros: totalMicros, lines = [] }: Spend): void {
     let more = Math.min(lease.grantedMicros, totalMicros) - lease.reportedMicros
     if (more <= 0) return
@@ -360,6 +364,7 @@ interface Lease extends LeaseState {
   readonly isReserve: boolean
   isReported: boolean
   readonly booked: Line[]
+  /** The index of each line in `booked`, by creative and site. */
   readonly positions: Map<string, number>
   /** The monotonic time after which the lease's holder may no longer spend from it. */
   readonly expiresAt: number

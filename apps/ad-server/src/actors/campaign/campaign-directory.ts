@@ -38,6 +38,7 @@ export class CampaignDirectory {
   }
 }
 
+/** A campaign change that affects auctions. Spending causes none, unless it uses up the budget. */
 export type CampaignChange =
   | { readonly type: 'CampaignStarted'; readonly campaignId: string }
   /** The campaign was paused, ended or deleted. */

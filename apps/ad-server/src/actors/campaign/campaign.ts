@@ -42,6 +42,7 @@ export class Campaign {
   #status: CampaignRecord['status']
   #epoch: number
 
+  /** Restores a campaign from its state. `now` is on the monotonic clock. */
   constructor(state: CampaignState, now: number, settings?: BudgetSettings) {
     this.#id = state.budget.campaignId
     this.#status = state.status
@@ -79,6 +80,7 @@ export class Campaign {
     return this.former.spentSince(this.budget.day)
   }
 
+  /** Counts a click. Returns false for a duplicate. */
   click(requestId: string, creativeId: string, siteId: string, now: number): boolean {
     if (!this.clicked.add(requestId, now)) return false
     this.ledger.add({

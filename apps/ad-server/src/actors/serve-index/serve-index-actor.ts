@@ -197,5 +197,7 @@ function serveIndex(parts: ServeIndexParts, context: ActorContext<Message>): Beh
 }
 
 const SWEEP_MS = 120_000
+/** The index size that triggers a warning: about 400 MB of heap. */
 const LARGE_ENTRIES = 300_000
+/** The most ad slots in one sweep, or in one step of a removal. */
 const BATCH_SLOTS = 200

@@ -37,6 +37,7 @@ export interface BucketEdit {
 export interface PutOptions {
   readonly now: number
   readonly ttlMs: number
+  /** The version of the new entries, from a `VersionClock`. */
   readonly version: number
   /** Restricts `planPut` to this bucket, which must be in its `current` argument. Default: all buckets. */
   readonly bucket?: number | undefined
@@ -111,6 +112,7 @@ export function planPut(
   return plan.edits()
 }
 
+/** Plans adding one creative. `current` needs to hold only that creative's bucket. */
 export function planAppend(
   current: Buckets,
   candidate: Candidate,

@@ -16,6 +16,7 @@ export async function runMain(): Promise<number> {
     return 2
   }
   const { config } = asked
+  // The display hides the cursor, so show it again however the process ends.
   if (process.stdout.isTTY) process.on('exit', () => process.stdout.write(SHOW_CURSOR))
   const display = config.json
     ? jsonDisplay(printLine(process.stdout), printLine(process.stderr))

@@ -254,6 +254,7 @@ class Run {
     }
   }
 
+  /** Adds the simulator's landing pages, except to a user's catalog, which keeps its own URLs. */
   #withLandingPages(scenario: CatalogData): CatalogData {
     return scenario.name === 'catalog' ? scenario : withLandingPages(scenario, this.#page.url)
   }

@@ -214,6 +214,7 @@ function countedBy({ nodes }: Observation): Counted[] {
 function campaignsOf({ nodes }: Observation): CampaignSummary[] {
   const newest = new Map<string, NodeStats['campaigns'][number]>()
   for (const campaign of nodes.flatMap(({ stats }) => stats?.campaigns ?? [])) {
+    // A node reports a campaign under its entity id, `advertiser|campaign`.
     const key = `${campaign.advertiserId}|${campaign.campaignId.split('|').at(-1) ?? ''}`
     const known = newest.get(key)
     if (known === undefined || campaign.revision > known.revision) newest.set(key, campaign)

@@ -24,6 +24,7 @@ export class InPlace {
   show(lines: readonly string[]): void {
     const { columns, rows } = this.#screen
     const room = Math.max(1, rows - 1)
+    // On a short terminal, drop the blank lines first, so that more figures fit.
     const dense = lines.length > room ? lines.filter((line) => line !== '') : lines
     const fitting = dense.slice(0, room).map((line) => cut(line, columns - 1))
     const up = this.#linesShown > 0 ? `${ESC}[${this.#linesShown}A\r` : HIDE_CURSOR

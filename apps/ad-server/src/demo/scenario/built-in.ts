@@ -39,6 +39,7 @@ type ExchangeFigures = (typeof EXCHANGES)[number]
 function advertiserOf({ id, cpmByHour, clickRateByHour }: ExchangeFigures): AdvertiserFigures {
   return {
     advertiserId: id,
+    // The table's prices are in thousandths of a dollar.
     cpmMicrosByHour: cpmByHour.map((cpm) => cpm * 1_000),
     meanCpmMicros: meanOf(cpmByHour) * 1_000,
     clickRate: meanOf(clickRateByHour) / 1_000_000,

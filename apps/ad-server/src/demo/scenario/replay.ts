@@ -105,6 +105,10 @@ function remarksOn({ volume, capped }: RecordedVolume): string[] {
   ]
 }
 
+/**
+ * Returns an exchange's bids on the day that contains `at`. Its budget follows from its mean bid, so it is the same
+ * every day.
+ */
 function advertiserOn({ id, cpmMicros, clickRate }: Exchange, at: number): AdvertiserFigures {
   return {
     advertiserId: id,

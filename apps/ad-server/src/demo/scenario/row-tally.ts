@@ -1,5 +1,6 @@
 import type { RowCounts } from './traffic.ts'
 
+/** Counts the rows of one recorded file. Each row is either used or refused, never both. */
 export class RowTally {
   readonly file: string
   readonly #refused = new Map<string, number>()

@@ -18,6 +18,7 @@ export class TimeSeries {
   /** Takes at least one sample, in any order. If several samples fall in one `stepMs` interval, the first is used. */
   constructor(samples: readonly Sample[], stepMs: number) {
     const times = samples.map((sample) => sample.at)
+    // Start at a whole step, so that a lookup of a sample's hour returns that sample.
     this.#firstMs = Math.floor(least(times) / stepMs) * stepMs
     this.#stepMs = stepMs
     const days = Math.floor((most(times) - this.#firstMs) / DAY_MS) + 1

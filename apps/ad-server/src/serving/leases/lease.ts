@@ -57,6 +57,7 @@ export class Leases {
 
   /** Keeps a lease ready, so that the first ad request after an idle period can be filled. */
   prepare(campaignId: string, amountMicros: number, now: number, leastMicros = 0): void {
+    // `amountMicros` is only an estimate. The real cost of an impression is known once one is paid.
     const wantMicros = Math.max(leastMicros, amountMicros * this.#settings.impressionsFirst)
     const purse = this.#purses.get(campaignId) ?? newPurse(campaignId, wantMicros, 1)
     this.#purses.set(campaignId, purse)
@@ -195,6 +196,7 @@ export class Leases {
     return effects
   }
 
+  /** Returns all leases before the node leaves. No lease is requested afterwards. */
   returnAll(now: number): LeaseEffect[] {
     this.#isLeaving = true
     return [...this.#purses.keys()].flatMap((campaignId) => this.recall(campaignId, now))
@@ -481,6 +483,7 @@ function closeReserve(purse: Purse): void {
   purse.reserveBlock = undefined
 }
 
+/** Replaces the reserve. The next tick returns the old one to the campaign. */
 function replaceReserve(
   purse: Purse,
   block: Block | undefined,

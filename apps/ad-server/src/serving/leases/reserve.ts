@@ -36,6 +36,7 @@ export class Reserve {
       : wantMicros
   }
 
+  /** Delays the next request, and for longer if the campaign could not grant the whole amount. */
   answered(isWhole: boolean, now: number): void {
     this.#askAgainAt = now + (isWhole ? 1_000 : 10_000)
   }

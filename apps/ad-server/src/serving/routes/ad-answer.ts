@@ -79,6 +79,7 @@ interface Part {
 }
 
 interface Prepared extends Pick<Part, 'ids' | 'asset'> {
+  /** The cached parts, by site number, for the first `SITES_MAX` sites that showed the creative. */
   readonly sites: Map<number, Part>
 }
 

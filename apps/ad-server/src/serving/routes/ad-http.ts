@@ -151,6 +151,7 @@ function parameterFault(name: string, values: readonly string[], most: number): 
   return undefined
 }
 
+/** The headers that let pages of any origin request ads. */
 const OPEN = { 'access-control-allow-origin': '*', 'cache-control': 'no-store' }
 const EXPOSED = { 'access-control-expose-headers': 'x-ad-reason, x-ad-unknown' }
 const JSON_HEADERS = { ...OPEN, 'content-type': 'application/json; charset=utf-8' }

@@ -110,6 +110,7 @@ function half(event: BeaconEvent, mac: string): string {
   return event === 'impression' ? mac.slice(0, 21) : mac.slice(21, 42)
 }
 
+/** How long a beacon is counted after its token was issued. */
 export const TOKEN_TTL_MS = 180_000
 /** An ad digest's length in base64url characters (120 bits). */
 const DIGEST_LENGTH = 20

@@ -73,5 +73,6 @@ export function adListener(ads: AdHttp, routes: Hono): HttpListener {
 }
 
 const NOT_UP = 'the node is joining or leaving its cluster'
+/** The most requests in one event loop turn whose replies are sent at once. More count as load, and are batched. */
 const UNBATCHED_MAX = 4
 const BATCH_MAX = 64

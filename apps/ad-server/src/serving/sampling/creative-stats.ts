@@ -91,6 +91,7 @@ export class CreativeStats {
 /** This node's total counts for a creative in the five minutes from `minute`. A later total replaces an earlier one. */
 export interface OwnMinute extends CreativeCounts {
   readonly creativeId: string
+  /** Minutes since the Unix epoch. */
   readonly minute: number
 }
 

@@ -1,5 +1,7 @@
 export interface Random {
+  /** Returns a number in [0, 1). */
   next(): number
+  /** Returns an integer in [0, bound). */
   below(bound: number): number
 }
 

@@ -80,6 +80,7 @@ export interface SlotsUpdate {
 
 /** One thread's copy of the data for ad decisions: the catalog, and each slot's candidates. */
 export class ServeTable {
+  /** Increases with each change of the catalog. */
   revision = 0
   trafficByHour: readonly number[] | undefined
   readonly campaigns: Map<string, TableCampaign> = new Map()

@@ -56,6 +56,7 @@ export class AdRing {
     Atomics.add(memory, WRITTEN, 1)
   }
 
+  /** Books the ads, and then runs the actions that waited for them. Call it on the main thread. */
   drain(book: Book): void {
     const { memory, step } = this
     const written = Atomics.load(memory, WRITTEN)

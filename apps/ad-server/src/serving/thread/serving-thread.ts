@@ -52,6 +52,7 @@ interface ThreadNode extends Pick<AdHost, 'usedBeacons' | 'click'> {
 export class ServingThread {
   readonly counters: ServeCounters = new ServeCounters()
   restarts = 0
+  /** The port on which the thread listens. A restarted thread takes the same one. */
   port: number
   readonly #node: ThreadNode
   readonly #options: ThreadOptions
@@ -77,6 +78,7 @@ export class ServingThread {
   /** Starts the thread, and resolves when it listens. Rejects with PORT_UNUSABLE if the address is unusable. */
   async start(): Promise<void> {
     const shutdown = this.#node.system.coordinatedShutdown
+    // This task need not wait: the phase lasts until the node's own port has drained.
     shutdown.addTask('service-unbind', 'drain the serving thread', () => {
       this.#node.serving.memory.control[Control.isReady] = 0
       this.#tell('Drain')

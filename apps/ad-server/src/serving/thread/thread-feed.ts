@@ -12,6 +12,7 @@ export type Post = (update: CatalogUpdate | SlotsUpdate, transfer: ArrayBuffer[]
 export class ThreadFeed {
   readonly #serving: NodeServing
   readonly #post: Post
+  /** The namespaces of the changed ad slots, oldest first. */
   readonly #changed = new Set<string>()
 
   /** Sends the whole ad table to a new serving thread. The previous thread, if any, must have ended. */

@@ -97,6 +97,7 @@ async function listen(address: string): Promise<void> {
     await once(server.listen(data.port, address), 'listening')
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException
+    // `::` means all addresses, also on a machine without IPv6.
     if (address === '::' && ['EAFNOSUPPORT', 'EADDRNOTAVAIL'].includes(code))
       return listen('0.0.0.0')
     throw error

@@ -67,6 +67,7 @@ export function amountOf(key: AnyKey, modify: (counter: never) => unknown): Coun
   return counter.countsOf(READER.id)
 }
 
+/** Checks the options' names and types. Every numeric option is a timer's delay, so it must be below 2^31. */
 function checkTypes(options: object, types: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(options)) {
     const type = types[name]

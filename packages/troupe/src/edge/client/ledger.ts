@@ -59,6 +59,7 @@ export class Ledger {
     this.#isChanged = stored === undefined
   }
 
+  /** Returns the record to store. If nothing has changed, that is the same object as the stored record. */
   toRecord(): LedgerRecord {
     if (!this.#isChanged) return this.#stored
     const { id, revision } = this.#stored

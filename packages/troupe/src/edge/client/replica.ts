@@ -336,6 +336,7 @@ export class EdgeReplica implements Edge {
     }
   }
 
+  /** Defers `#advance`, so that it runs once for all the replies that shared a transaction. */
   #advanceSoon(): void {
     if (this.#isAdvanceQueued) return
     this.#isAdvanceQueued = true

@@ -104,6 +104,7 @@ export class SavedState {
       : decodeRecord(cacheCodec, stored, `"cache" in ${this.#place}`)
   }
 
+  /** Decodes the stored ledger. The storage usually still holds this client's last write, which needs no checksum. */
   #readLedger(stored: Uint8Array): LedgerRecord {
     const last = this.#encoded
     if (

@@ -107,6 +107,7 @@ export class CallCause implements Cause {
     }
   }
 
+  /** Runs an end user's call if the access rule allows it. The rule sees the state that the method would see. */
   #invokeForUser(
     self: Self<unknown>,
     execution: Execution,

@@ -17,7 +17,9 @@ export class CommitCause implements Cause {
   readonly attemptId: string
   readonly holder: Cause['holder']
   readonly retriedUntil: number
+  /** What an observer sees: a commit appears as a call of a method with the task's name. */
   readonly message: Pick<Call, 'type' | 'method' | 'trace'>
+  /** What the commit's function returned or threw. The task receives it without encoding. */
   result: unknown
   thrown: { readonly error: unknown } | undefined
   readonly #commit: Commit

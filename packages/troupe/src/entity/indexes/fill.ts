@@ -17,6 +17,7 @@ export class Fill {
   /** The scan's cursor, or undefined after the last page. */
   #after: string | undefined = ''
   #toVisit: readonly string[] = []
+  /** Why the last visit failed, by entity id. */
   readonly #failed = new Map<string, string>()
   #isReported = false
   #retries = 0

@@ -74,6 +74,7 @@ export async function readFindPage(
   }
 }
 
+/** Returns the entity's state, encoded, and migrated to the declared version. */
 async function currentState(
   { guard }: Environment,
   definition: Definition,

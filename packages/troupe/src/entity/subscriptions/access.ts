@@ -12,6 +12,9 @@ export function encodeUser(user: User): string {
   throw new TroupeError('INVALID_VALUE', message)
 }
 
+/**
+ * Checks that users may call `name` with the encoded `args`. An unknown name gets the same error as an unlisted one.
+ */
 export function checkListed(definition: Definition | undefined, name: string, args: string): void {
   if (definition?.access.has(name) !== true) throw forbidden(name)
   if (args === '[]' || definition.schemas.has(name)) return

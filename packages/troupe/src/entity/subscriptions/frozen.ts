@@ -23,6 +23,7 @@ export class Frozen {
   }
 }
 
+/** Freezes a value deeply, and adds its estimated memory to `size`. Returns false if it holds binary data. */
 function freeze(value: unknown, size: { bytes: number }): boolean {
   size.bytes += 16
   if (typeof value !== 'object' || value === null) return true

@@ -4,6 +4,7 @@ export class RecentEntries {
   #characters = 0
   #last = 0
 
+  /** Appends `entries`, whose last one has the sequence number `last`. */
   add(entries: readonly string[], last: number): void {
     if (last - entries.length !== this.#last) this.clear()
     this.#last = last

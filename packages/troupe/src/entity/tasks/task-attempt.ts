@@ -39,6 +39,7 @@ export class TaskAttempt {
   /** Whether this attempt runs the task's `failed` handler instead of `run`. */
   readonly isFinal: boolean
   readonly recording: Recording | undefined
+  /** The number of commits that are waiting for their turn, or running. */
   pending = 0
   /** How the task's code settled. This outcome is stored once the pending commits have finished. */
   outcome: 'Returned' | { readonly error: unknown } | undefined
@@ -237,6 +238,7 @@ export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execut
   return { entity: storeId, name: task.name, attemptId, isRetry: false, isLong }
 }
 
+/** Marks a promise as handled, so that its rejection does not end the process if the task never awaits it. */
 function handled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise

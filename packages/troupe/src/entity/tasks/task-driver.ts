@@ -121,6 +121,7 @@ export class TaskDriver implements Supervisor {
     this.#actor.plan()
   }
 
+  /** Interrupts the attempts, and stores that their runs are due again, unless the entity can no longer write. */
   stop(): void {
     if (this.#isStopped) return
     this.#isStopped = true
@@ -418,6 +419,7 @@ export class TaskDriver implements Supervisor {
     return task
   }
 
+  /** Ends a task's attempt. None of its commits is applied from now on. */
   #end(task: StoredTask, reason: string): void {
     const attempt = this.#attempts.get(task)
     if (attempt === undefined) return

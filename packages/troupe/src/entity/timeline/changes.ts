@@ -8,6 +8,7 @@ type Scheduled = ReadonlyMap<string, Reminder | undefined>
 
 /** A transaction's applied changes. In `reminders` and `tasks`, undefined marks a cancellation. */
 export interface Applied {
+  /** The encoded state before the transaction. `after` is encoded too. */
   readonly before: string
   readonly after: string
   readonly isDeleted: boolean
@@ -95,6 +96,7 @@ function timeOf(at: number): string {
   return new Date(at).toJSON() ?? String(at)
 }
 
+/** Compares two parsed JSON values, in which undefined means absent. */
 function* differences(path: string, before: unknown, after: unknown): Generator<EncodedChange> {
   if (before === after) return
   if (Array.isArray(before) && Array.isArray(after)) return yield* ofArrays(path, before, after)

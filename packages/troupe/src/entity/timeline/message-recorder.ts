@@ -27,6 +27,7 @@ interface Recorded {
   readonly bytes: number
   /** A write's acknowledgements. Undefined for a message. */
   readonly acknowledgements: Acknowledgement[] | undefined
+  /** Undefined while the message or write is in progress. */
   durationMs: number | undefined
   isWaiting: boolean
 }
@@ -60,6 +61,7 @@ export class MessageRecorder implements TraceListener {
   readonly #clock: Clock
   readonly #uid: string
   readonly #node: string
+  /** The counts by `TYPE/NAME`. */
   readonly #counts = new Map<string, MethodMetrics>()
   readonly #flows = new Map<string, Waiting>()
   #bytes = 0

@@ -200,6 +200,7 @@ export class Timeline {
   }
 }
 
+/** Returns the key of an entry's history. Calls are limited per entity, and messages and writes per kind of flow. */
 function historyOf({ type, id, flow }: Begun): string {
   return flow === undefined ? qualified(type, id) : FLOW + flow
 }

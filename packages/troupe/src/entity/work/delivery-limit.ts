@@ -56,11 +56,13 @@ export class DeliveryLimit {
 
 interface InFlight {
   bytes: number
+  /** The bytes in flight, by entity id. */
   readonly targets: Map<string, number>
   readonly startedAt: Map<Batch, number>
   startsSum: number
 }
 
+/** Returns an upper bound of what the batch adds to the waiting calls of its sender and its target. */
 function bytesOf({ sends }: Batch): number {
   return sends.reduce((sum, { args }) => sum + args.length, 2 * sends[0].args.length + BATCH_BYTES)
 }

@@ -5,6 +5,7 @@ import type { Receipt } from '../../record/history/receipt.ts'
 import { unqualified } from '../../record/record.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 
+/** Releases the receipts of call ids under which no further attempt will be made. */
 export async function releaseReceipts(entity: StoredEntity, ids: readonly string[]): Promise<void> {
   const { history } = entity.record
   for (let i = 0; i < ids.length && entity.failure === undefined; i += LOOKUP_MAX) {

@@ -5,6 +5,7 @@ import type { StoredEntity } from '../stored-entity.ts'
 
 /** Delivers one entity's sends, outside its mailbox. `Outbox` decides which batches start, and when. */
 export class OutboxDriver {
+  /** The batches in flight, each with the loaded entity that sent it. */
   readonly #deliveries = new Map<AbortController, StoredEntity>()
 
   plan(entity: StoredEntity): void {

@@ -154,6 +154,7 @@ interface Scan {
   readonly resumeAt: number
 }
 
+/** Returns where the next scan starts: the earliest due time of any entity that may have to be woken now. */
 function startOf({ entries, resumeAt }: Scan, until: number, now: number): number {
   let from = Math.min(resumeAt, until - OVERLAP_MS)
   for (const { dueAt, notBefore } of entries.values())
@@ -171,6 +172,7 @@ interface Entry {
   readonly dueAt: number
   notBefore: number
   wakes: number
+  /** The number of consecutive failed loads. */
   failures: number
   silentSince?: number | undefined
 }

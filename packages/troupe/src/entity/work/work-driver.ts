@@ -40,6 +40,7 @@ export interface Worker extends Owner {
  */
 export class WorkDriver {
   readonly #actor: Worker
+  /** Whether a `Work` message is in the mailbox or being handled. */
   #hasTurn = false
   #timerAt = Infinity
   #cancelTimer: (() => void) | undefined
@@ -487,6 +488,7 @@ function isBriefSince(startedAt: number, entity: StoredEntity): boolean {
 
 const WORK = { type: 'Work' } as const
 const LEAVING = 'the node is leaving'
+/** Only work that is due within this time gets a timer. */
 const SOON_MS = 10_000
 /** How long a granted permit stays reserved while the entity's `Work` message waits behind calls. */
 const GRANT_MS = 20

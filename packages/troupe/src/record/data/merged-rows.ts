@@ -5,6 +5,7 @@ import { textOf } from './layout.ts'
 
 export interface Scan extends KeyRange {
   readonly reverse: boolean
+  /** The most rows to return. May be Infinity. */
   readonly limit: number
 }
 
@@ -36,6 +37,7 @@ async function* merge(
   const precedes = (a: string, b: string): boolean =>
     reverse ? isKeyBefore(b, a) : isKeyBefore(a, b)
   const puts = [...changes].filter((change): change is [string, string] => change[1] !== undefined)
+  // Sort in reverse scan order, so that `pop` returns the next row.
   puts.sort(([a], [b]) => (precedes(a, b) ? 1 : -1))
   let { from, to, limit: left } = scan
   for (let size = FIRST_PAGE; left > 0 && isKeyBefore(from, to); size = PAGE_ROWS) {

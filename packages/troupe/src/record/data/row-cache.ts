@@ -33,6 +33,7 @@ export class RowCache implements Holder {
   }
 }
 
+/** Estimates an entry's memory. A map entry takes about 100 bytes besides its strings. */
 function sizeOf(path: string, text: string | null): number {
   return 2 * path.length + heapBytesOf(text ?? '') + 100
 }

@@ -28,6 +28,7 @@ import { isLive, type Receipt, receiptOf } from './receipt.ts'
 import { isOverdue, Sessions } from './sessions.ts'
 
 export interface Capacity {
+  /** Whether the store supports rows, and every member can read them. */
   readonly mayUseRows: boolean
   /** Whether receipts may be stored in `ClientSessions`. The entity's next owner must be able to read that format. */
   readonly mayUseClientSessions?: boolean
@@ -99,6 +100,7 @@ export class CallHistory {
     return Math.min(this.#log?.earliest ?? Infinity, this.#rows?.earliest ?? Infinity)
   }
 
+  /** The estimated memory of the receipts and results. A receipt takes 250 to 300 bytes besides its strings. */
   get bytes(): number {
     const log = this.#log
     const others = 8 * (this.#clients?.bytes ?? 0) + (this.#rows?.bytes ?? 0)
@@ -351,6 +353,10 @@ export class CallHistory {
     return isLive(receipt, now) ? receipt : undefined
   }
 
+  /**
+   * Stores a receipt. An existing one stays in the log or in its row, and a new one goes to the log while that has
+   * room.
+   */
   #put(receipt: Receipt, now: number): void {
     const log = this.#log
     const isRow =

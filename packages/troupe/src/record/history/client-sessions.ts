@@ -8,6 +8,7 @@ import type { Receipt } from './receipt.ts'
  * acknowledged or expire, so they need no event or row. Pure.
  */
 export class ClientSessions {
+  /** The approximate size of the stored results, in characters. */
   bytes = 0
   readonly #sessions = new Map<string, Session>()
 
@@ -25,6 +26,7 @@ export class ClientSessions {
     return last
   }
 
+  /** When the first session with a non-empty result expires; Infinity if there is none. */
   get firstResultExpiry(): number {
     let first = Infinity
     for (const { until, results } of this.#sessions.values())

@@ -14,6 +14,7 @@ export class ReceiptLog {
   /** No receipt in memory expires before this time. */
   earliest: number = Infinity
   readonly #receipts = new Map<string, Receipt>()
+  /** The receipts of each stored event, by revision, oldest first. */
   readonly #events = new Map<number, readonly Receipt[]>()
   readonly #unwritten = new Map<string, Receipt>()
   /** The number of receipts in `#events`, including expired and replaced ones. */
@@ -53,6 +54,7 @@ export class ReceiptLog {
     this.earliest = Math.min(this.earliest, expiryOf(receipt))
   }
 
+  /** Drops expired receipts from memory. The store is not changed. */
   dropExpired(now: number): void {
     for (const receipt of this.#receipts.values()) this.#keep(receipt, now)
   }

@@ -14,6 +14,7 @@ import type { EntityRecord, StoredSession } from '../record.ts'
  * received, so the entity keeps only unacknowledged replies. Pure.
  */
 export class Sessions {
+  /** The approximate size of the replies, in characters. */
   bytes = 0
   readonly #sessions = new Map<string, Session>()
   #forgotten: number | undefined
@@ -112,6 +113,7 @@ interface Session {
 export interface Known {
   /** The reply; undefined if stored as a receipt row. */
   readonly reply: Outcome | undefined
+  /** False if the reply is kept only in memory. */
   readonly isStored: boolean
 }
 

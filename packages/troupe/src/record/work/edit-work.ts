@@ -26,6 +26,7 @@ export interface StoredWork {
 export interface Edit {
   readonly record: EntityRecord
   readonly rows: readonly RowChange[]
+  /** When the remaining work is due; Infinity if there is none. */
   readonly dueAt: number
   /**
    * The edited reminder, send or task. Undefined if the record holds only a crash count for the work, for example for

@@ -48,12 +48,14 @@ export interface Release extends Target {
  * numbered series, for which the target keeps a single receipt.
  */
 export class Outbox {
+  /** The number of unconfirmed sends. */
   count = 0
   #characters = 0
   readonly #queues = new Map<string, Queue>()
   /** The queues that have durable sends and no batch in flight, by due time. */
   readonly #waiting = new Heap<Queue>()
   #inFlight = 0
+  /** The batches in flight that no longer count toward `IN_FLIGHT_MAX`. */
   readonly #slow = new Set<Batch>()
   /**
    * A summary of the stored sends that are not yet loaded; undefined after loading. These sends precede all sends in
@@ -101,6 +103,7 @@ export class Outbox {
     return this.#characters - characters + 300 * (this.count - count)
   }
 
+  /** Whether a send has failed. Also true while the rows have not been read. */
   get mayHaveFailed(): boolean {
     if (this.#unread !== undefined) return true
     for (const { parcels } of this.#queues.values()) if (parcels[0]?.retry.failures) return true
@@ -130,6 +133,7 @@ export class Outbox {
     )
   }
 
+  /** Lists the sends, grouped by target, and in order for each target. */
   all(): StoredSend[] {
     return [...this.#queues.values()].flatMap(({ type, id, parcels }) =>
       parcels.flatMap(({ sends, retry }) =>
@@ -232,6 +236,7 @@ export class Outbox {
     this.#slow.add(batch)
   }
 
+  /** Records that the first `delivered` sends of the batch were applied. With a `failure`, postpones the next one. */
   finished(batch: Batch, delivered: number, failure: Failed | undefined, now: number): Retried {
     const queue = this.#queueOf(batch)
     this.#inFlight--
@@ -403,6 +408,7 @@ interface Parcel {
   readonly series: string | undefined
   readonly sends: Send[]
   size: number
+  /** The retry state of the first send. */
   retry: Retried
   isInherited: boolean
 }
@@ -456,6 +462,7 @@ function checkBacklog(count: number, characters: number, entity: string): void {
   )
 }
 
+/** An outbox with more sends than this stores them as rows. */
 export const INLINE_SENDS_MAX = 64
 const INLINE_CHARACTERS_MAX = 64 * 1024
 export const SEND_ROWS: KeyRange = rowsOf('s')

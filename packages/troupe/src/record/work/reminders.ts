@@ -27,7 +27,9 @@ export type ReminderChanges = ReadonlyMap<string, Reminder | undefined>
 export class Reminders {
   readonly #layout: Layout
   readonly #entries = new Map<string, Entry>()
+  /** The queues of first attempts, later occurrences of repeating reminders, and retries. */
   readonly #queues: readonly [Queue, Queue, Queue]
+  /** The number of index entries that have not been read, including stale ones. */
   #unreadCount = 0
   /** The ids of reminders changed in memory, which rows read later must not overwrite. */
   readonly #changed = new Set<string>()
@@ -104,6 +106,10 @@ export class Reminders {
     return Math.max(count, this.#changed.size) > REMINDERS_MAX
   }
 
+  /**
+   * Returns the count after `changes`, or undefined while rows are unread. `mustRead` then tells whether the limit can
+   * be reached.
+   */
   countAfter(changes: ReminderChanges): number | undefined {
     if (!this.isRead) return undefined
     let { count } = this
@@ -149,6 +155,7 @@ export class Reminders {
     return (this.#entries.get(reminderId(reminder))?.write ?? 0) <= this.#durableWrites
   }
 
+  /** Schedules or replaces a reminder. Undefined cancels it. */
   set(id: string, reminder: Reminder | undefined): void {
     const old = this.#entries.get(id)
     if (old !== undefined) {
@@ -268,6 +275,7 @@ class Queue {
   readonly heap: Heap<Entry> = new Heap(moved)
   /** No unread entry is due before this time. Infinity if there is none. */
   unreadAt = Infinity
+  /** No unread entry has a lower key. */
   from = ''
 
   constructor(number: number, index: KeyRange) {
@@ -341,6 +349,7 @@ export const REMINDER_ROWS: KeyRange = rowsOf('r')
 const DUE_PAGE = 32
 const FULL_PAGE = 1_000
 export const REMINDERS_MAX = 10_000
+/** An entity with more reminders than this stores them as rows. */
 export const INLINE_REMINDERS_MAX = 64
 // Do not renumber the queues: their numbers are part of stored keys.
 const [FIRSTS, REPEATS, RETRIES] = [0, 1, 2] as const

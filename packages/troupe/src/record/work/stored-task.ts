@@ -197,6 +197,7 @@ function bounded(failure: Failure): Failure {
   return { ...failure, message, details: brief }
 }
 
+/** The `dueAt` of a running task. */
 export const RUNNING: number = Number.MAX_SAFE_INTEGER
 const REVISIT_MS = 3_600_000
 const RECOVERED_MS = 60_000

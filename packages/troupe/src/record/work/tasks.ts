@@ -32,6 +32,7 @@ export class Tasks {
       this.lane(name).committedAt = at
   }
 
+  /** The number of runs. It is an upper bound until the rows are read. */
   get count(): number {
     return [...this.lanes.values()].reduce((sum, { runs }) => sum + runs.count, 0)
   }
@@ -57,6 +58,7 @@ export class Tasks {
     return Math.min(...Array.from(this.lanes.values(), ({ dueAt }) => dueAt))
   }
 
+  /** Returns when the entity must be active again, as of the last `write`. */
   wakeAt(now: number): number {
     return Math.min(this.dueAt || now, this.needsLease ? this.#leaseEndsAt : Infinity)
   }
@@ -129,6 +131,7 @@ export class Tasks {
 export class Lane {
   readonly name: string
   readonly runs: Reminders
+  /** This owner's attempts that have started and not ended, by `reminderId`. */
   readonly active: Map<string, StoredTask> = new Map()
   /**
    * Whether attempts were stored as running when the entity was loaded. No run starts until `takeInherited` is called.

@@ -51,4 +51,5 @@ export class Feed {
 }
 
 const DELTA_BYTES = 32_768
+// Scratch space that all feeds share. It keeps no state between uses.
 const writer = new LayoutWriter()

@@ -10,6 +10,7 @@ export class EdgeMetrics {
   dropped = 0
 }
 
+/** The edge metrics: one instance per node, however many HTTP servers the node has. */
 export const edgeMetrics: Extension<EdgeMetrics> = {
   name: 'edge-metrics',
   create(system: ActorSystem) {

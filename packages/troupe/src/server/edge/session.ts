@@ -233,6 +233,7 @@ export class Session {
     this.#flush()
   }
 
+  /** Sends the first change at once, and coalesces those that follow within `COALESCE_MS`. */
   #flushAndPause(): void {
     this.#cancelPause = undefined
     if (this.#due.size === 0) return
@@ -297,4 +298,5 @@ const HANDSHAKE_MS = 10_000
 const SILENCE_MS = 150_000
 const COALESCE_MS = 20
 const WINDOW_BYTES = 65_536
+/** The estimated memory of a queued frame, beyond its payload. */
 const FRAME_OVERHEAD_BYTES = 256

@@ -22,6 +22,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   missingRoles?(): readonly string[]
   /** Explains why the node is not ready, if it is starting, or waits for an entity type's shard coordinator. */
   whyNotReady?(): string | undefined
+  /** Returns the time on the wall clock to which deadlines refer. */
   now(): number
   metrics(): Promise<string>
   gather(query: Query): Promise<readonly NodeAnswer[]>

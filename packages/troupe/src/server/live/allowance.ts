@@ -2,6 +2,7 @@
 export class Allowance {
   /** Tokens per second. */
   readonly #rate: number
+  /** The time at which the bucket will be full again. */
   #fullAt: number
 
   constructor(rate: number, now: number) {
@@ -9,6 +10,7 @@ export class Allowance {
     this.#fullAt = now
   }
 
+  /** Takes `cost` tokens, even if too few are left. Returns false while the bucket is in debt. */
   spend(cost: number, now: number): boolean {
     this.#fullAt = Math.max(this.#fullAt, now) + (cost * 1_000) / this.#rate
     return this.#fullAt - now <= BURST_MS

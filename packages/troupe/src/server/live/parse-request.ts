@@ -2,6 +2,7 @@ import { HEAD_LENGTH_MAX, TIMEOUT_MS_MAX, type ToNode } from '../../client/live-
 
 export interface Parsed {
   readonly head: ToNode
+  /** The frame's value, still encoded. */
   readonly value: string
 }
 
@@ -19,6 +20,7 @@ export function parseRequest(frame: string): Parsed | string {
   }
   const fields = FIELDS.get(json?.['t'])
   if (json === null || fields === undefined) return 'a frame has an unknown type'
+  // Copy only the known fields, so that no others are passed on.
   const head: Record<string, unknown> = { t: json['t'] }
   for (const [name, isValid] of fields) {
     if (!isValid((head[name] = json[name])))

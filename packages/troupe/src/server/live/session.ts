@@ -48,6 +48,7 @@ export class Session implements Channel, Member {
   #heardAt: number
   #pingedAt: number
   #wroteAt = 0
+  /** The bytes received since the last complete frame. */
   #partialBytes = 0
   /**
    * The bytes of pings and pongs received between a message's fragments. These bytes are limited, because they stay in
@@ -55,7 +56,9 @@ export class Session implements Channel, Member {
    */
   #paddingBytes = 0
   #unsentBytes = 0
+  /** The bytes of the events that wait until the client has read earlier frames. */
   #heldBytes = 0
+  /** The time since which the unsent frames have made no progress. */
   #stalledSince = 0
   readonly downlink: Downlink = new Downlink({
     now: () => this.#now,
@@ -211,6 +214,7 @@ export class Session implements Channel, Member {
     return this.#sessions.node.timers.elapsed()
   }
 
+  /** The cluster's size, which only services are told. Undefined for an end user. */
   get #nodes(): number | undefined {
     return this.#userId === undefined ? this.#sessions.node.cluster.state.members.length : undefined
   }
@@ -328,6 +332,7 @@ export class Session implements Channel, Member {
     this.downlink.resume()
   }
 
+  /** Charges `cost`. Stops reading until the next tick if the user sends too fast, or if the client has been slowed. */
   #spend(cost: number): void {
     let isPaused = this.#slowedUntil > 0
     if (this.#entrance.audience === 'User' || this.#requests === undefined) {
@@ -355,6 +360,7 @@ const SILENCE_MS = 45_000
  */
 const SLOWED_MS = 4_000
 const STALL_MS = 60_000
+/** Subscriptions wait while this many bytes are unsent. */
 const UNSENT_BYTES = 1024 * 1024
 /** The estimated memory overhead of an unsent frame, in bytes. */
 const FRAME_OVERHEAD = 200

@@ -37,6 +37,7 @@ export class Sessions {
   readonly #allowances = new Map<string, Allowance>()
   /** Pending `authenticate` calls, by token. */
   readonly #checks = new Map<string, { readonly user: Promise<unknown>; readonly until: number }>()
+  /** The total size of incomplete frames, and of frames that clients have not read. */
   #bufferedBytes = 0
   #callCharacters = 0
   /**
@@ -93,6 +94,7 @@ export class Sessions {
     void detached(() => this.#tickAll())
   }
 
+  /** Checks a token. A client that gives up on a slow check and reconnects waits for that same check. */
   authenticate(token: string): Promise<unknown> {
     const { node } = this
     const now = node.timers.elapsed()
@@ -120,6 +122,7 @@ export class Sessions {
     return this.#bufferedBytes
   }
 
+  /** Takes `cost` from the allowance that all connections of a user share. Returns false if it is used up. */
   spend(user: string, cost: number, now: number): boolean {
     const allowance = this.#allowances.get(user) ?? new Allowance(USER_RATE, now)
     this.#allowances.set(user, allowance)
@@ -139,6 +142,7 @@ export class Sessions {
     return this.#callCharacters < this.#bytesMax
   }
 
+  /** Counts buffered bytes. Beyond the node's limit, closes the connections that hold the most. */
   buffered(bytes: number): void {
     this.#bufferedBytes += bytes
     if (bytes <= 0 || this.#bufferedBytes <= this.#bytesMax) return

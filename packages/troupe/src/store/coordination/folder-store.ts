@@ -87,6 +87,10 @@ export class FolderRecords implements Records {
 
   async close(): Promise<void> {}
 
+  /**
+   * Creates a record, or returns false if it exists. This is atomic: a directory cannot be renamed onto one that has
+   * files.
+   */
   async #create(folder: string, id: string, value: string): Promise<boolean> {
     const draft = `${folder}.${id}`
     await mkdir(draft)

@@ -12,6 +12,7 @@ export class RecordLease implements Lease {
   readonly #host: LeaseHost
   #validUntil = -Infinity
   #releases = 0
+  /** The latest store call. Each call waits for the previous one, so that they reach the store in order. */
   #last: Promise<unknown> = Promise.resolve()
 
   constructor(name: string, owner: string, host: LeaseHost) {

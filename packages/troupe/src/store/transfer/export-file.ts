@@ -33,6 +33,7 @@ export class DraftFile {
     syncFolder(dirname(this.#path))
   }
 
+  /** Deletes the draft. Has no effect after `publish`. */
   discard(): void {
     this.#close()
     fs.rmSync(this.#draft, { force: true })
@@ -83,6 +84,7 @@ export function isStoreFile(folder: string, path: string): boolean {
   )
 }
 
+/** Makes the file names in a folder durable. */
 export function syncFolder(folder: string): void {
   // Windows cannot sync a directory.
   if (process.platform !== 'win32') withFile(folder, fs.fsyncSync)

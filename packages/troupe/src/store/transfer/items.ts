@@ -76,6 +76,7 @@ export interface Setting {
   readonly bytes?: undefined
 }
 
+/** The number of items of each kind. A file without a complete index has no `index` count. */
 export type Counts = Record<Exclude<Item['kind'], 'index'>, number> & { index?: number }
 
 export function noCounts(): Counts {
@@ -117,6 +118,7 @@ export function describe(item: Item): string {
   return `${item.kind === 'row' ? `the row ${quoted(item.key)}` : `event ${item.revision}`} of ${entity}`
 }
 
+/** Quotes a value, escaped so that it is safe to print on a terminal, and shortened. */
 export function quoted(text: unknown): string {
   const json = JSON.stringify(text).replaceAll(
     /[\p{Cc}\p{Bidi_Control}]/gu,

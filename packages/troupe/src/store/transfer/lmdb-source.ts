@@ -128,6 +128,7 @@ interface Head {
 interface Snapshot {
   readonly pages: LmdbPages
   readonly tables: ReadonlyMap<string, LmdbTree>
+  /** The id of the snapshot's LMDB transaction. */
   readonly commit: number
   readonly decode: (bytes: Buffer | undefined) => unknown
 }
@@ -179,6 +180,7 @@ class KeyReader {
   }
 }
 
+/** Yields each entity, followed by its rows. The tables that are keyed by id are read side by side. */
 function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const [heads, states, dueTimes, extras] = [
     pages.cursor(tables.get('heads')),

@@ -224,6 +224,7 @@ export class FolderTarget implements Target {
   }
 }
 
+/** A change within one transaction. The files that it adds to `opened` are closed after the commit. */
 type Change<T> = (root: RootDatabase, meta: Database<Mark, string>, opened: RootDatabase[]) => T
 
 function putEntity(tables: Tables, entity: Entity): void {

@@ -99,6 +99,7 @@ export class PostgresSession {
     })
   }
 
+  /** Closes the connection, which rolls back anything uncommitted. */
   async close(): Promise<void> {
     this.#client?.release(true)
     await this.#database.close()
@@ -165,6 +166,7 @@ export class Fields {
     return this.#row.readInt32BE(start) * 2 ** 32 + this.#row.readUInt32BE(start + 4)
   }
 
+  /** Reads a timestamp, in microseconds since the Unix epoch. */
   time(): number | undefined {
     const time = this.number()
     return time === undefined ? undefined : time + YEAR_2000_US
@@ -249,6 +251,7 @@ export class CopyRows {
       .#word(value | 0)
   }
 
+  /** Writes a timestamp that is given in microseconds since the Unix epoch. */
   time(value: number | undefined): this {
     return this.bigint(value === undefined ? undefined : value - YEAR_2000_US)
   }

@@ -22,6 +22,7 @@ export class PostgresSource implements Source {
     const copy = async (table: string, select: string, itemOf: (fields: Fields) => Item) => {
       if (tables.has(table)) await session.copyOut(select, (fields) => emit(itemOf(fields)))
     }
+    // Older schemas lack some columns.
     const column = (table: string, name: string): string =>
       tables.get(table)?.includes(name) === true ? name : 'null'
 

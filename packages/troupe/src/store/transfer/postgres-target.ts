@@ -85,6 +85,7 @@ export class PostgresTarget implements Target {
     } finally {
       await records.close()
     }
+    // The first transaction marks the import as unfinished, and the second stores the data.
     await this.#lock()
     await session.query(PUT_RECORD, [APP, UNFINISHED_IMPORT])
     await session.commit()
@@ -140,6 +141,7 @@ export class PostgresTarget implements Target {
     return this.#session.close()
   }
 
+  /** Starts a transaction in which the store is empty, and only this import can write. */
   async #lock(): Promise<void> {
     await this.#session.begin('read committed')
     await this.#session.query(LOCK).catch((cause: unknown) => {
