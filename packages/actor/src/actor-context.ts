@@ -6,15 +6,16 @@ import type { StashBuffer } from './stash.ts'
 import type { TimerScheduler } from './timers.ts'
 
 /**
- * An actor's access to its own ref, timers, children, logger and system. Handlers of {@link Behaviors.receive} get it
+ * An actor's access to its own ref, timers, children, logger and system. Handlers of {@link Behaviors.handle} get it
  * as their second argument, and {@link Behaviors.setup} as its first. Use it only while one of them runs, which for an
  * async handler lasts until its promise settles. Elsewhere, most methods throw OUTSIDE_OF_TURN.
  *
  * @example
  * ```ts
- * Behaviors.receive<string>((name, context) => {
- *   context.log.info({ name }, 'greeted')
- *   return Behaviors.same
+ * Behaviors.handle<{ type: 'Greet'; name: string }>({
+ *   Greet({ name }, context) {
+ *     context.log.info({ name }, 'greeted')
+ *   },
  * })
  * ```
  */

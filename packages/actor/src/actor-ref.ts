@@ -28,8 +28,10 @@ export interface ActorRef<in M> {
   readonly tell: (message: M) => void
 
   /**
-   * Sends the message that `create` builds from a one-time reply ref, and resolves with the reply. Inside actors,
-   * prefer `context.ask`. If the reply type is not inferred, state it: `ref.ask<Balance>((replyTo) => …)`.
+   * Prefer {@link request}, unless the message is a class instance, or its reply field is not named `replyTo`.
+   *
+   * Sends the message that `create` builds from a one-time reply ref, and resolves with the reply. If the reply type is
+   * not inferred, state it: `ref.ask<Balance>((replyTo) => …)`. To get the reply as a message, use `context.ask`.
    *
    * Rejects with ASK_TIMED_OUT after `timeoutMs` (required, > 0), or earlier with:
    * - TARGET_TERMINATED: the actor is known to have stopped.

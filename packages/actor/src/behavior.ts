@@ -7,7 +7,12 @@ declare const madeByBehaviors: unique symbol
  *
  * @example
  * ```ts
- * const sum = (total: number): Behavior<number> => Behaviors.receive((amount) => sum(total + amount))
+ * type Command = { type: 'Add'; amount: number } | { type: 'Get'; replyTo: ActorRef<number> }
+ * const sum = (total: number): Behavior<Command> =>
+ *   Behaviors.handle({
+ *     Add: ({ amount }) => sum(total + amount), // the behavior for the next message
+ *     Get: () => total, // the reply
+ *   })
  * ```
  */
 export interface Behavior<in M> {

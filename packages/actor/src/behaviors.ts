@@ -53,9 +53,10 @@ export interface LogFieldsOptions<in M> {
  *
  * @example
  * ```ts
- * const printer = Behaviors.receive<string>((line) => {
- *   console.log(line)
- *   return Behaviors.same
+ * type Command = { type: 'Greet'; name: string; replyTo: ActorRef<string> } | { type: 'Stop' }
+ * const greeter = Behaviors.handle<Command>({
+ *   Greet: ({ name }) => `Hello, ${name}`, // the result is the reply
+ *   Stop: () => Behaviors.stopped,
  * })
  * ```
  */
@@ -87,6 +88,8 @@ export const Behaviors: {
     onSignal?: OnSignal<NoInfer<M>>,
   ): Behavior<M>
   /**
+   * Prefer {@link Behaviors.handle}, unless the messages have no `type`, or one function should take them all.
+   *
    * Creates a behavior that calls `onMessage` for each message, one at a time. The handler returns the next behavior,
    * usually {@link Behaviors.same}. If it is async, later messages wait until it has finished. `onSignal` gets
    * lifecycle signals such as `PostStop`.
@@ -109,12 +112,9 @@ export const Behaviors: {
    *
    * @example
    * ```ts
-   * const counter = Behaviors.setup<{ replyTo: ActorRef<number> }>(() => {
+   * const counter = Behaviors.setup<{ type: 'Next'; replyTo: ActorRef<number> }>(() => {
    *   let count = 0
-   *   return Behaviors.receive(({ replyTo }) => {
-   *     replyTo.tell(++count)
-   *     return Behaviors.same
-   *   })
+   *   return Behaviors.handle({ Next: () => ++count })
    * })
    * ```
    */
@@ -128,14 +128,17 @@ export const Behaviors: {
    * graceful stop of the node wait for it. Each function may be async, and has `handlerTimeoutMs` (30 s).
    *
    * @example
+   * ```ts
    * const audit = Behaviors.withResource(
    *   { open: () => open('audit.log', 'a'), close: (file) => file.close() },
    *   (file) =>
-   *     Behaviors.receive<string>(async (line) => {
-   *       await file.write(line)
-   *       return Behaviors.same
+   *     Behaviors.handle<{ type: 'Append'; line: string }>({
+   *       async Append({ line }) {
+   *         await file.write(line)
+   *       },
    *     }),
    * )
+   * ```
    */
   withResource<M, R>(
     resource: {
@@ -184,7 +187,8 @@ export const Behaviors: {
   /** Stops the actor like `Behaviors.stopped`, and runs `postStop` last. An error from `postStop` is logged. */
   stoppedWith(postStop: () => void): Behavior<unknown>
   /**
-   * Return this from a handler to keep the current behavior. See also {@link Behaviors.stopped}.
+   * Return this from a handler to keep the current behavior. A handler of {@link Behaviors.handle} needs it only to
+   * send no reply yet. See also {@link Behaviors.stopped}.
    *
    * @example
    * ```ts

@@ -29,7 +29,7 @@ export function regionName(typeName: string): string {
 
 /**
  * The address of a sharded actor, by its {@link EntityType} and id. A message starts the actor if it is not running;
- * send one with {@link tell} or {@link ask}. Unlike an `ActorRef`, it stays valid when the actor stops or moves, and it
+ * send one with {@link tell} or `request`. Unlike an `ActorRef`, it stays valid when the actor stops or moves, and it
  * cannot be watched. It can be sent to any node that has started the type.
  *
  * @example
@@ -99,6 +99,8 @@ export class EntityRef<in M> implements Askable<M> {
   }
 
   /**
+   * Prefer `request(ref, message)`, unless the message is a class instance, or its reply field is not named `replyTo`.
+   *
    * Sends a request like `ActorRef.ask`. While the entity's shard has no owner, the request is buffered and may time
    * out.
    */

@@ -81,11 +81,9 @@ export interface EntityTypeOptions<M> {
  *
  * @example
  * ```ts
- * const Greeter = EntityType.create<string>('greeter', ({ id }) =>
- *   Behaviors.receive((greeting) => {
- *     console.log(`${greeting}, ${id}`)
- *     return Behaviors.same
- *   }),
+ * type Command = { type: 'Greet'; replyTo: ActorRef<string> }
+ * const Greeter = EntityType.create<Command>('greeter', ({ id }) =>
+ *   Behaviors.handle({ Greet: () => `Hello, ${id}` }),
  * )
  * ```
  */

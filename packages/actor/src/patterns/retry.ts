@@ -104,6 +104,9 @@ export interface AskAgainOptions extends AskOptions {
 }
 
 /**
+ * Prefer {@link request} with `attempts`, unless the message is a class instance, or its reply field is not named
+ * `replyTo`.
+ *
  * Asks `target`, and retries if no reply arrives in time, as when an entity moves or its node crashes. Resolves with
  * the first reply to the latest attempt. Each attempt calls `create`, and several may be handled, so the request must
  * be idempotent, for example through an id that the receiver remembers. If an attempt fails early (a lost node, a

@@ -81,8 +81,9 @@ interface SubscriptionCommand {
 }
 
 /**
- * Creates type-checked receptionist commands, for `context.ask` and tests. The methods of `Receptionist` send the same
- * commands.
+ * Prefer the methods of `Receptionist`, which send the same commands.
+ *
+ * Creates type-checked receptionist commands, for `context.ask` and tests.
  */
 export const ReceptionistCommand: {
   /** Creates the command of `Receptionist.register`. */

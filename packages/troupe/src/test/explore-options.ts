@@ -7,7 +7,7 @@ import type { TestAppOptions } from './types.ts'
 /** A fault that `exploreApp` injects into one message. */
 export type ExploredFault = 'lose' | 'delay' | 'crash' | 'duplicate'
 
-/** Like `ExploreOptions`, but with fewer options and a narrower `faults` type, for backward compatibility. */
+/** Prefer {@link ExploreOptions}. For backward compatibility, this type has fewer options and narrower `faults`. */
 export interface ExploreAppOptions<Deps = unknown> extends Omit<
   TestAppOptions<Deps>,
   'real' | 'store'

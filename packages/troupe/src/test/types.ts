@@ -146,7 +146,8 @@ export type StateOf<Type> =
 export type TypedState<State> = unknown extends State ? unknown : { readonly state: State }
 
 /**
- * Part of the result of `testApp`. It gets no new members, so existing implementations stay valid.
+ * Prefer {@link Harness}, the whole result of `testApp`. This part gets no new members, so existing implementations
+ * stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
@@ -207,7 +208,8 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
 }
 
 /**
- * Part of the result of `testApp`. It gets no new members, so existing implementations stay valid.
+ * Prefer {@link Harness}, the whole result of `testApp`. This part gets no new members, so existing implementations
+ * stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
@@ -254,7 +256,8 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
 }
 
 /**
- * Part of the result of `testApp`. It gets no new members, so existing implementations stay valid.
+ * Prefer {@link Harness}, the whole result of `testApp`. This part gets no new members, so existing implementations
+ * stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
@@ -308,7 +311,8 @@ export interface TestEdge extends Edge {
 }
 
 /**
- * Part of the result of `testApp`. It gets no new members, so existing implementations stay valid.
+ * Prefer {@link Harness}, the whole result of `testApp`. This part gets no new members, so existing implementations
+ * stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
