@@ -25,8 +25,7 @@ export function load(app) {
     const packages = app.options.getValue('packagesRequiringDocumentation')
     for (const [name, owner] of mentioned(project, packages)) {
       if (
-        (name === 'any' &&
-          /\.(MethodTable|QueryTable|TypedBySchemas|messages|intercept|diagram)\./.test(owner)) ||
+        (name === 'any' && /\.(messages|intercept|diagram)\./.test(owner)) ||
         NOT_EXPORTED.has(name)
       )
         continue

@@ -44,7 +44,7 @@ export const crdtTypes: readonly CrdtType<Crdt>[] = [
   PNCounter,
 ]
 
-/** Finds a built-in type by name, to decode values that arrive before local code uses them. */
+/** Finds a built-in type by name, to decode values that arrive before local code uses them. @internal */
 export function crdtTypeNamed(typeName: string): CrdtType<Crdt> | undefined {
   return crdtTypes.find((type) => type.typeName === typeName) ?? dottedTypeNamed(typeName)
 }

@@ -6,6 +6,8 @@ import { Heap, outOfRange } from '@troupe/actor/spi'
  * advances the clock must also fire them.
  *
  * A task's `slot` is its index in a binary heap, so cancelling needs no search.
+ *
+ * @internal
  */
 export class HeapTimers implements TimerService {
   readonly #clock: Clock

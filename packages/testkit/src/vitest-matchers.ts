@@ -28,7 +28,7 @@ export interface ActorMatchers<T> {
   toHaveNoUnhandled(): void
 }
 
-/** A probe's message type. */
+/** A probe's message type. @internal */
 export type MessageOf<T> = T extends TestProbe<infer M> ? M : never
 
 /** The `this` context of a matcher. */

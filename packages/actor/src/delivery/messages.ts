@@ -69,13 +69,13 @@ export interface RegisterConsumer<in out A> {
   readonly consumer: ActorRef<ConsumerControllerCommand<A>>
 }
 
-/** A whole message in transit between controllers. */
+/** A whole message in transit between controllers. @internal */
 export interface SequencedMessage<in out A> extends Numbered<A> {
   readonly type: 'SequencedMessage'
   readonly message: A
 }
 
-/** One chunk of a message that is too large to send whole. */
+/** One chunk of a message that is too large to send whole. @internal */
 export interface SequencedChunk<in out A> extends Numbered<A> {
   readonly type: 'SequencedChunk'
   /** 0 for the first part of the message. */
@@ -99,7 +99,7 @@ interface Numbered<in out A> {
   readonly producer: ActorRef<Request | RegisterConsumer<A>>
 }
 
-/** A message or chunk in transit between controllers. */
+/** A message or chunk in transit between controllers. @internal */
 export type Sequenced<A> = SequencedMessage<A> | SequencedChunk<A>
 
 /**

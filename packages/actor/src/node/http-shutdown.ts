@@ -32,13 +32,13 @@ export interface HttpServer {
   listenerCount(event: 'upgrade'): number
 }
 
-/** An HTTP upgrade request. */
+/** An HTTP upgrade request. @internal */
 export interface UpgradeRequest {
   /** The headers. `upgrade` names the requested protocol. */
   readonly headers: { readonly upgrade?: string | undefined }
 }
 
-/** An upgraded connection, which the HTTP server no longer manages. */
+/** An upgraded connection, which the HTTP server no longer manages. @internal */
 export interface UpgradedSocket {
   /** Sends bytes. */
   write(bytes: Uint8Array): unknown
@@ -48,7 +48,7 @@ export interface UpgradedSocket {
   once(event: 'close', listener: () => void): unknown
 }
 
-/** An HTTP response in progress. */
+/** An HTTP response in progress. @internal */
 export interface HttpResponse {
   /** Whether it is too late for `setHeader`. */
   readonly headersSent: boolean

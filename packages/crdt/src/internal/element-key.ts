@@ -6,6 +6,8 @@ import { checkUserValue, valueCodec } from './stamped.ts'
  * Returns a string that identifies an element by content. Strings, the usual elements, are normally returned unchecked,
  * so the caller must validate them before storing. Other elements throw `INVALID_VALUE` unless they are plain data
  * within `bytesMax` bytes.
+ *
+ * @internal
  */
 export function elementKey(element: unknown, bytesMax: number = VALUE_BYTES_LIMIT): string {
   if (typeof element === 'string' && !element.startsWith(MARK)) return element

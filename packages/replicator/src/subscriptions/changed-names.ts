@@ -13,7 +13,7 @@ export interface ChangedNames<Name = unknown> extends Iterable<Name> {
   readonly removed: readonly Name[]
 }
 
-/** The type that identifies an entry of `View`, such as a map's key. */
+/** The type that identifies an entry of `View`, such as a map's key. @internal */
 export type NameIn<View> = unknown extends View
   ? unknown
   : View extends { readonly keys: () => Iterable<infer Key> }

@@ -9,7 +9,7 @@ export type DiskTrouble =
   /** Each request's latency is multiplied by `times`. */
   | { readonly type: 'Slow'; readonly times: number }
 
-/** The simulation services that a disk needs. */
+/** The simulation services that a disk needs. @internal */
 export interface DiskHost {
   /** The random source for latencies and failures. */
   readonly random: Random

@@ -129,7 +129,7 @@ function kept(replay: Replay): string | undefined {
   }
 }
 
-/** A minimized failure and its replay file. */
+/** A minimized failure and its replay file. @internal */
 export interface Remains {
   /** The smallest failing scenario found. */
   readonly shrunk: Shrunk

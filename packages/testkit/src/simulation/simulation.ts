@@ -26,7 +26,7 @@ export function simulation(
     it.skipIf(isSkipped)(title, { timeout: 600_000 }, run)
 }
 
-/** Builds the error that reports a failing seed. */
+/** Builds the error that reports a failing seed. @internal */
 export function simulationFailure(
   name: string,
   again: RunResult,

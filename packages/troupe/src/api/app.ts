@@ -53,6 +53,7 @@ export type ListedEntities = Readonly<Record<string, Entities[string] | EntityWi
  * Unwraps an `EntityWithRole` to its entity type. Other entries stay unchanged.
  *
  * @typeParam Entry - A value of `ListedEntities`.
+ * @internal
  */
 export type WithoutRole<Entry> = Entry extends { readonly type: infer Type }
   ? '~types' extends keyof Type
@@ -164,7 +165,7 @@ export interface App<E = Entities, Deps = unknown> {
   ): HttpListener | Promise<HttpListener>
 }
 
-/** The intersection of the dependencies that the entity types `E` declare. */
+/** The intersection of the dependencies that the entity types `E` declare. @internal */
 export type RequiredDeps<E> = {
   [K in keyof E]: (
     deps: WithoutRole<E[K]> extends Entity<unknown, infer Deps> ? Deps : unknown,
@@ -173,7 +174,7 @@ export type RequiredDeps<E> = {
   ? All
   : unknown
 
-/** The intersection of the caller types that the entity types `E` declare. */
+/** The intersection of the caller types that the entity types `E` declare. @internal */
 export type CallerOf<E> = {
   [K in keyof E]: (
     caller: WithoutRole<E[K]> extends Entity<unknown, unknown, infer S> ? S['caller'] : User,

@@ -31,7 +31,7 @@ export interface Parts {
   readonly caller: unknown
 }
 
-/** The default `Parts`, which lets a `Self<State>` parameter accept any entity with that state. */
+/** The default `Parts`, which lets a `Self<State>` parameter accept any entity with that state. @internal */
 // oxlint-disable-next-line typescript/no-explicit-any
 export type AnyParts = any
 
@@ -207,7 +207,10 @@ export interface EntityOptions<
   readonly state: State
   /** Values for the top-level fields that a stored state lacks. List each field that you add to `state` later. */
   readonly defaults?: NoInfer<Partial<State>>
-  /** The methods. Each call is a transaction, and an entity runs one call at a time. */
+  /**
+   * The methods. Each takes a {@link Self}, and then the call's arguments. Each call is a transaction, and an entity
+   * runs one call at a time.
+   */
   readonly methods: Methods &
     MethodTable<
       NoInfer<State>,
@@ -261,7 +264,10 @@ export interface EntityOptions<
       PartsOf<Collections, Streams, Task, Caller>
     >
   }
-  /** Synchronous reads of the last durable state. They never wait for a method, and can be watched. */
+  /**
+   * Synchronous reads of the last durable state. Each takes a {@link View}, and then the call's arguments. They never
+   * wait for a method, and can be watched.
+   */
   readonly queries?: Queries &
     QueryTable<NoInfer<State>, NoInfer<Caller>> &
     TypedBySchemas<NoInfer<Schemas>, View<NoInfer<State>, NoInfer<Caller>>>
@@ -317,7 +323,7 @@ export interface EntityOptions<
   readonly shedsNestedCalls?: boolean
 }
 
-/** The `Parts` of a definition. */
+/** The `Parts` of a definition. @internal */
 export interface PartsOf<Collections, Streams, Task extends string, Caller> {
   /** Each collection's value type. */
   readonly collections: NoInfer<Collections>
@@ -332,6 +338,8 @@ export interface PartsOf<Collections, Streams, Task extends string, Caller> {
 /**
  * Gives `self` its type in `methods`. The `any` return type stops the compiler from resolving method results, so that
  * it can infer the types of entities that call each other.
+ *
+ * @internal
  */
 export interface MethodTable<State, Reminder extends string, Deps, P extends Parts = AnyParts> {
   // oxlint-disable-next-line typescript/no-explicit-any

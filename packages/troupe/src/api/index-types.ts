@@ -3,7 +3,7 @@ import type { Duration } from '../duration.ts'
 /** One element of the tuple that an index function returns. */
 export type IndexPart = string | number | boolean | Date
 
-/** Gives the index functions their parameter type, and makes their results tuples. */
+/** Gives the index functions their parameter type, and makes their results tuples. @internal */
 export interface IndexTable<State> {
   readonly [name: string]: (state: State) => readonly [IndexPart, ...IndexPart[]] | undefined
 }

@@ -23,7 +23,7 @@ export interface View<State, Caller = User> {
   now(): number
 }
 
-/** Gives `self` its type in `queries`. */
+/** Gives `self` its type in `queries`. @internal */
 export interface QueryTable<State, Caller> {
   // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
   readonly [name: string]: (self: View<State, Caller>, ...args: any[]) => any

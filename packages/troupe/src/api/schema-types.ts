@@ -8,6 +8,7 @@ import type { StandardSchema } from '@troupe/cluster'
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam Names - The names of the methods and queries.
+ * @internal
  */
 export type SchemaTable<Schemas, Names extends PropertyKey> = {
   readonly [K in Names]?: Definitely<
@@ -22,6 +23,7 @@ export type SchemaTable<Schemas, Names extends PropertyKey> = {
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam Name - A method or query.
+ * @internal
  */
 export type SchemaArguments<Schemas, Name> = Name extends keyof Schemas
   ? Definitely<Schemas[Name] extends object ? 'yes' : never> extends true
@@ -35,6 +37,7 @@ export type SchemaArguments<Schemas, Name> = Name extends keyof Schemas
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam First - The type of `self`.
+ * @internal
  */
 export type TypedBySchemas<Schemas, First> = string extends keyof Schemas
   ? unknown
@@ -49,6 +52,7 @@ export type TypedBySchemas<Schemas, First> = string extends keyof Schemas
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam Methods - The methods and queries.
+ * @internal
  */
 export type CheckedSchemas<Schemas, Methods> =
   Definitely<
@@ -66,6 +70,7 @@ export type CheckedSchemas<Schemas, Methods> =
  *
  * @typeParam Methods - The methods or queries.
  * @typeParam Schemas - The `schemas` option.
+ * @internal
  */
 export type WithSchemaInputs<Methods, Schemas> =
   Definitely<[keyof Schemas] extends [never] ? never : 'yes'> extends true
@@ -113,6 +118,7 @@ type Checked<Entry> = {
  * @typeParam Given - The arguments of a call.
  * @typeParam Args - The method's parameters after `self`.
  * @typeParam Positions - The positions that have a schema.
+ * @internal
  */
 export type CallArguments<
   Given extends unknown[],
