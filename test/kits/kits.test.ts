@@ -13,8 +13,11 @@ const STANDALONE =
   /^(examples\/[^/]+\/app|packages\/troupe\/template\/app|apps\/ad-server\/src\/app|test\/(processes\/support\/.*-sample|troupe\/edge\/app|simulation\/cluster-size-app))\.ts$/
 /** These test released programs, users' own calls, or speed in comparison with older releases. */
 const AS_RELEASED =
-  /^test\/(acceptance|bench|compat|kits|repo|\.[^/]+)\/|\/(checks-fail|define-app)\.test\.ts$/
+  /^test\/(acceptance|bench|compat|kits|repo)\/|\/\.|\/(checks-fail|define-app|actor\/types)\.test\.ts$/
 const sources = sourcesIn(['apps', 'examples', 'packages/troupe/template', 'test'])
+
+/** Leaves out the programs that a test has as text. */
+const importsOf = (text: string) => text.split(/^(?:const|export|function|it|describe)\b/m)[0]!
 
 it('NEWEST_DEFAULTS is the last value that the runtime accepts', () => {
   expect(() => switchesOf('unknown')).toThrow(`'${NEWEST_DEFAULTS}' or omitted`)
@@ -37,7 +40,8 @@ it('tests import the kits, defineApp and the simulator from test/kits', () => {
       path.startsWith('test/') &&
       !AS_RELEASED.test(path) &&
       !STANDALONE.test(path) &&
-      (names.test(text) || (path.startsWith('test/simulation/') && simulator.test(text))),
+      (names.test(importsOf(text)) ||
+        (path.startsWith('test/simulation/') && simulator.test(text))),
   )
   expect(found.map(({ path }) => path)).toEqual([])
 })
