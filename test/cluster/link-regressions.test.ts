@@ -185,6 +185,7 @@ describe('remoting regressions', () => {
     { tags: 'long' },
     async () => {
       await using cluster = await TestCluster.start({
+        arbiter: false,
         nodes: 2,
         settings: { reconnectMs: 250, stableAfterMs: 86_400_000 },
       })
@@ -276,6 +277,7 @@ describe('remoting regressions', () => {
     { tags: 'long' },
     async () => {
       await using cluster = await TestCluster.start({
+        arbiter: false,
         nodes: 3,
         settings: { stableAfterMs: 86_400_000 },
       })

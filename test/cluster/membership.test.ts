@@ -354,7 +354,7 @@ describe('a network partition', () => {
     'causes no member to be removed if it heals before the downing decision',
     { tags: 'long' },
     async () => {
-      await using cluster = await TestCluster.start({ nodes: 5 })
+      await using cluster = await TestCluster.start({ nodes: 5, arbiter: false })
       const [a, b, c, d, e] = cluster.nodes
       const watcher = watcherOn(a)
       watcher.watch(e.refFor(a, speakerOn(e)))

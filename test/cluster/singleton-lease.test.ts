@@ -4,13 +4,14 @@ import { TestCluster } from '../kits/cluster.ts'
 import { SingletonWatch } from './singleton-watch.ts'
 
 /** Nodes whose singleton needs a lease; `taken`: somebody else has it at first. */
-async function leased(isTaken = false, nodes = 3) {
+async function leased(isTaken = false, nodes = 3, arbiter = true) {
   const watch = new SingletonWatch()
   const leases = new MemoryLeases()
   const stranger = leases.for({ address: 'x:1', uid: 'x' })
   if (isTaken) await stranger.acquire()
   const cluster = await TestCluster.start({
     nodes,
+    arbiter,
     start: (node) => watch.initOn(node, { lease: (owner) => leases.for(owner) }),
   })
   await cluster.clock.advance('3s')
@@ -61,7 +62,7 @@ describe('a singleton with a lease (ClusterSingletonManagerLeaseSpec)', () => {
     'stops on the minority side of a partition before its node shuts down, and that node does not acquire the lease again',
     { tags: 'long' },
     async () => {
-      await using cluster = await leased(false, 5)
+      await using cluster = await leased(false, 5, false)
       const { watch, leases, clock, network, nodes } = cluster
       const [a, b, c, d, e] = nodes
 

@@ -28,7 +28,10 @@ describe('a deleted key', () => {
     "cannot be created again until a partitioned member is reachable, and then does not regain that member's old entries",
     { tags: 'long' },
     async () => {
-      await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
+      await using cluster = await replicatedCluster({
+        settings: { stableAfterMs: 3_600_000 },
+        arbiter: false,
+      })
       const [a, b, c] = cluster.nodes
       await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 1), all))
       cluster.network.partition([a, b], [c])

@@ -94,7 +94,10 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
       const logs = new CapturedLogs()
       const phrase =
         'shards of a removed node are reallocated after the removal margin; their messages are buffered until then'
-      await using sharded = await ShardedCluster.start({ logger: () => logs.logger })
+      await using sharded = await ShardedCluster.start({
+        logger: () => logs.logger,
+        arbiter: false,
+      })
       for (const id of ids) await sharded.where('a', id)
       const { shards } = sharded.on('c').state
       sharded.node('c').crash()
@@ -137,7 +140,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
     'serves every entity again within 2 s if the node restarts at once',
     { tags: 'long' },
     async () => {
-      await using sharded = await ShardedCluster.start()
+      await using sharded = await ShardedCluster.start({ arbiter: false })
       for (const id of ids) await sharded.where('a', id)
       await sharded.node('b').restart()
 
@@ -202,7 +205,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
     "reallocates a crashed coordinator node's shards in later epochs, and keeps the other nodes' shards in place (actor-ts #1188)",
     { tags: 'long' },
     async () => {
-      await using sharded = await ShardedCluster.start()
+      await using sharded = await ShardedCluster.start({ arbiter: false })
       const before = new Map<string, { node: string; epoch: number }>()
       for (const id of ids) before.set(id, await sharded.where('b', id))
       await sharded.node('a').restart()
@@ -255,7 +258,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
     'serves every entity again within 4 s when the nodes crash and restart in turn every few seconds',
     { tags: 'long' },
     async () => {
-      await using sharded = await ShardedCluster.start()
+      await using sharded = await ShardedCluster.start({ arbiter: false })
       const names = ['a', 'b', 'c']
       for (const id of ids) await sharded.where('a', id)
       const slowest: number[] = []

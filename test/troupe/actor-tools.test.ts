@@ -19,7 +19,7 @@ import { defineApp } from '../kits/app.ts'
 import sample, { votes } from '../processes/support/actors-sample.ts'
 
 /** The sample, with the monitors that its servers would start. */
-async function started(settings = {}, parts = {}) {
+async function started(settings = {}, parts = {}, options = {}) {
   const nodes = new Map<string, RunningNode>()
   const t = await testApp(
     defineApp({
@@ -31,6 +31,7 @@ async function started(settings = {}, parts = {}) {
         return sample.setup?.(node)
       },
     }),
+    options,
   )
   const monitors = Array.from(nodes, ([name, node]) => ({ name, monitor: new Monitor(node) }))
   return Object.assign(t, {
@@ -139,7 +140,11 @@ describe('actor diagnostics', () => {
     'troupe ask finds the state of singletons and sharded actors intact after a three-minute partition without downing',
     { tags: ['long'] },
     async () => {
-      await using t = await started({ sharding: { passivateAfterMs: 3_600_000 } })
+      await using t = await started(
+        { sharding: { passivateAfterMs: 3_600_000 } },
+        {},
+        { arbiter: false },
+      )
       const targets = ['billing', ...[1, 2, 3, 4, 5, 6].map((id) => `gauge/${id}`)]
       for (const target of targets) await t.ask(target, 'Add')
       for (const { cluster } of t.nodes) downingSuspended.add(cluster.remoting)

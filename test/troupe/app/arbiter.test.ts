@@ -158,7 +158,7 @@ describe('the test harness with arbiter: true', () => {
       await t.clock.advance('2h')
       t.store.cutOff([t.nodes[0]])
       await t.clock.advance('2m')
-      expect(membersOf(t).slice(1)).toEqual([2, 2])
+      expect(t.nodes.slice(1).map(({ cluster }) => cluster.state.members.length)).toEqual([2, 2])
     },
   )
 

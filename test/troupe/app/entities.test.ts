@@ -482,7 +482,7 @@ describe('a reminder', () => {
   })
 
   it('is retried with backoff until its handler succeeds', { tags: 'long' }, async () => {
-    await using t = await testApp(app)
+    await using t = await testApp(app, { strict: false })
     await t.client.box('a').setBroken(true)
     await t.client.box('a').once('x')
     await t.clock.advance('31m')

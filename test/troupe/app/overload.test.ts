@@ -558,7 +558,7 @@ describe("a node's use of the store", () => {
     // The spy decodes nothing, like the PostgreSQL store's own function.
     Object.assign(store, { unwrappedPeek: peek })
     const app = defineApp({ name: 'timers', entities: { timer } })
-    const t = await testApp(app, { nodes: 1, store, logger: complaints().logger })
+    const t = await testApp(app, { nodes: 1, store, logger: complaints().logger, strict: false })
     return { t, store, due, peek, [Symbol.asyncDispose]: () => t.stop() }
   }
 

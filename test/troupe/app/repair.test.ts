@@ -166,7 +166,7 @@ describe.each([
         await app.client.user('u').rename('Ann')
         await app.client.user('u').plan('fail', 60_000, count)
       }
-      await using app = await testApp(appOf(to), { store, nodes: 1 })
+      await using app = await testApp(appOf(to), { store, nodes: 1, strict: false })
       const { work, change, record, purge } = toolsOf(app)
       await app.clock.advance('2m')
       const stuck = await work({ isFailing: true })

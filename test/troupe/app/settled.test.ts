@@ -67,7 +67,7 @@ describe.each([false, true])('settled() (real: %s)', (real) => {
     'waits for reminders, tasks and sends, including their retries, but not for reminders that are due later',
     { tags: 'long' },
     async () => {
-      await using t = await testApp(app, { real, nodes: 1, logger })
+      await using t = await testApp(app, { real, nodes: 1, logger, strict: false })
       await t.settled()
       await t.client.job('a').chain(real ? 5_000 : 600_000)
       await t.settled()
@@ -120,7 +120,7 @@ it(
   'settled() rejects after an hour of virtual time, and names the failing reminders and sends',
   { tags: 'long' },
   async () => {
-    await using t = await testApp(app, { logger })
+    await using t = await testApp(app, { logger, strict: false })
     await t.client.job('a').chain(10 * 3_600_000)
     await t.client.job('b').sendBroken()
     const startedAt = t.clock.now()
@@ -152,6 +152,7 @@ it(
     }
     const next = entity('job', { state: 0, version: 2, migrate, methods: {} })
     await using t = await testApp(defineApp({ name: 'jobs', entities: { job: next } }), {
+      strict: false,
       nodes: 1,
       store,
       logger,

@@ -72,7 +72,7 @@ it.each(['remind', 'send'] as const)(
       reminders: { work: (self) => work(self.deps.node) },
     })
     const app = defineApp({ name: 'jobs', entities: { job }, deps: { node: ({ name }) => name } })
-    await using t = await testApp(app)
+    await using t = await testApp(app, { strict: false })
     await t.client.job('a')[start]()
 
     for (const end = t.clock.now() + 240_000; t.clock.now() < end;) {

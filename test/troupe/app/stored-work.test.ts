@@ -98,7 +98,7 @@ describe('a reminder', () => {
     "runs before a call that arrives after the reminder's due time, even if five earlier reminders hang",
     { tags: 'long' },
     async () => {
-      await using t = await testApp(app, { nodes: 1 })
+      await using t = await testApp(app, { nodes: 1, strict: false })
       await t.client.job('a').plan('hang', 10_000, keys(5))
       await t.client.job('a').plan('close', 10_000)
       await t.clock.advance('11s')
@@ -110,7 +110,7 @@ describe('a reminder', () => {
     'can be canceled by a call even if its handler hangs on every attempt',
     { tags: 'long' },
     async () => {
-      await using t = await testApp(app, { nodes: 1 })
+      await using t = await testApp(app, { nodes: 1, strict: false })
       await t.client.job('a').plan('hang', 0, keys(12))
       await t.clock.advance('8m')
       await t.client.job('a').cancel('hang', keys(12))

@@ -208,7 +208,7 @@ describe('the error list of testApp (t.errors)', () => {
     'lists and prints each unexpected error of a reminder, send or task once, despite retries',
     { tags: 'long' },
     async () => {
-      await using t = await testApp(app)
+      await using t = await testApp(app, { strict: false })
       await t.client.order('1').arm('typo')
       await t.clock.advance('1m')
       await t.client.order('2').sendBroken()
