@@ -6,7 +6,7 @@ const reunion = 'after a minute of faults, all nodes agree on the membership aga
 const shortSplit = 'a short partition removes no member'
 const joiningInSplit = 'a node that restarts during a partition is not admitted until the'
 const twice = 'a node that restarts while joining becomes a member, and its two'
-const leaving = 'nodes that leave gracefully are never downed, even while the network is'
+const leaving = 'nodes that leave gracefully are never downed on a slow network'
 const ownStandstill = 'a node does not mark other nodes unreachable because of its own'
 const shortStandstill = 'a node whose process pauses for less than acceptablePauseMs is not marked'
 

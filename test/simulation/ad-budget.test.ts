@@ -16,7 +16,7 @@ const DOWNING = { nodes: 3, settings: localClusterSettings() }
 
 simulation(
   "a campaign's budget is never overspent under link failures and node crashes",
-  { ...STABLE, seeds: seeds(100) },
+  { ...STABLE, seeds: seeds(100), failedSeeds: [270040019] },
   (world) => budgetHolds(world),
 )
 

@@ -1,4 +1,4 @@
-import type { ActorRef } from '@troupe/actor'
+import { type ActorRef, askAgain } from '@troupe/actor'
 import { memoryStore, Persistence } from '@troupe/persistence'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { faults, type Simulation } from '@troupe/testkit/simulation'
@@ -150,7 +150,8 @@ function ask<Reply>(
 ): Promise<Reply> {
   const ads = serving.get(first)
   if (ads === undefined) throw new Error(`${first.name} serves nothing`)
-  return ads.campaign('adv|shoes').ask<Reply>(create, { timeoutMs: 30_000 })
+  // A link that was cut can still close just after the heal, and lose the request.
+  return askAgain(ads.campaign('adv|shoes'), create, { timeoutMs: 10_000, attempts: 3 })
 }
 
 function wallOf({ system }: SimulatedNode): number {

@@ -4,6 +4,7 @@ import { EntityType } from 'troupe/sharding'
 import type { SimulatedApp, TestNode } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { defineApp } from '../kits/app.ts'
+import { useSeed } from '../kits/simulation.ts'
 import { seeds } from './seeds.ts'
 import { simulateBoth } from './simulate-both.ts'
 
@@ -28,12 +29,20 @@ class Run {
   readonly failingOpens = new Map<string, number>()
   /** Sharded actors whose opens have failed for so long that they may have lost messages. */
   readonly broken = new Set<string>()
+  readonly #failedInARow = new Map<string, number>()
 
   constructor(t: SimulatedApp) {
     this.t = t
     this.workMs = this.pick([0, 5, 60])
     this.openMs = this.pick([0, 50, 50, 3_000, 12_000])
     this.closeMs = this.pick([0, 50, 50, 3_000, 12_000])
+  }
+
+  /** A sharded actor keeps its tells for five starts, and the others for any number. */
+  opened(name: string, hasFailed: boolean): void {
+    const failed = hasFailed ? (this.#failedInARow.get(name) ?? 0) + 1 : 0
+    this.#failedInARow.set(name, failed)
+    if (failed >= 5 && name.startsWith('room/')) this.broken.add(name)
   }
 
   pick<T>(choices: readonly T[]): T {
@@ -64,6 +73,7 @@ function worker(name: string, isSlow: boolean, passivate?: () => void) {
       await sleep(isSlow ? run?.openMs : 0)
       const failing = run?.failingOpens.get(name) ?? 0
       run?.failingOpens.set(name, Math.max(failing - 1, 0))
+      run?.opened(name, failing > 0)
       if (failing > 0) throw new Error('connection refused')
     },
     close: async () => void (await sleep(isSlow ? run?.closeMs : 0)),
@@ -141,61 +151,66 @@ function traffic(run: Run, node: Node, from: string): () => Promise<unknown> {
   return () => ((isOn = false), loops)
 }
 
-it('actors handle each message once and in order despite exceptions, slow resource setup and deploys, unless the setup keeps failing', async () => {
-  const options = { name: 'app messages', nodes: 3, seeds: seeds(300, 4), strict: false }
-  await simulateBoth(app, options, async (t) => {
-    const r = (run = new Run(t))
-    try {
-      let lives = 0
-      const send = (node: Node) => traffic(r, node, `${node.name}${lives++}`)
-      const stops = new Map<Node, () => Promise<unknown>>(t.nodes.map((node) => [node, send(node)]))
-      const steps = r.pick<Node[][]>([
-        t.nodes.map((node) => [node]),
-        t.nodes.toReversed().map((node) => [node]),
-        [[t.nodes[0], r.pick([t.nodes[1], t.nodes[2]])]],
-      ])
-      const isScaleDown = steps.length === 1
-      for (const nodes of steps) {
-        const name = r.pick([
-          'single',
-          `local/${t.nodes[2].name}`,
-          ...ROOMS.map((id) => `room/${id}`),
+it.each(['its seeds', 'seed 270040034'])(
+  'actors handle each message once and in order despite exceptions, slow resource setup and deploys, unless the setup keeps failing: %s',
+  async (which) => {
+    if (which !== 'its seeds') useSeed(270040034)
+    const options = { name: 'app messages', nodes: 3, seeds: seeds(300, 4), strict: false }
+    await simulateBoth(app, options, async (t) => {
+      const r = (run = new Run(t))
+      try {
+        let lives = 0
+        const send = (node: Node) => traffic(r, node, `${node.name}${lives++}`)
+        const stops = new Map<Node, () => Promise<unknown>>(
+          t.nodes.map((node) => [node, send(node)]),
+        )
+        const steps = r.pick<Node[][]>([
+          t.nodes.map((node) => [node]),
+          t.nodes.toReversed().map((node) => [node]),
+          [[t.nodes[0], r.pick([t.nodes[1], t.nodes[2]])]],
         ])
-        // A sharded actor keeps its tells for five starts, and the others for any number.
-        const failures = r.pick([1, 3, name.startsWith('room/quick') ? 8 : 2])
-        if (!r.failingOpens.get(name)) r.failingOpens.set(name, failures)
-        if (failures > 4) r.broken.add(name)
-        await t.clock.advance(t.random.below(3_000))
-        // A second node goes on sending for a while, and leaves with messages in its buffers.
-        const leave = async (node: Node, i: number) => {
-          await t.clock.advance(i * r.pick([0, 1_500]))
-          await t.run(stops.get(node)!())
-          await node.leave()
+        const isScaleDown = steps.length === 1
+        for (const nodes of steps) {
+          const name = r.pick([
+            'single',
+            `local/${t.nodes[2].name}`,
+            ...ROOMS.map((id) => `room/${id}`),
+          ])
+          const failures = r.pick([1, 3, name.startsWith('room/quick') ? 8 : 2])
+          if (!r.failingOpens.get(name)) r.failingOpens.set(name, failures)
+          await t.clock.advance(t.random.below(3_000))
+          // A second node goes on sending for a while, and leaves with messages in its buffers.
+          const leave = async (node: Node, i: number) => {
+            await t.clock.advance(i * r.pick([0, 1_500]))
+            await t.run(stops.get(node)!())
+            await node.leave()
+          }
+          await Promise.all(nodes.map(leave))
+          if (isScaleDown) continue
+          await nodes[0]!.restart()
+          stops.set(nodes[0]!, send(nodes[0]!))
         }
-        await Promise.all(nodes.map(leave))
-        if (isScaleDown) continue
-        await nodes[0]!.restart()
-        stops.set(nodes[0]!, send(nodes[0]!))
-      }
-      await t.clock.advance('2s')
-      await t.run(Promise.all([...stops.values()].map((stop) => stop())))
+        await t.clock.advance('2s')
+        await t.run(Promise.all([...stops.values()].map((stop) => stop())))
 
-      // The backlogs need no more slow opens and closes.
-      Object.assign(r, { openMs: 0, closeMs: 0, workMs: 0 })
-      const isOver = ([key, count]: [string, number]) =>
-        r.handled.get(key)?.length === count || r.broken.has(key.split(' ')[0]!)
-      for (let waited = 0; waited < 60 && ![...r.sent].every(isOver); waited++)
-        await t.clock.advance('1s')
-      await t.clock.advance('2s')
-      for (const [key, count] of r.sent) {
-        const all = Array.from({ length: count }, (_, n) => n)
-        const handled = r.handled.get(key) ?? []
-        const isBroken = r.broken.has(key.split(' ')[0]!)
-        const expected = isBroken ? all.filter((n) => handled.includes(n)) : all
-        expect(handled, key).toEqual(expected)
+        // The backlogs need no more slow opens and closes.
+        Object.assign(r, { openMs: 0, closeMs: 0, workMs: 0 })
+        const isOver = ([key, count]: [string, number]) =>
+          r.handled.get(key)?.length === count || r.broken.has(key.split(' ')[0]!)
+        for (let waited = 0; waited < 60 && ![...r.sent].every(isOver); waited++)
+          await t.clock.advance('1s')
+        await t.clock.advance('2s')
+        for (const [key, count] of r.sent) {
+          const all = Array.from({ length: count }, (_, n) => n)
+          const handled = r.handled.get(key) ?? []
+          const isBroken = r.broken.has(key.split(' ')[0]!)
+          const expected = isBroken ? all.filter((n) => handled.includes(n)) : all
+          expect(handled, key).toEqual(expected)
+        }
+      } finally {
+        run = undefined
       }
-    } finally {
-      run = undefined
-    }
-  })
-}, 1_500_000)
+    })
+  },
+  1_500_000,
+)

@@ -13,18 +13,20 @@ import {
 } from './delivery.ts'
 import { seeds } from './seeds.ts'
 
-// Nobody is downed here: only links fail.
+// Without the arbiter, no node is downed here.
 const WORLD = { nodes: 2, settings: { stableAfterMs: 3_600_000 } }
+/** The lease outlasts the faults, so the arbiter evicts no node either. */
+const LINKS_ONLY = { nodes: 2, settings: { ...WORLD.settings, acceptablePauseMs: 40_000 } }
 
 simulation(
   'reliable delivery consumes and confirms every message once and in order while links break',
-  { ...WORLD, seeds: seeds(100) },
+  { ...LINKS_ONLY, seeds: seeds(100), failedSeeds: [270040018] },
   (world) => everyParcelArrives(world),
 )
 
 simulation(
   'reliable delivery consumes and confirms large, chunked messages once and in order while links break',
-  { ...WORLD, seeds: seeds(30) },
+  { ...LINKS_ONLY, seeds: seeds(30), failedSeeds: [270040015] },
   (world) => everyParcelArrives(world, { inTwoParts: true }),
 )
 

@@ -2,6 +2,7 @@ import { type ActorRef, Behaviors } from '@troupe/actor'
 import type { SimulationBody, SimulationOptions } from '@troupe/testkit/simulation'
 import { linkEventsOf } from '../cluster/link-observer.ts'
 import { speakerOn, watcherOn } from '../cluster/watcher.ts'
+import { hasArbiter } from './seeds.ts'
 
 /**
  * Two nodes of which nobody is ever downed, a receiver whose messages take the stream of large ones, and
@@ -32,7 +33,8 @@ export function inOrder(
   count: number,
   done: (figures: { readonly messages: number; readonly broken: number }) => void = () => {},
 ): SimulationBody {
-  return async ({ nodes, clock, network, random }) => {
+  return async (world) => {
+    const { nodes, clock, network, random } = world
     const [a, b] = nodes
     const draws = random('faults')
     const heard = new Map<string, number[]>()
@@ -62,7 +64,7 @@ export function inOrder(
         await clock.advance(draws.below(1_500))
         heal()
         // On the arbiter, a healed link is silent until its next retransmission, and long silence evicts a node.
-        if (a.cluster.settings.arbiter !== undefined) await clock.advance('2s')
+        if (hasArbiter(world)) await clock.advance('2s')
       }
       if (draws.next() < 0.02) {
         network.delay({ minMs: draws.below(5), meanExtraMs: draws.below(40) })

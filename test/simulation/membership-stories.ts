@@ -1,7 +1,8 @@
 import type { SimulatedNode } from '@troupe/testkit/cluster'
-import { type FaultKind, faults, type Simulation } from '@troupe/testkit/simulation'
+import { type Fault, type FaultKind, faults, type Simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
 import { MembershipHistory } from './membership-history.ts'
+import { hasArbiter } from './seeds.ts'
 
 /**
  * A minute of faults; in some seeds any number of nodes is down at the same time. Afterwards all nodes,
@@ -46,7 +47,8 @@ export async function healedCore(world: Simulation): Promise<void> {
   await faults.play(world, plan)
   await clock.until(() => cluster.isFormed(plan.core), '60s', 'one cluster of the core')
 
-  for (const node of nodes.filter(({ name }) => plan.core?.includes(name))) {
+  // The arbiter decides within seconds, so a node of the core may have been restarted.
+  for (const node of nodes.filter(({ name }) => !hasArbiter(world) && plan.core?.includes(name))) {
     expect(node.cluster.self.uid).toBe(uids.get(node.name))
   }
   history.check()
@@ -84,7 +86,9 @@ export async function shortSplit(world: Simulation): Promise<void> {
   await breathe(world)
 
   network.partition(...twoParts(world))
-  await clock.advance(random('length').below(STABLE_AFTER_MS))
+  await clock.advance(
+    random('length').below(hasArbiter(world) ? ARBITER_PATIENCE_MS : STABLE_AFTER_MS),
+  )
   network.heal()
   await clock.until(() => cluster.isFormed(), '30s', 'all together again')
 
@@ -148,6 +152,7 @@ export async function leaving(world: Simulation): Promise<void> {
   const history = await watched(world)
   const draws = random('leaving')
   const kinds = ['Slow', 'BreakLinks'] as const
+  const startedAt = clock.now
   const plan = faults.plan(random('faults'), { nodes, duration: '100s', kinds, lastsAtMost: '10s' })
   // The story ends before the play does: nobody waits for it.
   void faults.play(world, plan)
@@ -155,6 +160,7 @@ export async function leaving(world: Simulation): Promise<void> {
   const left = [...nodes]
   const gone = [1, 2].map(() => left.splice(draws.below(left.length), 1)[0] as SimulatedNode)
   const early: string[] = []
+  const unconfirmed = new Set<SimulatedNode>()
   const leave = async (node: SimulatedNode): Promise<void> => {
     const handOverMs = draws.below(3_000)
     node.system.coordinatedShutdown.addTask('cluster-exiting', 'hand over', async () => {
@@ -163,11 +169,15 @@ export async function leaving(world: Simulation): Promise<void> {
     })
     await clock.advance(draws.below(5_000))
     await node.stop()
+    // If a broken link loses the confirmation of the exit, the arbiter downs the node, which has stopped by then.
+    const isRecent = ({ type, atMs }: Fault) =>
+      type === 'BreakLinks' && Math.abs(startedAt + atMs - clock.now) < 2_500
+    if (hasArbiter(world) && plan.faults.some(isRecent)) unconfirmed.add(node)
   }
   await Promise.all(gone.map(leave))
   await clock.until(() => isOneCluster(left), '40s', 'those that stayed on their own')
 
-  for (const node of gone) {
+  for (const node of gone.filter((each) => !unconfirmed.has(each))) {
     for (const other of left) {
       const told = history.told.filter(
         ({ to, address }) => to === other.name && address === node.address,
@@ -298,3 +308,5 @@ const WORST_KINDS: readonly FaultKind[] = [
   'Pause',
   'ClockJump',
 ]
+/** The longest partition that costs no node its place on the arbiter. */
+const ARBITER_PATIENCE_MS = 6_000

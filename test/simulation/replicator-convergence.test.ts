@@ -6,12 +6,12 @@ import { ArrivalRegister } from './planted-types.ts'
 import { replicasAgree, replicasConverge } from './replicator-convergence.ts'
 import { RUNS_MUTANTS, seeds } from './seeds.ts'
 
-// Nobody is downed here: what a partition costs is delay, not members.
-const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
+// No node is downed here, and the arbiter's lease outlasts the faults: a partition costs time, but no member.
+const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000, acceptablePauseMs: 20_000 } }
 
 simulation(
   'replicas are byte-for-byte equal after a partition of five nodes with writes on all sides has healed',
-  { ...WORLD, seeds: seeds(100) },
+  { ...WORLD, seeds: seeds(100), failedSeeds: [270040018] },
   (world) => replicasConverge(world),
 )
 

@@ -15,7 +15,7 @@ import { expect } from 'vitest'
 import { simulation } from '../kits/simulation.ts'
 import { dataOf } from './replicator-deploys-model.ts'
 import { EXPIRY_MS, HousekeepingInvariants } from './replicator-housekeeping-invariants.ts'
-import { arbiter, HAS_USUAL_SEEDS, seeds } from './seeds.ts'
+import { HAS_USUAL_SEEDS, hasArbiter, seeds } from './seeds.ts'
 
 const Views = GCounterKey.create('views')
 const Stock = BoundedCounterKey.create('stock')
@@ -84,7 +84,7 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
     await clock.advance(forMs)
     undo()
     // The arbiter evicts a node that was cut off for long, and its host restarts it.
-    if (arbiter(world.seed)) {
+    if (hasArbiter(world)) {
       await clock.advance('20s')
     }
     away.clear()

@@ -1,3 +1,5 @@
+import type { Simulation } from '@troupe/testkit/simulator'
+
 /** The CI run of a commit that is not a release. */
 export const IS_SHORT_RUN: boolean = process.env['TROUPE_FEWER_SEEDS'] === '1'
 
@@ -45,6 +47,11 @@ export function seedList(count: number, usualFirst: number = 1): number[] {
 /** Half of the seeds run on the arbiter: 2, 3, 6, 7 and so on, so that odd and even seeds each meet both mechanisms. */
 export function arbiter(seed: number): boolean {
   return seed % 4 >= 2
+}
+
+/** Whether this run has the arbiter. A scenario may also run with other options than those of `arbiter`. */
+export function hasArbiter({ nodes }: Simulation): boolean {
+  return nodes.some((node) => node.isStarted && node.cluster.settings.arbiter !== undefined)
 }
 
 /** The mutants that a simulation must find. */

@@ -184,7 +184,13 @@ export class Membership {
   #exitConfirmed(from: UniqueAddress): readonly MembershipEffect[] {
     if (!this.#isKnown(from)) return []
     this.#confirmedExits.add(nodeKey(from))
-    return this.#wished(exited(this.#gossip, this.#self, from))
+    const effects = this.#wished(exited(this.#gossip, this.#self, from))
+    if (!this.#isLeader) return effects
+    // The removal needs convergence. Random gossip can take so long that the arbiter downs the departed node.
+    const unseen = survivorsOf(this.#gossip, this.#self).filter(
+      (node) => !this.#gossip.seen.has(nodeKey(node)),
+    )
+    return [...effects, ...unseen.map((node) => sendGossip(node, this.#gossip))]
   }
 
   // ---- exchanging views ----
