@@ -29,5 +29,18 @@ function handOver(): void {
   owner = best && { claim: best, undos: best.intercept() }
 }
 
+/**
+ * Returns a function that reports whether Vitest has moved on from the current test file. Without `isolate`, a test that
+ * has timed out keeps running beside later files. Under other runners, the function always returns false.
+ */
+export function watchTestFile(): () => boolean {
+  // `GLOBAL_EXPECT` of `@vitest/expect`. Importing Vitest would tie the kit to that runner.
+  const expect = Reflect.get(globalThis, Symbol.for('expect-global')) as
+    | { getState?(): { testPath?: string } }
+    | undefined
+  const file = expect?.getState?.().testPath
+  return () => file !== undefined && expect?.getState?.().testPath !== file
+}
+
 const claims = new Set<Claim>()
 let owner: { readonly claim: Claim; readonly undos: readonly (() => void)[] } | undefined

@@ -9,7 +9,7 @@ import { HostGuard } from './host-guard.ts'
 import { HttpRequests } from './http-requests.ts'
 import { ClientSockets } from './http-sockets.ts'
 import { MessageLog } from './message-log.ts'
-import { claimProcess } from './process-owner.ts'
+import { claimProcess, watchTestFile } from './process-owner.ts'
 import { RealWork } from './real-work.ts'
 import { setupOf, SimulatedNetwork } from './simulated-network.ts'
 import {
@@ -175,10 +175,12 @@ export class World implements PlatformHost {
     let isSettled = false
     const settle = (): void => void (isSettled = true)
     promise.then(settle, settle)
+    // The wait of a test file that has ended never settles, so that later files get the real clock.
+    const isAbandoned = watchTestFile()
     while (!isSettled) {
-      if (this.#isOver) return new Promise<never>(() => {})
+      if (this.#isOver || isAbandoned()) return new Promise<never>(() => {})
       if (this.#driver !== undefined) await Promise.race([promise, this.#driver])
-      else if (!(await this.#driveUntil(() => isSettled, until))) {
+      else if (!(await this.#driveUntil(() => isSettled || isAbandoned(), until))) {
         throw new TestKitError(
           'NEVER_SETTLES',
           this.#timers.size === 0
