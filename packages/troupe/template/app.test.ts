@@ -12,7 +12,8 @@ it('the app cancels an unpaid order even after a deploy and a crash of every nod
   await expect(shop.client.order('1').pay()).rejects.toMatchObject({ code: 'NOT_OPEN' })
 })
 
-it(
+// `npm run test:steady` runs this test. It takes snapshots of the heap, which are slow.
+it.runIf(process.env['MODE'] === 'steady')(
   "the app's resource use stays steady over days of traffic, except for its stored orders",
   { timeout: 120_000 },
   async () => {

@@ -19,10 +19,12 @@ import {
   expectToWork,
   INSTALL,
   installCommand,
+  project,
 } from '../support/installed-project.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { freePorts } from '../support/real-nodes.ts'
-import { succeed } from '../support/troupe-command.ts'
+import { program, succeed } from '../support/troupe-command.ts'
+import { UNTIDY_FILES, writeRecipe } from './shared-workers.ts'
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 })
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-install-'))
@@ -54,12 +56,63 @@ beforeAll(async () => {
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
 it('troupe init creates a project whose tests and type check pass', async () => {
-  expect(await succeed(shop, ['npm', 'test'])).toContain('2 passed')
+  expect(await succeed(shop, ['npm', 'test'])).toContain('1 passed | 1 skipped')
+  expect(await succeed(shop, ['npm', 'run', 'test:steady'])).toContain('2 passed')
+  // Node.js 20 has no compile cache.
+  if (Number.parseInt(process.versions.node) >= 22) {
+    const cache = join(shop, 'node_modules/.cache/node')
+    expect(readdirSync(cache, { recursive: true }).length).toBeGreaterThan(500)
+  }
   await succeed(shop, ['npm', 'run', 'types'])
   writeFileSync(join(shop, '.gitignore'), 'mine')
   expect(await succeed(shop, ['node_modules/.bin/troupe', 'init'])).not.toContain('created')
   expect(readFileSync(join(shop, '.gitignore'), 'utf8')).toBe('mine')
   await expectToWork(shop)
+})
+
+it('a new project and the checkout deny each install script, so that npm warns of none', () => {
+  for (const folder of [shop, root]) {
+    const read = (file: string) => JSON.parse(readFileSync(join(folder, file), 'utf8'))
+    const names = Object.entries<{ hasInstallScript?: true }>(read('package-lock.json').packages)
+      .filter(([path, each]) => path !== '' && each.hasInstallScript)
+      .map(([path]) => path.split('node_modules/').at(-1)!)
+
+    expect(names).toContain('esbuild')
+    expect(names.filter((name) => read('package.json').allowScripts[name] !== false)).toEqual([])
+  }
+})
+
+it("troupe init adds no Vitest configuration to a project that has Vite's", async () => {
+  const folder = project(join(scratch, 'with-vite'))
+  symlinkSync(join(shop, 'node_modules'), join(folder, 'node_modules'))
+  writeFileSync(join(folder, 'vite.config.js'), 'export default {}')
+
+  await succeed(folder, ['node_modules/.bin/troupe', 'init'])
+
+  expect(readdirSync(folder).filter((name) => /^(vite|app)/.test(name))).toEqual([
+    'app.test.ts',
+    'app.ts',
+    'vite.config.js',
+  ])
+})
+
+it("with the manual's recipe for large suites, test files share no mock, stub or module, and no clock after a timeout", async () => {
+  const folder = project(join(scratch, 'large-suite'))
+  symlinkSync(join(shop, 'node_modules'), join(folder, 'node_modules'))
+  writeRecipe(folder)
+  for (const [name, text] of Object.entries(UNTIDY_FILES)) writeFileSync(join(folder, name), text)
+  const command = [
+    'node_modules/.bin/vitest',
+    'run',
+    '--maxWorkers=1',
+    '--no-cache',
+    '--testTimeout=60000',
+  ]
+
+  const { output } = await program(folder, command, { NO_COLOR: '1' }).ended
+
+  expect(output).toMatch(/Tests +1 failed \| 6 passed/)
+  expect(output).toMatch(/FAIL +busy.*\n.*Test timed out/)
 })
 
 it('the lockfile of a new project marks vitest and typescript as development-only dependencies', () => {

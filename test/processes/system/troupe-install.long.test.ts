@@ -12,6 +12,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { root } from '../../repo/repository.ts'
+import { writeRecipe } from '../install/shared-workers.ts'
 import {
   expectBufferutil,
   expectToWork,
@@ -90,7 +91,7 @@ it('the API reference documents each entry point of the troupe package and its p
   ])
 })
 
-it('troupe init --example creates each example as a project that type-checks', async () => {
+it('troupe init --example creates each example as a project that type-checks, and all pass their tests in one worker', async () => {
   const programs = postgresPrograms()
   const server = programs === undefined ? undefined : await startPostgres(programs)
   onTestFinished(() => server?.stop())
@@ -103,14 +104,16 @@ it('troupe init --example creates each example as a project that type-checks', a
     await succeed(scratch, ['tool/node_modules/.bin/troupe', 'init', name, '--example', name])
     symlinkSync(join(shop, 'node_modules'), join(folder, 'node_modules'))
     await succeed(folder, ['npm', 'run', 'types'])
-    // The long suite runs the other tests of the examples from their sources.
-    if (name === 'back-office' && server !== undefined) {
-      const variables = { TEST_DATABASE_URL: server.url }
-      expect(
-        await succeed(folder, ['npm', 'test', '--', '-t', 'in PostgreSQL'], variables),
-      ).toContain('1 passed')
-    }
   }
+  const all = project(join(scratch, 'examples'))
+  symlinkSync(join(shop, 'node_modules'), join(all, 'node_modules'))
+  for (const name of names)
+    cpSync(join(root, 'examples', name), join(all, name), { recursive: true })
+  writeRecipe(all)
+  const command = ['node_modules/.bin/vitest', 'run', '--maxWorkers=1', '--testTimeout=120000']
+  const output = await succeed(all, command, { NO_COLOR: '1', TEST_DATABASE_URL: server?.url })
+  expect(output).toMatch(new RegExp(`Test Files +${names.length} passed`))
+  if (server !== undefined) expect(output).not.toContain('skipped')
   expect(JSON.parse(readFileSync(join(scratch, 'back-office/package.json'), 'utf8'))).toMatchObject(
     {
       dependencies: { pg: expect.any(String), troupe: expect.any(String) },

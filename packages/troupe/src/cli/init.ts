@@ -36,11 +36,21 @@ const SCRIPTS = {
   dev: 'troupe dev',
   start: 'troupe start',
   test: 'vitest run --testTimeout 30000',
+  'test:steady': 'vitest run --testTimeout 30000 --mode steady',
   types: 'tsc',
 }
 const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '^4.1.0' }
 /** An optional native addon that speeds up `ws`. */
 const OPTIONAL = { bufferutil: '4.1.0' }
+
+/** These packages come with binaries, and need no install script. npm 12 warns about each script that is not listed. */
+const SCRIPTS_DENIED = {
+  bufferutil: false,
+  esbuild: false,
+  fsevents: false,
+  lmdb: false,
+  'msgpackr-extract': false,
+}
 
 interface Needs {
   readonly dependencies?: Readonly<Record<string, string>>
@@ -57,6 +67,9 @@ export function init(folder: string, { example }: { readonly example?: string } 
     needsFile === undefined ? {} : JSON.parse(readFileSync(needsFile, 'utf8'))
   ) as Needs
   files.delete('package.json')
+  // Vitest would prefer the template's file to the project's own configuration.
+  if (existsSync(folder) && readdirSync(folder).some((name) => /^vite(st)?\.config\./.test(name)))
+    files.delete('vitest.config.ts')
   if (example !== undefined) checkNoOtherApp(join(folder, 'app.ts'), files.get('app.ts') as string)
   const create = (name: string, content: () => string | Buffer): boolean => {
     const path = join(folder, name)
@@ -96,6 +109,7 @@ export function init(folder: string, { example }: { readonly example?: string } 
     dependencies: { ...needs.dependencies, troupe: `file:${tarball}` },
     devDependencies: { ...needs.devDependencies, ...TOOLS },
     optionalDependencies: OPTIONAL,
+    allowScripts: SCRIPTS_DENIED,
   }
   const manager = packageManagerOf(folder)
   const tool = manager.name

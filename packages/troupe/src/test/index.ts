@@ -4,6 +4,7 @@
  * @module
  */
 import '../node/second-copy.ts'
+import './save-compile-cache.ts'
 import { checkNames, switchesOf } from '@troupe/actor/spi'
 import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
