@@ -55,7 +55,7 @@ it(
     expect(await dev.run('ask', 'voting', '{"type":"Throw"}', '--timeout', '500ms')).toEqual({
       code: 1,
       output: expect.stringMatching(
-        /no reply from voting.*\nThrow failed with Error: out of stock/,
+        /^HANDLER_FAILED: .*\nThrow failed with Error: out of stock/,
       ),
     })
     expect(await run('ask gauge 7 {}')).toMatch(
