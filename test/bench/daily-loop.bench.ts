@@ -59,7 +59,7 @@ export const suite: Suite = ({ quick }) => {
     return cpuMs(folder, [...args, ...own], new RegExp(`Tests +${count} passed`))
   }
 
-  /** Until the first reply. The peer has a pool, but opens no connection. */
+  /** Until the first reply. The peer has a database client, but opens no connection. */
   async function start(side: keyof typeof SIDES): Promise<number> {
     const [port] = await freePorts(1)
     const cwd = mkdtempSync(path('start-'))
@@ -138,7 +138,7 @@ it('counts', async () => {
 import pg from 'pg'
 export default function app() {
   let count = 0
-  return Fastify().decorate('pool', new pg.Pool()).post('/*', async () => ({ result: ++count }))
+  return Fastify().decorate('database', new pg.Client()).post('/*', async () => ({ result: ++count }))
 }`,
     test: `import { expect, it } from 'vitest'
 import app from './app.ts'

@@ -7,7 +7,8 @@ import { seedList } from './seeds.ts'
 
 type Run = Awaited<ReturnType<typeof arbitrated>>
 
-const SEEDS = seedList(2)
+/** The last one has failed before. */
+const SEEDS = [...new Set([...seedList(2), 270040001])]
 const names = (nodes: readonly { name: string }[]) => nodes.map(({ name }) => name)
 
 /** Starts the last two of five nodes on a copy, and checks that the live three are not affected. */
@@ -128,6 +129,7 @@ describe.each(SEEDS)(
       run.store.delayMs = 700
       await run.cluster.nodes[2]!.start()
       await run.clock.until(() => run.cluster.isFormed(), '30s')
+      await run.clock.advance('15s') // Shards move to the new node.
       const before = await run.owners()
       await run.clock.advance('30s')
       expect(await run.owners()).toEqual(before)

@@ -54,9 +54,7 @@ it(
     const url = /node-3 +up, isolated, held.* (http:\S+)/.exec(await run('status'))?.[1]
     expect(await dev.run('ask', 'voting', '{"type":"Throw"}', '--timeout', '500ms')).toEqual({
       code: 1,
-      output: expect.stringMatching(
-        /^HANDLER_FAILED: .*\nThrow failed with Error: out of stock/,
-      ),
+      output: expect.stringMatching(/^HANDLER_FAILED: .*\nThrow failed with Error: out of stock/),
     })
     expect(await run('ask gauge 7 {}')).toMatch(
       /too many arguments.*\nFor example: troupe ask cart\/7/,

@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
@@ -19,7 +19,7 @@ it(
       JSON.parse(readFileSync(join(...path, 'package.json'), 'utf8'))
     const inside = (parent: string) =>
       readdirSync(join(root, parent))
-        .filter((name) => !name.includes('.'))
+        .filter((name) => existsSync(join(root, parent, name, 'package.json')))
         .map((name) => read(root, parent, name))
     const ranges = [
       ...[read(root), ...inside('packages')].flatMap((each) => [

@@ -39,7 +39,7 @@ const SCRIPTS = {
   'test:steady': 'vitest run --testTimeout 30000 --mode steady',
   types: 'tsc',
 }
-const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '^4.1.0' }
+const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.2', vitest: '^4.1.0' }
 /** An optional native addon that speeds up `ws`. */
 const OPTIONAL = { bufferutil: '4.1.0' }
 
