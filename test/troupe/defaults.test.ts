@@ -1,14 +1,18 @@
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { switchesOf } from '@troupe/actor/spi'
 import { checkSimulation } from '@troupe/testkit/simulator'
-import { actor, refOf } from 'troupe'
+import { actor, entity, refOf } from 'troupe'
 import { type ActorContext, type ActorRef, type Behavior, Behaviors, request } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ActorTestKit, BehaviorTestKit } from '../kits/actor.ts'
 import { ActorSystem } from '../kits/actor-system.ts'
 import { defineApp } from '../kits/app.ts'
 import { TestCluster } from '../kits/cluster.ts'
+import { NEWEST_DEFAULTS } from '../kits/defaults.ts'
 
 type Start = (context: ActorContext<string>, delayMs: number) => void
 const TIMERS = {
@@ -105,3 +109,60 @@ it("with defaults: '0.9', queued requests fail with NOT_DELIVERED if a persisten
   const refused = { code: 'NOT_DELIVERED' }
   expect(await t.run(Promise.all([get(), get()]))).toMatchObject([refused, refused])
 })
+
+it("the newest defaults keep every switch on, except the one that only '0.9' has", () => {
+  const switches = Object.entries(switchesOf(NEWEST_DEFAULTS))
+  expect(switches.filter(([, isOn]) => !isOn)).toEqual([['givesMocksRealTime', false]])
+})
+
+it.each([
+  [NEWEST_DEFAULTS, 1],
+  [undefined, 0],
+] as const)(
+  'a test prints a handled MessageAdaptionFailure only with defaults (%s, lines: %d)',
+  async (defaults, lines) => {
+    using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+    const Ignoring = actor('ignoring', () =>
+      Behaviors.setup((context) => {
+        context.messageAdapter((text: string) => JSON.parse(text)).tell('{')
+        return Behaviors.receive(
+          () => Behaviors.same,
+          () => Behaviors.same,
+        )
+      }),
+    )
+    const app = defineApp({ name: 'app', defaults, actors: [Ignoring] })
+    await using t = await testApp(app, { nodes: 1, strict: false })
+    await t.clock.advance('1s')
+
+    expect(
+      printed.mock.calls.filter(([text]) => /message conversion failed/.test(text)),
+    ).toHaveLength(lines)
+  },
+)
+
+it('with defaults, virtual time passes while a real database waits for a lock', async () => {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
+  const [[database]] = await Promise.all([once(server, 'connection'), once(client, 'connect')])
+  onTestFinished(() => void (client.destroy(), database.destroy(), server.close()))
+  const row = entity('row', {
+    state: 0,
+    methods: {
+      async lock() {
+        // The holder of the lock needs virtual time.
+        setTimeout(() => database.write('granted'), 5)
+        client.write('lock')
+        return String(await once(client, 'data'))
+      },
+    },
+  })
+  await using t = await testApp(defineApp({ name: 'app', entities: { row } }), { nodes: 1 })
+
+  using warn = vi.spyOn(process, 'emitWarning')
+
+  expect(await t.client.row('1').lock()).toBe('granted')
+  // Otherwise, virtual time would stand still until the kit gives up on the socket.
+  expect(warn).not.toHaveBeenCalled()
+}, 15_000)

@@ -46,7 +46,10 @@ it('starts clean', async () => {
 const BUSY = `${HEAD}
 it('times out while its cluster runs', { timeout: 3_000 }, async () => {
   const t = await testApp(app, { nodes: 1 })
-  for (;;) await t.clock.advance('30s')
+  for (;;) {
+    await t.clock.advance('30s')
+    await new Promise((resolve) => setImmediate(resolve))
+  }
 })
 // Vitest runs the largest file first.
 // ${'.'.repeat(2_000)}`

@@ -30,16 +30,13 @@ function handOver(): void {
 }
 
 /**
- * Returns a function that reports whether Vitest has moved on from the current test file. Without `isolate`, a test that
- * has timed out keeps running beside later files. Under other runners, the function always returns false.
+ * Returns a function that reports whether another test file has begun. Test files that share a process set
+ * TROUPE_TEST_FILE, because a test that has timed out keeps running beside later files.
  */
 export function watchTestFile(): () => boolean {
-  // `GLOBAL_EXPECT` of `@vitest/expect`. Importing Vitest would tie the kit to that runner.
-  const expect = Reflect.get(globalThis, Symbol.for('expect-global')) as
-    | { getState?(): { testPath?: string } }
-    | undefined
-  const file = expect?.getState?.().testPath
-  return () => file !== undefined && expect?.getState?.().testPath !== file
+  const { env } = globalThis.process
+  const file = env['TROUPE_TEST_FILE']
+  return () => file !== undefined && env['TROUPE_TEST_FILE'] !== file
 }
 
 const claims = new Set<Claim>()

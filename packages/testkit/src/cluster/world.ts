@@ -56,6 +56,8 @@ export class World implements PlatformHost {
   )
   readonly #afterEnd: (() => Promise<void>)[] = []
   readonly #number = ++worlds
+  /** Whether this world's test file has ended. Its waits then never settle, so that later files get the real clock. */
+  readonly #isAbandoned = watchTestFile()
   readonly #turnDraws: Random
   readonly #timers: HeapTimers
   /** The process that owns each timer. The simulation's own timers are absent. */
@@ -175,12 +177,10 @@ export class World implements PlatformHost {
     let isSettled = false
     const settle = (): void => void (isSettled = true)
     promise.then(settle, settle)
-    // The wait of a test file that has ended never settles, so that later files get the real clock.
-    const isAbandoned = watchTestFile()
     while (!isSettled) {
-      if (this.#isOver || isAbandoned()) return new Promise<never>(() => {})
+      if (this.#isOver || this.#isAbandoned()) return new Promise<never>(() => {})
       if (this.#driver !== undefined) await Promise.race([promise, this.#driver])
-      else if (!(await this.#driveUntil(() => isSettled || isAbandoned(), until))) {
+      else if (!(await this.#driveUntil(() => isSettled || this.#isAbandoned(), until))) {
         throw new TestKitError(
           'NEVER_SETTLES',
           this.#timers.size === 0
