@@ -151,7 +151,7 @@ describe('actor diagnostics', () => {
       t.network.partition([t.nodes[0]])
       await t.clock.advance('3m')
       expect(await t.ask('billing', 'Get')).toBe('1')
-      await expect(t.ask('billing', 'Get', 1)).rejects.toThrow('no reply from billing')
+      await expect(t.ask('billing', 'Get', 1)).rejects.toMatchObject({ code: 'ASK_TIMED_OUT' })
       expect(await t.inspect('billing')).toHaveLength(1)
       t.network.heal()
       for (const { cluster } of t.nodes) downingSuspended.delete(cluster.remoting)
