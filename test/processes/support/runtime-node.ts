@@ -1,11 +1,10 @@
 // A node that uses only the runtime packages, through the API of release 0.1.0. `runtime-process.ts` drives it.
 import assert from 'node:assert/strict'
-import { type ActorRef, Behaviors } from '@troupe/actor'
+import { type ActorRef, ActorSystem, Behaviors } from '@troupe/actor'
 import { Cluster, ClusterSingleton, localClusterSettings } from '@troupe/cluster'
 import { DistributedData, keyOf, writeMajority } from '@troupe/replicator'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { contentOf, SAMPLES } from '../../compat/crdt-samples.ts'
-import { ActorSystem } from '../../kits/actor-system.ts'
 
 export interface RuntimeOptions {
   readonly name: string

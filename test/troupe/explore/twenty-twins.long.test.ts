@@ -13,7 +13,8 @@ const apps = [...forAllFaults, ...storageTwins, ...protocolTwins]
 describe.each([true, false])(
   'exploreApp with all faults and pairs of faults (arbiter: %s)',
   (arbiter) => {
-    const options = { faults: 'all', depth: 2, runsMax: 500, arbiter } as const
+    // Under two faults, some corrected apps throw the error of a failed ask, and restart.
+    const options = { faults: 'all', depth: 2, runsMax: 500, arbiter, strict: false } as const
 
     it.each(apps)('finds the seeded bug: $bug', async (twins) => {
       const { app, scenario } = twins.create(false)
