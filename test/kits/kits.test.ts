@@ -13,7 +13,7 @@ const STANDALONE =
   /^(examples\/[^/]+\/app|packages\/troupe\/template\/app|apps\/ad-server\/src\/app|test\/(processes\/support\/.*-sample|troupe\/edge\/app|simulation\/cluster-size-app))\.ts$/
 /** These test released programs, users' own calls, or speed in comparison with older releases. */
 const AS_RELEASED =
-  /^test\/(acceptance|bench|compat|kits|repo)\/|\/\.|\/(checks-fail|define-app|actor\/types)\.test\.ts$|\/runtime-node\.ts$/
+  /^test\/(acceptance|bench|compat|kits|repo)\/|\/\.|\/(checks-fail|define-app|actor\/types)\.test\.ts$|\/(runtime-node|failing-actors)\.ts$/
 const sources = sourcesIn(['apps', 'examples', 'packages/troupe/template', 'test'])
 
 /** Leaves out the programs that a test has as text. */

@@ -3,6 +3,7 @@ import { DistributedData, type Key, readMajority } from '@troupe/replicator'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import type { Simulation } from '@troupe/testkit/simulation'
 import { isInAction } from './minority-faults.ts'
+import { hasArbiter } from './seeds.ts'
 
 /** A map of which only the keys matter. */
 export interface ShownMap extends Crdt {
@@ -39,7 +40,9 @@ export class RemovalOracle<T extends ShownMap> {
     const { nodes, clock } = this.#world
     this.#removed.add(id)
     const connected = new Set(nodes.filter(isInAction).map(runOf))
-    this.#spreading.add({ id, by: runOf(by), until: clock.now + GOSSIP_INTERVAL_MS, connected })
+    // On the arbiter, a link that has just healed stays silent until it retransmits or is dialed again.
+    const until = clock.now + GOSSIP_INTERVAL_MS + (hasArbiter(this.#world) ? 6_000 : 0)
+    this.#spreading.add({ id, by: runOf(by), until, connected })
   }
 
   look(): void {

@@ -1,6 +1,6 @@
 /** An app with each kind of actor under each supervisor, and the scenario of one cell of the table. It runs on 0.9.0 too. */
 import { limitHandlers } from '@troupe/actor/spi'
-import { actor, type NodeContext, refOf } from 'troupe'
+import { actor, defineApp, type NodeContext, refOf } from 'troupe'
 import {
   type ActorContext,
   type ActorRef,
@@ -13,7 +13,6 @@ import {
 } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
-import { defineApp } from '../kits/app.ts'
 
 const SUPERVISORS = {
   none: undefined,
