@@ -55,6 +55,7 @@ import {
   TO_NODE,
 } from './messages.ts'
 import { withFaults } from './replayed.ts'
+import { SETUP_FEED } from './setup-feed.ts'
 import { fillShop } from './shop.ts'
 import { counterWithEstate, ID_MESSAGES } from './spent-ids.ts'
 import { STOP_NOTICES } from './stop-notices.ts'
@@ -171,6 +172,8 @@ saveExpected('spent-ids', {
 saveExpected('attempt-terms', { message: hex(packAttempt()) })
 
 saveExpected('stop-notices', { messages: hex(endOfLink().codec.pack(STOP_NOTICES)) })
+
+saveExpected('setup-feed', { message: hex(endOfLink().codec.pack(SETUP_FEED)) })
 
 saveExpected('crashed-task', crashAgain(crashAgain(crashAgain())))
 

@@ -49,6 +49,7 @@ import {
 } from './messages.ts'
 import { withFaults } from './replayed.ts'
 import { setsOf } from './sets.ts'
+import { SETUP_FEED } from './setup-feed.ts'
 import { counterOf, ID_FACTS, ID_MESSAGES } from './spent-ids.ts'
 import { STOP_NOTICES } from './stop-notices.ts'
 
@@ -198,6 +199,15 @@ it.each(setsOf('stop-notices'))(
     const bytes = Buffer.from(unpack(release, 'stop-notices').expected.messages, 'hex')
     expect(endOfLink().codec.unpack(bytes)).toStrictEqual(STOP_NOTICES)
     expect(Buffer.from(endOfLink().codec.pack(STOP_NOTICES))).toEqual(bytes)
+  },
+)
+
+it.each(setsOf('setup-feed'))(
+  'the feed request of a node in setup is encoded and decoded as in release %s',
+  (release) => {
+    const bytes = Buffer.from(unpack(release, 'setup-feed').expected.message, 'hex')
+    expect(endOfLink().codec.unpack(bytes)).toStrictEqual(SETUP_FEED)
+    expect(Buffer.from(endOfLink().codec.pack(SETUP_FEED))).toEqual(bytes)
   },
 )
 

@@ -24,7 +24,7 @@ export const FORMATS = {
   app: ['0.2.0', '0.3.0'],
   'edge-protocol': ['0.2.0'],
   'beacon-tokens': ['0.2.0', '0.3.0'],
-  'ad-admin': ['0.2.0', '0.3.0', '0.4.0', '0.9.0'],
+  'ad-admin': ['0.2.0', '0.3.0', '0.4.0', '0.9.0', '0.10.0'],
   rows: ['0.3.0', '0.5.0'],
   'live-protocol': ['0.3.0', '0.4.0'],
   'ad-books': ['0.3.0', '0.4.0', '0.7.0'],
@@ -36,6 +36,7 @@ export const FORMATS = {
   'spent-ids': ['0.7.0'],
   'attempt-terms': ['0.8.0'],
   'stop-notices': ['0.10.0'],
+  'setup-feed': ['0.11.0'],
 } as const satisfies Record<string, readonly string[]>
 
 export type Fixture = keyof typeof FORMATS
