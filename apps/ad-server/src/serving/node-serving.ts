@@ -111,7 +111,7 @@ export class NodeServing {
         )
   }
 
-  /** Copies the counts of all nodes to shared memory, because ad decisions count only this node's impressions. */
+  /** Copies the cluster's counts to shared memory. Between two copies, only this node's impressions are added there. */
   shareCounts(creatives: Iterable<number> = this.table.creatives.keys()): void {
     const { wallMs } = this.parts.moment()
     for (const number of creatives) {

@@ -177,6 +177,6 @@ const TOKEN_MAX = 2 ** 30 - 1
  * stored.
  */
 const LINGER_MS = 1_000
-/** How long a method is followed at most, in case its promise never settles. */
+/** The longest time for which a retry's callbacks are tracked, in case its promise never settles. */
 const FOLLOW_MS_MAX = 5 * 60_000
 const LONG_FOLLOW_MS_MAX = 6 * 3_600_000

@@ -69,7 +69,9 @@ type OpenCalls = OpenCall[] & { bytes: number }
 export class Caller {
   /** The entity types, by name and by key in the app's `entities`. */
   readonly types: Map<string, StartedType> = new Map()
-  /** Whether calls that start now come from the app's `setup`. */
+  /**
+   * True until the app's `setup` has ended. By default, each call that starts meanwhile counts as a call of `setup`.
+   */
   isInSetup = true
   readonly #system: ActorSystem
   readonly #uid: string

@@ -2,7 +2,7 @@ import { type Call, isFromClient, kindOf } from '../record/protocol.ts'
 
 /** A call from its arrival to the end of its method. */
 export interface Arrival {
-  /** The call, with the reply address and deadline of its latest repeat. */
+  /** The call, with the reply address and deadline of its latest retry. */
   call: Call
   readonly arrivedAt: number
   /** The arrival time on the monotonic clock. */

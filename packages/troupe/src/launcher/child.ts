@@ -151,7 +151,7 @@ export class Child {
     })
   }
 
-  /** Sends a request and ignores its outcome, because it can fail only when the process ends. */
+  /** Sends a request and ignores its outcome, including a timeout or the end of the process. */
   tell<Name extends keyof NodeApi>(name: Name, ...args: Parameters<NodeApi[Name]>): void {
     this.request(5_000, name, ...args).catch(() => {})
   }

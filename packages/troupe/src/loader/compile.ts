@@ -31,7 +31,7 @@ export class OutputCache {
   readonly outputs: Map<string, Output & { readonly input: string }> = new Map()
 }
 
-/** A cache that lasts as long as the compiler's thread. */
+/** The outputs of `compileComputed`, which are kept as long as the compiler's thread runs. */
 const COMPUTED_OUTPUTS: OutputCache = new OutputCache()
 
 /**

@@ -390,7 +390,7 @@ function roundUp(time: number, step: number): number {
   return Math.ceil(time / step) * step
 }
 
-/** The estimated memory of a reminder, task or tag, besides its strings. */
+/** The estimated memory of a reminder, task or tag, whatever its content. */
 const ENTRY_BYTES = 400
 /**
  * The time to erase the results in `ClientSessions` is rounded up to this interval, so that most writes leave the

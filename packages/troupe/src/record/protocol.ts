@@ -261,7 +261,7 @@ export interface Request {
 
 /** How long after its deadline a call is still accepted and deduplicated, to allow for clock skew. */
 export const SKEW_MS = 30_000
-/** The prefix of the keys of clients outside the cluster. Each such key stands for exactly one call. */
+/** The prefix of `CallKey.id` for a client outside the cluster. Each such id stands for exactly one call. */
 export const CLIENT_KEY = 'client:'
 export const IDEMPOTENCY_KEY = 'key:'
 const SERIES_KEY = 'series:'

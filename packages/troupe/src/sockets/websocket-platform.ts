@@ -37,7 +37,7 @@ export function secret(): string {
   ).join('')
 }
 
-/** Undefined until a connection needs it, so that a program that opens none does not load `ws`. */
+/** The class from `ws`. It is loaded on demand, so that a program without connections does not load that package. */
 let WsSocket: typeof NodeWebSocket | undefined
 
 /** Loads `ws` in advance if needed, so that a later `connect` throws synchronously for an invalid URL. */

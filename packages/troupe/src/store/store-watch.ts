@@ -222,5 +222,5 @@ const ADVANCE_MS = 1_000
  * costs two disk flushes.
  */
 const ADVANCE_FOLDER_MS = 5_000
-/** The record keeps the uids of this many node starts. */
+/** The most node uids in the watched record, and the most attempts to add one. */
 const ANNOUNCED_MAX = 500

@@ -57,8 +57,8 @@ export class Leases {
 
   /** Keeps a lease ready, so that the first ad request after an idle period can be filled. */
   prepare(campaignId: string, amountMicros: number, now: number, leastMicros = 0): void {
-    // `amountMicros` is only an estimate. The real cost of an impression is known once one is paid.
     const wantMicros = Math.max(leastMicros, amountMicros * this.#settings.impressionsFirst)
+    // `askedMicros` starts at 1, because `amountMicros` is only an estimate until an impression is paid for.
     const purse = this.#purses.get(campaignId) ?? newPurse(campaignId, wantMicros, 1)
     this.#purses.set(campaignId, purse)
     purse.wantMicros = Math.max(purse.wantMicros, wantMicros)

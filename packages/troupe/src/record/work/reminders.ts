@@ -349,7 +349,7 @@ export const REMINDER_ROWS: KeyRange = rowsOf('r')
 const DUE_PAGE = 32
 const FULL_PAGE = 1_000
 export const REMINDERS_MAX = 10_000
-/** An entity with more reminders than this stores them as rows. */
+/** An entity with more reminders than this stores them as rows, if `mayUseRows` allows it. */
 export const INLINE_REMINDERS_MAX = 64
 // Do not renumber the queues: their numbers are part of stored keys.
 const [FIRSTS, REPEATS, RETRIES] = [0, 1, 2] as const
