@@ -90,6 +90,9 @@ export interface ActorContext<in M> {
    * Creates a ref that accepts another protocol's replies. `adapt` converts each to this actor's message type, in this
    * actor's turn. Create one per protocol and keep it; it lives as long as the actor. When an adapter from a restarted
    * `setup` subscribes to a topic, key or service, that replaces its predecessor's subscription.
+   *
+   * After a restart, replies still reach the old adapter. Its subscription continues if the new `setup` does not repeat
+   * it, or if a message handler created the adapter.
    */
   messageAdapter<R>(adapt: (reply: R) => M): ActorRef<R>
   /**

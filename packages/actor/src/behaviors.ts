@@ -20,7 +20,7 @@ import type { SupervisorStrategy } from './supervision.ts'
 /** Handles one message. While a returned promise is pending, later messages wait. */
 export type OnMessage<M> = (message: M, context: ActorContext<M>) => Next<M>
 
-/** Handles one signal. Return `Behaviors.unhandled` for the default handling. */
+/** Handles one signal, and cannot be async. Return `Behaviors.unhandled` for the default handling. */
 export type OnSignal<M> = (signal: Signal, context: ActorContext<M>) => Behavior<M>
 
 /** The result of `Behaviors.supervise`. Call `onFailure` to choose the strategy. */
@@ -126,6 +126,9 @@ export const Behaviors: {
    * `close` runs once for each opened resource: when the actor stops, passivates or moves, when a supervisor
    * around this behavior restarts it, or when `open` resolves too late. The actor's next `open` and a
    * graceful stop of the node wait for it. Each function may be async, and has `handlerTimeoutMs` (30 s).
+   *
+   * `close` runs after the actor's children have stopped, and after the signal `PostStop` or `PreRestart`. Nested
+   * resources close innermost first. Put this behavior around an `orElse` or a `context.delegate`, not inside one.
    *
    * @example
    * ```ts

@@ -50,8 +50,8 @@ export const UnhandledMessageEvents: EventKind<UnhandledMessage> = eventKind('Un
 export const SuppressedDeadLetterEvents: EventKind<DeadLetter> = eventKind('SuppressedDeadLetter')
 
 /**
- * Marks a message whose loss need not be reported, such as a heartbeat: `{ type: 'Tick', [SUPPRESS_DEAD_LETTER]: true
- * }`. The mark is not sent to other nodes.
+ * Marks a message whose loss need not be reported, such as a heartbeat. Its loss counts under `deadLetters.suppressed`.
+ * Write it as `{ type: 'Tick', [SUPPRESS_DEAD_LETTER]: true }`. The mark is not sent to other nodes.
  */
 export const SUPPRESS_DEAD_LETTER: unique symbol = Symbol('suppress dead letter')
 
@@ -125,7 +125,10 @@ export class DeadLetters {
     return this.#suppressed
   }
 
-  /** Records that `message` did not reach `recipient`. `reason` must come from a small fixed set. */
+  /**
+   * Records that `message` did not reach `recipient`. `reason` must come from a small fixed set: beyond 100 reasons,
+   * further ones count as `OtherReasons`.
+   */
   drop(message: unknown, recipient: ActorRef<never>, reason: DropReason): void {
     if (isSuppressed(message) || this.#published.has(message as DeadLetter)) {
       this.suppress(message, recipient, reason)

@@ -1,6 +1,7 @@
 /**
- * The timers of one actor, each under a key. Starting a key again replaces its timer. A cancelled or
- * replaced timer never delivers afterwards, even if its message is already in the mailbox.
+ * The timers of one actor, each under a key. Starting a key again replaces its timer. A cancelled or replaced timer
+ * never delivers afterwards, even if its message is already in the mailbox. Timers use the monotonic clock, and never
+ * fire early.
  */
 export interface TimerScheduler<in M> {
   /**

@@ -90,7 +90,8 @@ export interface ClusterSettings extends LinkSettings, SecuritySettings {
   readonly weaklyUpAfterMs: number
   /**
    * After a process pause longer than this many milliseconds, the node is fenced until a majority confirms its
-   * membership. Default 10 s. Keep it below the time that downing takes.
+   * membership. Default 10 s. Keep it below the time that downing takes. A series of shorter pauses also fences the
+   * node, if it reaches no majority between them. Nodes that paused together confirm each other.
    */
   readonly stallLimitMs: number
   /** How long removed nodes are remembered so that late gossip cannot bring them back, in milliseconds. */

@@ -30,6 +30,9 @@ export interface StartOptions {
    * Keeps each entity running from its first start until it calls `passivate()`: it restarts without a message
    * after a move, a crash or a restart of the whole cluster. Without an app, the last case needs a store for
    * durable keys on every node. Must be the same on all nodes. Default false.
+   *
+   * An id is stored on a majority of the nodes before its entity first starts. While that fails, new entities wait and
+   * running ones continue.
    */
   readonly rememberEntities?: boolean
   /**

@@ -9,8 +9,9 @@ export interface ShardingSettings {
   /** A new cluster allocates no shards until this many hosting nodes are Up and registered. */
   readonly hostsMin: number
   /**
-   * Milliseconds without a message before an entity is passivated, unless it is remembered, is busy, or has stashed
-   * messages or a pending single timer. 0 means never.
+   * Milliseconds without a message before an entity is passivated, unless it is remembered or has pending work. 0 means
+   * never. Pending work is a queued or stashed message, async work, a single timer that does not keep restarting, or a
+   * child's shrinking backlog.
    */
   readonly passivateAfterMs: number
   /**

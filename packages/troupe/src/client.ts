@@ -21,7 +21,11 @@ export interface ClientOptions {
    * error.
    */
   readonly signal?: AbortSignal | undefined
-  /** Called when the main WebSocket's status changes. HTTP calls and idle clients report no status. */
+  /**
+   * Called when the main WebSocket's status changes. HTTP calls and idle clients report no status. A client without
+   * calls or subscriptions closes its connection after 30 s, or stops retrying, and keeps its last status until its
+   * next request.
+   */
   readonly onStatus?: ((status: ConnectionStatus) => void) | undefined
 }
 
@@ -29,7 +33,13 @@ export interface ClientOptions {
 export interface ConnectOptions extends ClientOptions {
   /** The `TROUPE_TOKEN` of the nodes. `troupe dev` needs none. Never give it to a browser. */
   readonly token?: string | undefined
-  /** The transport for calls. Subscriptions and calls with `as` always use a WebSocket. Default `'http'`. */
+  /**
+   * The transport for calls. Subscriptions and calls with `as` always use a WebSocket. Default `'http'`.
+   *
+   * A load balancer spreads connections, not calls. So above 20 calls a second, a `'websocket'` client opens as many
+   * connections as there are nodes, up to eight, and replaces one every ten seconds. Overlapping calls to one entity
+   * keep their order.
+   */
   readonly transport?: 'http' | 'websocket' | undefined
 }
 
@@ -39,6 +49,13 @@ export interface UserOptions extends ClientOptions {
    * The token for the app's `authenticate`. A synchronous function is called before each request, so sign-outs and user
    * changes are noticed. An asynchronous function is called only on connecting and every five minutes, so create a new
    * client when the user changes.
+   *
+   * While the client has subscriptions, it also calls a synchronous function every second. If that throws, the client
+   * has no token. A request that begins without a valid token at page load runs under the one with which the client
+   * connects.
+   *
+   * If the function fails while the client connects, the client calls it again. A client that has never connected gives
+   * up after about ten seconds with UNAUTHENTICATED.
    */
   readonly userToken: string | (() => string | Promise<string>)
 }

@@ -25,7 +25,10 @@ export const defaultProducerControllerSettings: ProducerControllerSettings = {
 
 /** Settings of a consumer controller. Invalid values throw INVALID_SETTING. */
 export interface ConsumerControllerSettings {
-  /** The maximum number of messages in flight or buffered for the consumer. */
+  /**
+   * The maximum number of messages in flight or buffered for the consumer. Confirmations that the producer has not
+   * requested are batched, and can lag by half of this window or by 2 s.
+   */
   readonly flowControlWindow: number
   /** How long to wait for a message before requesting a resend, in milliseconds. It doubles each time. */
   readonly resendIntervalMinMs: number

@@ -5,7 +5,10 @@ import { askInAttempts } from './retry.ts'
 
 /** Timeout and retry options for `request`. */
 export interface RequestOptions extends Partial<AskOptions> {
-  /** The maximum number of attempts, including the first: an integer >= 1. Default 1. Each has its own `timeoutMs`. */
+  /**
+   * The maximum number of attempts, including the first: an integer >= 1. Default 1. Each has its own `timeoutMs`. If
+   * the handler throws while a later attempt is already on its way, that attempt decides the result.
+   */
   readonly attempts?: number | undefined
   /**
    * With false, a timeout ends the request, so that retries cannot overload a slow target. A known loss, such as a

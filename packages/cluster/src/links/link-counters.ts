@@ -12,7 +12,10 @@ export interface LinkMetrics {
   readonly linksRefused: number
   /** Inbound links accepted. */
   readonly linksAccepted: number
-  /** Messages that links could not deliver, by reason. User messages also become dead letters. */
+  /**
+   * Messages that links could not deliver, by reason. User messages also become dead letters. The count includes the
+   * messages in flight on a broken link, which may have arrived.
+   */
   readonly dropped: ReadonlyMap<string, number>
   /** Messages waiting for a link to open or drain. */
   readonly queued: number

@@ -42,7 +42,11 @@ export interface MessageCodec<M> {
 export interface MessageType<M = unknown> {
   /** The messages' `type` property. */
   readonly type: string
-  /** Validates incoming messages, and its output is delivered. Invalid messages are dropped (InvalidMessage). */
+  /**
+   * Validates incoming messages, and its output is delivered. Invalid messages are dropped (InvalidMessage). An
+   * asynchronous schema has 1 s for each message. Later messages on that link wait in order, up to 100,000 messages or
+   * 16 MiB.
+   */
   readonly schema?: StandardSchema
   /** A custom encoding, which must match on all nodes. */
   readonly codec?: MessageCodec<M>

@@ -16,6 +16,8 @@ import { TroupeError } from '../errors.ts'
  * Returns the ref of an {@link actor} listed in {@link defineApp}: this node's instance, or the cluster's singleton.
  * `where` is an actor's context, a node, a test's node, or the `self` or `task` of an {@link entity}.
  *
+ * Finds the definition by its name, also after `t.deploy`. Throws UNKNOWN_ENTITY if the app does not list that name.
+ *
  * @example
  * ```ts
  * refOf(context, Mailer).tell({ type: 'Send', to })
@@ -27,6 +29,8 @@ export function refOf<M>(
 ): ActorRef<M>
 /**
  * Returns the ref of a sharded actor listed in {@link defineApp}. The actor starts on its first message.
+ *
+ * Finds the definition by its name, also after `t.deploy`. Throws UNKNOWN_ENTITY if the app does not list that name.
  *
  * @example
  * ```ts
@@ -40,6 +44,8 @@ export function refOf<M>(
 ): EntityRef<M>
 /**
  * Returns a {@link Handle} with the methods of one {@link entity}.
+ *
+ * Finds the definition by its name, also after `t.deploy`. Throws UNKNOWN_ENTITY if the app does not list that name.
  *
  * @example
  * ```ts

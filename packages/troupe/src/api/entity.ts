@@ -285,6 +285,9 @@ export interface EntityOptions<
   /**
    * Validates the arguments of each method or query: one Standard Schema for the whole argument list, or one per
    * argument. Unannotated parameters are typed by their schemas.
+   *
+   * A schema may be asynchronous; while it checks a user's call, the entity serves other callers. A caller may pass a
+   * wider type, such as `string` for an enum, and leave the check to the schema.
    */
   readonly schemas?: Schemas &
     NoInfer<CheckedSchemas<Schemas, Methods & Queries>> &
@@ -319,6 +322,8 @@ export interface EntityOptions<
    * timeout. The calling method then ends without a commit, and the client's call is retried or fails with
    * `OVERLOADED`. Nothing is rejected if the calling method may have run before, may have changed another entity, or
    * has read `self.callId`. Default: `false`, with a warning when nested calls pile up.
+   *
+   * In a longer chain of calls, every called type needs this option.
    */
   readonly shedsNestedCalls?: boolean
 }

@@ -26,6 +26,10 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
   /**
    * The memory limit for a node's waiting calls. Above it, the node rejects calls to entities with a backlog. Default:
    * an eighth of the heap limit.
+   *
+   * A client's waiting call counts as 11 kB plus three times its arguments. Sends in flight may use three quarters of
+   * the limit, those to one type half of that, and those to one entity a third. A further send is tried again after
+   * half a second to two minutes.
    */
   readonly waitingBytesMax?: number | undefined
   /** The threshold in milliseconds for logging a method, reminder or send as slow. Default 1,000. */

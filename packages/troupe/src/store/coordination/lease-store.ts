@@ -12,9 +12,10 @@ export interface StoreLeases {
 }
 
 /**
- * Leases in a PostgreSQL database or a local folder, for the `lease` option of downing, singletons and
- * sharding. A holder that cannot renew loses its lease after 10 s, and another owner can take it after 15 s.
- * Rejects with START_FAILED if the store cannot be used.
+ * Leases in a PostgreSQL database or a local folder, for the `lease` option of downing, singletons and sharding. The
+ * holder renews its lease every 3 s with a read and a write, and loses it after 10 s without renewal. Another owner can
+ * take it after 15 s by the store's clock, which must not jump forward. Rejects with START_FAILED if the store cannot
+ * be used.
  */
 export async function storeLeases(store: string): Promise<StoreLeases> {
   const records = await openRecords(store)
