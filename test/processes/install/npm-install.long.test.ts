@@ -80,6 +80,11 @@ it('a new project and the checkout deny each install script, so that npm warns o
     expect(names).toContain('esbuild')
     expect(names.filter((name) => read('package.json').allowScripts[name] !== false)).toEqual([])
   }
+  // npm also warns of a tarball's `prepare`, which the lock file does not list.
+  const { allowScripts, dependencies } = JSON.parse(
+    readFileSync(join(shop, 'package.json'), 'utf8'),
+  )
+  expect(allowScripts[dependencies.troupe]).toBe(false)
 })
 
 it("troupe init adds no Vitest configuration to a project that has Vite's", async () => {

@@ -109,7 +109,8 @@ export function init(folder: string, { example }: { readonly example?: string } 
     dependencies: { ...needs.dependencies, troupe: `file:${tarball}` },
     devDependencies: { ...needs.devDependencies, ...TOOLS },
     optionalDependencies: OPTIONAL,
-    allowScripts: SCRIPTS_DENIED,
+    // A tarball from a clone has the script `prepare`. Denying it by name would also block an install from git.
+    allowScripts: { ...SCRIPTS_DENIED, [`file:${tarball}`]: false },
   }
   const manager = packageManagerOf(folder)
   const tool = manager.name
