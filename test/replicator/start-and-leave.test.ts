@@ -72,13 +72,14 @@ describe('a node that has not joined', () => {
     expect(write).toEqual([])
   })
 
-  it('refuses and counts the calls beyond 10,000 waiting ones', () => {
+  it('refuses and counts the updates beyond 10,000 waiting ones, but no call with a timeout', () => {
     const { c } = beforeJoin()
     const calls = Array.from({ length: 10_001 }, () => read(c))
+    const held = Array.from({ length: 10_001 }, () => c.replicator.afterSync('prices', () => {}))
 
-    expect(calls.flat()).toEqual(NO_QUORUM)
-    expect(c.replicator.afterSync('prices', () => {})).toBe(false)
-    expect(c.replicator.counters.refused.get('TooManyWaiting')).toBe(2)
+    expect(calls.flat()).toEqual([])
+    expect(held.indexOf(false)).toBe(10_000)
+    expect(c.replicator.counters.refused.get('TooManyWaiting')).toBe(1)
   })
 
   it('fails its waiting calls when it stops, and counts the updates that never ran', async () => {

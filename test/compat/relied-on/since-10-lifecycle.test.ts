@@ -65,6 +65,16 @@ describe.each([undefined, '0.10'] as const)('an app with defaults: %s', (default
       expect(seen).toEqual(['UpdateSuccess', 1, 'UpdateSuccess', 2])
     })
 
+    it('applies 12,000 concurrent updates with readFirst in setup', async () => {
+      const options = { readFirst: readMajority(wait) }
+      const setup = ({ data }: NodeContext) =>
+        Promise.all(
+          Array.from({ length: 12_000 }, () => data.update(Views, (v) => v.increment(), options)),
+        )
+      await using t = await testApp(defineApp({ name: 'shop', defaults, setup }), { nodes: 1 })
+      expect(t.nodes[0].data.read(Views)?.value).toBe(12_000)
+    })
+
     it('runs setup on a node that is cut off, and spreads its writes after the heal', async () => {
       async function setup({ data, name }: NodeContext) {
         const options = { readFirst: readMajority(wait), consistency: writeMajority(wait) }

@@ -1,18 +1,24 @@
 import { timerTask } from '@troupe/actor/spi'
 import type { Environment } from '../environment.ts'
 
-/** Holds the calls that a starting node cannot serve yet, in their order. At most `WAITING_MAX` wait. */
+/** Holds the calls that a starting node cannot serve yet, in their order. */
 export class EarlyCalls {
   readonly #env: Environment
   readonly #waiting = new Set<Call>()
+  /** The waiting calls that have no timeout. The others need no bound, like the quorums of a running node. */
+  readonly #untimed = new Set<Call>()
 
   constructor(env: Environment) {
     this.#env = env
   }
 
-  /** Holds `call` until it is ready. Returns false if too many calls are waiting. */
+  /** Holds `call` until it is ready. Returns false if `WAITING_MAX` calls without a timeout are waiting. */
   add(call: Call): boolean {
-    if (this.#waiting.size < WAITING_MAX) return Boolean(this.#waiting.add(call))
+    if (this.#untimed.size < WAITING_MAX) {
+      this.#untimed.add(call)
+      this.#waiting.add(call)
+      return true
+    }
     const count = this.#env.counters.refuse('TooManyWaiting')
     this.#env.limitedLog.warn({ count }, TOO_MANY)
     return false
@@ -39,17 +45,22 @@ export class EarlyCalls {
       start(Math.max(1, deadline - env.now()))
     }
     const call = { isReady, run, drop }
-    if (this.add(call)) env.timers.start(timer, timeoutMs)
-    else fail()
+    this.#waiting.add(call)
+    env.timers.start(timer, timeoutMs)
   }
 
   /** Runs the calls that are ready. Call it after each change of the membership or of the initial sync. */
   release(): void {
-    for (const call of this.#waiting) if (call.isReady() && this.#waiting.delete(call)) call.run()
+    for (const call of this.#waiting) if (call.isReady() && this.#take(call)) call.run()
   }
 
   dropAll(): void {
-    for (const call of this.#waiting) if (this.#waiting.delete(call)) call.drop()
+    for (const call of this.#waiting) if (this.#take(call)) call.drop()
+  }
+
+  #take(call: Call): boolean {
+    this.#untimed.delete(call)
+    return this.#waiting.delete(call)
   }
 }
 
