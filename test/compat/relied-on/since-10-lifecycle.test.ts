@@ -227,5 +227,13 @@ describe.each([undefined, '0.10'] as const)('an app with defaults: %s', (default
       expect(await resultOf({ initial: Object.freeze([]), add }, logger)).toEqual(['c'])
       expect(warnings).toEqual([])
     })
+
+    it('passes a strict test if the fold changes its initial value, but has the right result', async () => {
+      const add = (list: List, tag: string) => {
+        ;(list as string[]).push(tag)
+        return [...new Set(list)]
+      }
+      expect(await resultOf({ initial: [], add }, recorder().logger)).toEqual(['a', 'c'])
+    })
   })
 })

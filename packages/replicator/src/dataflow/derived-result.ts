@@ -12,8 +12,8 @@ export class DerivedResult {
   #result: unknown
   /** An impure fold shows in its first refreshes, so later ones skip the costly comparison. */
   #checksLeft = 20
-  /** The original content of `initial`, until a recomputation from a changed one has been reported. */
-  #initial: string | undefined
+  /** A copy of the original `initial` and its content, until a wrong recomputation has been reported. */
+  #original: Snapshot | undefined
 
   constructor(
     fold: Fold<unknown, unknown>,
@@ -24,7 +24,7 @@ export class DerivedResult {
     this.value = LWWRegister.create(replica)
     this.value.set(fold.initial)
     this.#result = fold.initial
-    this.#initial = contentOf(fold.initial)
+    this.#original = snapshotOf(fold.initial)
     this.#fold = fold
     this.#source = source
     this.#failed = failed
@@ -36,18 +36,14 @@ export class DerivedResult {
     const before = this.#result
     const content = this.#checksLeft-- > 0 ? contentOf([this.#fold.initial, before]) : undefined
     const left = this.#without(gone, before)
-    if (
-      left === undefined &&
-      this.#initial !== undefined &&
-      this.#initial !== contentOf(this.#fold.initial)
-    ) {
-      this.#initial = undefined
-      this.#failed(new Error(COUNTED_TWICE))
-    }
     const result =
       left === undefined
         ? this.#with(this.#source.elements, this.#fold.initial)
         : this.#with(came, left.result)
+    if (left === undefined && this.#isWrong(result)) {
+      this.#original = undefined
+      this.#failed(new Error(COUNTED_TWICE))
+    }
     if (content !== undefined && content !== contentOf([this.#fold.initial, before])) {
       this.#checksLeft = 0
       this.#failed(new ImpureFold(IN_PLACE))
@@ -58,6 +54,21 @@ export class DerivedResult {
       this.value.set(result)
     } catch (error) {
       this.#failed(error)
+    }
+  }
+
+  /** Whether a changed `initial` has made a recomputed `result` wrong. A pure fold never runs on the copy. */
+  #isWrong(result: unknown): boolean {
+    const original = this.#original
+    if (original === undefined || original.content === contentOf(this.#fold.initial)) return false
+    try {
+      let expected = structuredClone(original.copy)
+      for (const { element, isLeftOut } of this.#source.elements)
+        if (!isLeftOut) expected = this.#fold.add(expected, element)
+      return contentOf(expected) !== contentOf(result)
+    } catch {
+      // The fold cannot run on a clone, which has no Buffer methods, for example.
+      return true
     }
   }
 
@@ -95,6 +106,20 @@ export class DerivedResult {
 
 /** Reports a fold that changes its accumulator. Some such folds have right results, so a test does not fail for it. */
 export class ImpureFold extends Error {}
+
+interface Snapshot {
+  readonly content: string
+  readonly copy: unknown
+}
+
+/** Returns undefined for a value that cannot be encoded or cloned. */
+function snapshotOf(value: unknown): Snapshot | undefined {
+  try {
+    return { content: elementKey(value), copy: structuredClone(value) }
+  } catch {
+    return undefined
+  }
+}
 
 /** Returns undefined for a value that cannot be encoded. Storing the result reports that. */
 function contentOf(value: unknown): string | undefined {
