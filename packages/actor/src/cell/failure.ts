@@ -1,5 +1,6 @@
 /** Decides what follows a failure: which supervisor acts, how soon the actor restarts, and what its caller receives. */
 import { typeOf } from '../dead-letters.ts'
+import { reportedOf } from '../fault-tolerance/reported-error.ts'
 import type { Decision } from '../fault-tolerance/restart-decision.ts'
 import type { Handling, RestartPace } from '../fault-tolerance/restart-pace.ts'
 import { mailboxSize, nextEntry } from '../mailbox/mailbox.ts'
@@ -38,14 +39,12 @@ export function decide(cell: ActorCell, error: unknown, entry: unknown, isAsk: b
     layer.decision.recovered()
   const { clock, random } = cell.system.platform
   const decision = layer.decision.failed(clock.monotonicMs(), random.next(), isStarting)
-  if (decision.type === 'Restart' && !isStarting && !hasStarted(cell))
-    return {
-      layer,
-      decision: {
-        ...decision,
-        delayMs: decision.delayMs || layer.decision.loadFailed(clock.monotonicMs()),
-      },
-    }
+  if (hasStarted(cell)) layer.decision.started()
+  else if (decision.type === 'Restart' && !isStarting) {
+    const isOutage = reportedOf(error) !== undefined
+    const delayMs = decision.delayMs || layer.decision.loadFailed(clock.monotonicMs(), isOutage)
+    return { layer, decision: { ...decision, delayMs } }
+  }
   const hasGivenUp = decision.type === 'Stop' && !layer.decision.isChosen(decision)
   return hasGivenUp && fallback !== undefined
     ? { layer: fallback, decision: decideByPace(cell, fallback, undefined, false) }

@@ -48,16 +48,22 @@ export class RestartDecision {
 
   /**
    * Returns the pause before a stored actor loads again. A failed load consumes no message, so unlimited immediate
-   * restarts would be a busy loop. The first ten in a row have no pause, because a test's clock may be stopped.
+   * restarts would be a busy loop. The first 100 in a row have no pause, because a test's clock may be stopped. In an
+   * outage only ten have none, because the store's circuit breaker then needs time to pass anyway.
    */
-  loadFailed(now: number): number {
+  loadFailed(now: number, isOutage: boolean): number {
     if (now - this.#loadFailedAt > 1_000) this.#failedLoads = 0
     this.#loadFailedAt = now
     return this.#strategy.type === 'Restart' &&
       this.#strategy.limit === undefined &&
-      ++this.#failedLoads > 10
+      ++this.#failedLoads > (isOutage ? 10 : 100)
       ? 100
       : 0
+  }
+
+  /** Resets the count of failed loads, because the actor has started since the last one. */
+  started(): void {
+    this.#failedLoads = 0
   }
 
   /** Returns whether the user chose this outcome: false for the default strategy, or one that has given up. */
