@@ -67,6 +67,10 @@ it.concurrent.for([
       pinging.ping()
       await command.line('closed after .')
     }
+    const replaying = await open('/count')
+    replaying.send('replay')
+    expect(String((await once(replaying, 'message'))[0])).toBe('caught')
+    replaying.close()
     const strict = await open('/count')
     strict.send('strict')
     strict.send(Buffer.of(0xff), { binary: false })

@@ -22,6 +22,14 @@ export default defineApp({
         received.push(String(data))
         if (String(data) === 'strict')
           socket.on('error', () => assert.fail('thrown by an error handler'))
+        if (String(data) === 'replay') {
+          // As an app does with the messages that it has held back during a login.
+          setImmediate(() => {
+            assert.throws(() => socket.emit('message', Buffer.from('throw')))
+            socket.send('caught')
+          })
+          return
+        }
         if (String(data) === 'throw') throw new Error('thrown by a message handler')
         void node.client
           .counter(String(data))

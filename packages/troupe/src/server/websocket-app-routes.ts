@@ -104,20 +104,26 @@ function catchFrameErrors(socket: Duplex, onError: (error: unknown) => void): vo
   const key = Object.getOwnPropertySymbols(socket).find((each) => each.description === 'websocket')
   const owner: unknown = key && Reflect.get(socket, key)
   if (!(owner instanceof EventEmitter)) return
-  const emit = owner.emit.bind(owner)
   let hasThrown = false
-  owner.emit = (event: string, ...args: unknown[]): boolean => {
-    // Without a listener, `error` must throw, as in any emitter.
-    if (!FRAME_EVENTS.has(event) || owner.listenerCount(event) === 0) return emit(event, ...args)
-    try {
-      // After an exception, the parser continues with the frames that it has already received.
-      return (hasThrown && event !== 'close' && event !== 'error') || emit(event, ...args)
-    } catch (error) {
-      hasThrown = true
-      onError(error)
-      return true
+  const guard = (emitter: unknown, events: readonly string[]): void => {
+    if (!(emitter instanceof EventEmitter)) return
+    const emit = emitter.emit.bind(emitter)
+    emitter.emit = (event: string, ...args: unknown[]): boolean => {
+      // Without a listener, `error` must throw, as in any emitter.
+      if (!events.includes(event) || emitter.listenerCount(event) === 0) return emit(event, ...args)
+      try {
+        // After an exception, the parser continues with the frames that it has already received.
+        return (hasThrown && emitter !== owner) || emit(event, ...args)
+      } catch (error) {
+        hasThrown = true
+        onError(error)
+        return true
+      }
     }
   }
+  guard(owner, ['error', 'close'])
+  // Guard frames at the parser, because an app may emit `message` itself, and catch the exception.
+  guard(Reflect.get(owner, '_receiver'), ['message', 'ping', 'pong'])
 }
 
 function replyOf(status: number, code: TroupeErrorCode, message: string): string {
@@ -132,7 +138,6 @@ function replyOf(status: number, code: TroupeErrorCode, message: string): string
   ].join('\r\n')
 }
 
-const FRAME_EVENTS: ReadonlySet<string> = new Set(['message', 'ping', 'pong', 'error', 'close'])
 const UNCLAIMED_MS = 2_000
 const CLAIMED_MS = 30_000
 const CLOSE_MS = 1_000
