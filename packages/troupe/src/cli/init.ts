@@ -68,8 +68,8 @@ export function init(folder: string, { example }: { readonly example?: string } 
   ) as Needs
   files.delete('package.json')
   // Vitest would prefer the template's file to the project's own configuration.
-  if (existsSync(folder) && readdirSync(folder).some((name) => /^vite(st)?\.config\./.test(name)))
-    files.delete('vitest.config.ts')
+  const isProject = existsSync(join(folder, 'package.json'))
+  if (hasVitestConfig(resolve(folder), isProject)) files.delete('vitest.config.ts')
   if (example !== undefined) checkNoOtherApp(join(folder, 'app.ts'), files.get('app.ts') as string)
   const create = (name: string, content: () => string | Buffer): boolean => {
     const path = join(folder, name)
@@ -98,8 +98,7 @@ export function init(folder: string, { example }: { readonly example?: string } 
     )
   // Troupe is not on the npm registry, so the project vendors a tarball.
   const tarball = `vendor/troupe-${installation().version}.tgz`
-  const isInstalled =
-    existsSync(join(folder, 'package.json')) && existsSync(join(folder, 'node_modules/troupe'))
+  const isInstalled = isProject && existsSync(join(folder, 'node_modules/troupe'))
   if (!isInstalled) create(tarball, packInstallation)
   const manifest = {
     name: project,
@@ -163,6 +162,18 @@ function configure(
     console.log(
       `\nThe Dockerfile needs a lock file beside it. If this project uses the one in ${printable(root)}, adapt it to build from there.`,
     )
+}
+
+/** Returns whether `folder` has a configuration. With `inherits`, a parent's counts too, as it does for Vitest. */
+function hasVitestConfig(folder: string, inherits: boolean): boolean {
+  const isHere = ['vite', 'vitest'].some((tool) =>
+    ['ts', 'mts', 'cts', 'js', 'mjs', 'cjs'].some((extension) =>
+      existsSync(join(folder, `${tool}.config.${extension}`)),
+    ),
+  )
+  return (
+    isHere || (inherits && dirname(folder) !== folder && hasVitestConfig(dirname(folder), true))
+  )
 }
 
 function exampleFolder(name: string): string {
