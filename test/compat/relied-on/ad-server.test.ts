@@ -82,3 +82,15 @@ it.each([
     expect(views.filter((view) => view.creativeId === 'tea-1')).toMatchObject(Array(90).fill(edit))
   },
 )
+
+it('a click is counted once although the store is down for a minute', async () => {
+  const { admin, cluster, get, serve, wait } = await startAds(SHOES)
+  const { clickUrl } = serve()
+  cluster.store.fail()
+  get(clickUrl)
+  await wait(60)
+  cluster.store.heal()
+  await wait(60)
+
+  expect((await admin('GET /reports')).body.rows).toMatchObject([{ clicks: 1 }])
+})
