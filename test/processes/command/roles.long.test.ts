@@ -1,6 +1,10 @@
+import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { connect } from 'troupe/client'
 import { afterAll, expect, it } from 'vitest'
+import { root } from '../../repo/repository.ts'
 import { chromiumPath, launchChromium } from '../support/chromium.ts'
 import type app from '../support/roles-sample.ts'
 import { sampleFolder, troupe, troupeDev, troupeStart } from '../support/troupe-command.ts'
@@ -18,7 +22,9 @@ it('under troupe dev --role, troupe status and the readiness probe report a requ
   await dev.line('no member has a role that the app needs')
   const probe = await fetch(`${dev.nodes[0]!.url}/_troupe/ready`)
   expect(await probe.json()).toEqual({ ready: true, missingRoles: ['worker'] })
-  expect((await dev.run('status')).output).toContain('No member has the role worker')
+  const status = [join(root, 'packages/troupe/bin/troupe.js'), 'status', '--url', dev.url]
+  const { stdout } = await promisify(execFile)(process.execPath, status)
+  expect(stdout).toContain('No member has the role worker')
   if (chromiumPath !== undefined) {
     await using browser = await launchChromium()
     const page = await browser.newPage()

@@ -179,9 +179,10 @@ export async function status(options: Options): Promise<void> {
       ],
     ),
   ])
-  // Print warnings on stderr, because scripts parse the tables.
-  for (const warning of [...outageWarnings(nodes), ...roleWarnings(nodes)])
-    console.error(`\n${printable(warning)}`)
+  // Print outage warnings on stderr, because scripts parse the tables.
+  for (const warning of outageWarnings(nodes)) console.error(`\n${printable(warning)}`)
+  // Released scripts look for a missing role on stdout.
+  for (const warning of roleWarnings(nodes)) console.log(`\n${printable(warning)}`)
   for (const [title, entities] of [
     ['BUSIEST ENTITY', busiest],
     ['LONGEST QUEUE', longestQueues],
