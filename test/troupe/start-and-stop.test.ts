@@ -257,7 +257,7 @@ describe('a stopping node', () => {
       await t.nodes[2].leave()
 
       expect(replies).toEqual(['UpdateTimeout'])
-      expect(linesOf('replicated write is lost')).toMatchObject([{ fields: { key: 'views' } }])
+      expect(linesOf('replicated write may be lost')).toMatchObject([{ fields: { key: 'views' } }])
     },
   )
 

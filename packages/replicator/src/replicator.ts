@@ -937,7 +937,7 @@ const SETTINGS_DIFFER = {
     'areNeighbours differs between two nodes; replication may take seconds. Use the same symmetric function on all nodes',
 } as const
 const TOO_LATE =
-  "replicated write is lost, because this node has left the cluster. Unless the node was downed, write earlier: in a shutdown task of the phase service-stop, or in a disposer with defaults: '0.11'"
+  "replicated write may be lost, because this node has left the cluster. Unless the node was downed, write earlier: in a shutdown task of the phase service-stop, or in a disposer with defaults: '0.11'"
 const NO_QUORUM = { type: 'Shortfall', reason: 'NotEnoughReplicas' } as const
 const NAMES_MAX = 20
 const Probe = LWWRegisterKey.create<number>('troupe/probe')

@@ -37,6 +37,6 @@ describe("a three-node cluster on PostgreSQL that is upgraded from release 0.10.
 
     for (const node of nodes.splice(0, 3)) logs.push((await node.stop('SIGTERM')).output)
     expect(await states()).toEqual(['on 60'])
-    expect(logs.join('\n')).not.toContain('replicated write is lost')
+    expect(logs.join('\n')).not.toContain('replicated write may be lost')
   }, 300_000)
 })
