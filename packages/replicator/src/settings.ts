@@ -36,13 +36,14 @@ export interface ReplicatorSettings {
   readonly tombstoneMs: number
   /**
    * Milliseconds before the leader takes over a removed member's share of counters and similar values. Only time with
-   * all members reachable counts, so that its writes have spread.
+   * all members reachable counts, so that its writes have spread. Deploys do not restart that time. Pruning also
+   * waits until the members have been unchanged and reachable for 20 s.
    */
   readonly pruneAfterMs: number
   /**
    * Expires keys that no node has read or written for the given milliseconds, by key name. A trailing `*` matches any
    * suffix. Default: none. Use the same value on all nodes; a mismatch logs a warning. A member's crash restarts the
-   * time for all keys.
+   * time for all keys. Sharding's own keys never expire.
    *
    * Every read postpones the expiry, so code that regularly reads all keys keeps them all. For a value that must end on
    * time, store its deadline in it; see docs/recipes/replicated-recipes.md.

@@ -137,7 +137,7 @@ export interface App<E = Entities, Deps = unknown> {
   readonly edge?: EdgeOptions<AppNode<NoInfer<E>, NoInfer<Deps>>>
   /**
    * How many reminders and incoming `self.send` calls a node runs at once. Reminders that run ahead of a waiting call
-   * are not counted. Default 256.
+   * are not counted. The entity types share the limit fairly. Default 256.
    */
   readonly workConcurrency?: number
   /** The logger, tracing, limits and other settings of every node. */

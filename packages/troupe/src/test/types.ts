@@ -243,14 +243,17 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
     app: App<Next, NextDeps>,
     options?: DeployOptions<NoInfer<TestDeps<Next, NextDeps>>>,
   ): Promise<Client<Next>>
-  /** Sends a request to the app's `http` routes, like the global `fetch` but without a network. */
+  /**
+   * Sends a request to the app's `http` routes, like the global `fetch` but without a network. A node calls the app's
+   * `http` function only at its first request.
+   */
   fetch(path: string | URL, init?: RequestInit): Promise<Response>
   /** Returns the recent calls, sends, reminders and tasks, oldest first, optionally for one type or entity. */
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
   /**
    * The errors thrown by reminders, sends, tasks and entity loads. Omits `UserError`s, transient errors such as
-   * CALL_TIMED_OUT, and some errors that injected faults explain. `strict` can add other errors, and so can stored data
-   * that does not match a deployed release. Remove the errors that the test expects.
+   * CALL_TIMED_OUT, and some errors that injected faults explain, such as TASK_TIMED_OUT. `strict` can add other
+   * errors, and so can stored data that does not match a deployed release. Remove the errors that the test expects.
    */
   readonly errors: Error[]
 }

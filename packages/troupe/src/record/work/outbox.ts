@@ -462,7 +462,7 @@ function checkBacklog(count: number, characters: number, entity: string): void {
   )
 }
 
-/** An outbox with more sends than this stores them as rows. */
+/** An outbox with more sends than this stores them as rows, if `mayUseRows` allows it. */
 export const INLINE_SENDS_MAX = 64
 const INLINE_CHARACTERS_MAX = 64 * 1024
 export const SEND_ROWS: KeyRange = rowsOf('s')
