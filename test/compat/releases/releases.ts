@@ -16,6 +16,7 @@ export const COMMITS: Record<string, string> = {
   '0.8.0': '5f9e0498097f',
   '0.9.0': 'f0f0d8826c09',
   '0.10.0': '795661dfd56c',
+  '0.11.0': '1d58935629af',
 }
 
 const EXTENT = process.env['TROUPE_ALL_RELEASES']
@@ -84,7 +85,7 @@ function build(commit: string, folder: string): void {
 
 /** Vitest's global set-up, so that parallel test files do not each build a release. */
 export function setup(): void {
-  // Some files, such as `since-07-commands.test.ts`, always compare with one of these three releases.
-  for (const release of [...COMPARED, ...COMPARED_APPS, '0.7.0', '0.8.0', '0.9.0'])
+  // Some files, such as `since-07-commands.test.ts`, always compare with one of these four releases.
+  for (const release of [...COMPARED, ...COMPARED_APPS, '0.7.0', '0.8.0', '0.9.0', '0.10.0'])
     checkoutOf(release)
 }
