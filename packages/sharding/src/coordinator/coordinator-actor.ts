@@ -3,6 +3,7 @@ import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
 import {
   configDifferences,
   describeDifferences,
+  isOutsideRoster,
   nodeKey,
   injectedDelayMs,
 } from '@troupe/cluster/spi'
@@ -285,7 +286,10 @@ class CoordinatorDriver {
     // Some of the stored owners may be gone.
     const now = this.#now()
     for (const node of acting.homesWithout((each) => isMember(cluster.state, each))) {
-      this.#carryOut(acting.removed(node, this.#removedNodes.stoppedAt(node, now), now))
+      // A node without a lease runs no entities, so it needs no margin.
+      const hasStopped = isOutsideRoster(cluster, node)
+      const stoppedAt = hasStopped ? now : this.#removedNodes.stoppedAt(node, now)
+      this.#carryOut(acting.removed(node, stoppedAt, now))
     }
     this.#takeEarly()
     if (predecessor !== undefined) this.#tookOver(predecessor)
