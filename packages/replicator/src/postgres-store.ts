@@ -8,7 +8,7 @@ import {
   type PostgresPool,
 } from '@troupe/actor/spi'
 import pg from 'pg'
-import type { DurableStore } from './durable/durable-store.ts'
+import { DamagedCopy, type DurableStore, type Slots } from './durable/durable-store.ts'
 import { ReplicatorError } from './errors.ts'
 
 /** Options for `postgresStore`. */
@@ -102,12 +102,44 @@ class PostgresStore implements DurableStore {
     const opening = Number(latest?.opening ?? 0) + 1
     if ((await database.query(OPEN, [this.#node, opening])).length === 0) throw this.#taken()
     this.#opening = opening
-    const records = await database.query<{ id: string; bytes: Uint8Array }>(
+    return await this.#recordsOf(this.#node)
+  }
+
+  async #recordsOf(node: string): Promise<ReadonlyMap<number, Uint8Array>> {
+    const records = await this.#database.query<{ id: string; bytes: Uint8Array }>(
       RECORDS,
-      [this.#node],
+      [node],
       LOAD_TIMEOUT_MS,
     )
     return new Map(records.map(({ id, bytes }) => [Number(id), bytes]))
+  }
+
+  /** Reads the copies of the other nodes as node slots. */
+  slots(): Slots {
+    return {
+      own: this.#node,
+      headers: () => this.#headers(),
+      load: (slot) =>
+        this.#recordsOf(slot).catch((cause: unknown) => {
+          throw isDamage(cause) ? new DamagedCopy(reasonOf(cause), { cause }) : cause
+        }),
+    }
+  }
+
+  /** Reads the headers of all other nodes in one statement. If a row is damaged, reads them one by one. */
+  async #headers(only?: string): Promise<ReadonlyMap<string, Uint8Array>> {
+    type Row = { readonly node: string; readonly bytes: Uint8Array }
+    try {
+      const rows = await this.#database.query<Row>(HEADERS, [this.#node, only ?? null])
+      return new Map(rows.map(({ node, bytes }) => [node, bytes]))
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      if (only !== undefined) return new Map([[only, new Uint8Array()]])
+      const headers: [string, Uint8Array][] = []
+      for (const { node } of await this.#database.query<Row>(OTHERS, [this.#node, null]))
+        headers.push(...(await this.#headers(node)))
+      return new Map(headers)
+    }
   }
 
   async write(changes: ReadonlyMap<number, Uint8Array | undefined>): Promise<void> {
@@ -134,6 +166,11 @@ class PostgresStore implements DurableStore {
       `another process has opened the records of node ${JSON.stringify(this.#node)}, so this one cannot write; give each process its own node name`,
     )
   }
+}
+
+/** Whether the server has reported corrupt (class XX) or invalid (class 22) data, rather than an outage. */
+function isDamage(error: unknown): boolean {
+  return /^(XX|22)\w{3}$/.test(String((error as { readonly code?: unknown }).code))
 }
 
 /** Returns a row on success, or none if a later load or write has superseded this write. */
@@ -182,6 +219,10 @@ const OPEN = `
   returning DURABLE_COMMIT`
 
 const RECORDS = 'select id, bytes from SCHEMA.replica_records where node = $1'
+
+const OTHERS = 'select node from SCHEMA.replicas where node <> $1 and node = coalesce($2, node)'
+
+const HEADERS = `select node, bytes from SCHEMA.replica_records where id = 0 and node = any(array(${OTHERS}))`
 
 const OPTIONS = { url: true, pool: true, node: true, schema: true } as const
 const LOAD_TIMEOUT_MS = 60_000

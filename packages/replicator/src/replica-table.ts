@@ -145,6 +145,7 @@ export class ReplicaTable {
   #updating: Entry | undefined
   #updatingAt = 0
   #refusedStamps = 0
+  #refusedWallMs = 0
   #comparedSinceWallMs = 0
   /** Whether this node stores a key. */
   isDurable: (name: string) => boolean = () => false
@@ -180,8 +181,10 @@ export class ReplicaTable {
       stamp: () => replica.stamp(),
       observe: (stamp) => {
         const isFine = replica.observe(stamp)
-        if (!isFine) this.#refusedStamps++
-        return isFine
+        if (isFine) return true
+        this.#refusedStamps++
+        this.#refusedWallMs = Math.max(this.#refusedWallMs, stamp.wallMs)
+        return false
       },
     }
     this.#bytesMax = settings.messageBytesMax
@@ -353,6 +356,7 @@ export class ReplicaTable {
     } else if (entry.type?.typeName !== typeName) return 'OtherType'
     const from = entry.changes
     const refusedStamps = this.#refusedStamps
+    if (isStored) this.#refusedWallMs = 0
     let isFine = true
     try {
       const reader = new LayoutReader(state, layout)
@@ -371,6 +375,11 @@ export class ReplicaTable {
     if (!isFine) return 'Undecodable'
     if (this.#refusedStamps > refusedStamps) return 'StampTooFarAhead'
     return hasChanged ? 'Changed' : 'Same'
+  }
+
+  /** The latest timestamp that the last `merge` of a stored record has refused. */
+  get refusedWallMs(): number {
+    return this.#refusedWallMs
   }
 
   /** Whether the local value includes `state`, or the key is deleted. False if `state` is undecodable. */

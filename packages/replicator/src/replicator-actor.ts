@@ -222,7 +222,8 @@ export class ReplicatorActor {
   }
 
   get health(): ReplicatorHealth {
-    const trouble = this.#notLoaded ?? this.replicator.durable?.trouble
+    const trouble =
+      this.#notLoaded ?? this.replicator.durable?.trouble ?? this.replicator.recoveryProblem
     if (trouble !== undefined) return { isHealthy: false, reason: reasonOf(trouble) }
     if (this.loading !== undefined)
       return { isHealthy: false, reason: 'durable keys are being loaded' }

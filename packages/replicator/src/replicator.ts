@@ -8,6 +8,8 @@ import { ImpureFold } from './dataflow/derived-result.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
 import type { Header } from './durable/durable-record.ts'
+import type { FutureRecord } from './durable/future-records.ts'
+import { OtherCopies } from './durable/other-copies.ts'
 import { Recovery } from './durable/recovery.ts'
 import { StaleDeletions } from './durable/stale-deletions.ts'
 import type { Counters, Environment } from './environment.ts'
@@ -70,6 +72,7 @@ export class Replicator {
   /** The values whose removed elements may still need `compactRemovals`. */
   readonly #uncompacted = new Set<Crdt>()
   readonly #recovery: Recovery | undefined
+  readonly #otherCopies: OtherCopies | undefined
   readonly #staleDeletions: StaleDeletions
   readonly #housekeeping: Housekeeping
   readonly #heapWatch: HeapWatch
@@ -126,6 +129,11 @@ export class Replicator {
     this.#repair = new Repair(env, table, members, dissemination, removals)
     this.#catchUp = new CatchUp(env, table, members, this.#repair)
     this.#housekeeping = new Housekeeping(env, table, members, dissemination, removals, durable)
+    const slots = durable?.store.troupeSlots
+    this.#otherCopies =
+      slots &&
+      this.#recovery &&
+      new OtherCopies(env, slots, members, this.#housekeeping, removals, this.#recovery)
     this.#heapWatch = new HeapWatch(env, table)
     this.#derivations = new Derivations({
       find: (key) => this.find(key),
@@ -710,26 +718,32 @@ export class Replicator {
    * can then be retried.
    */
   async load(): Promise<void> {
-    const recovery = this.#recovery
-    const before = await recovery?.load()
+    const [recovery, others, { members }] = [this.#recovery, this.#otherCopies, this]
+    const before = await recovery?.load(others && (() => others.survey()))
     this.#housekeeping.loaded(before)
-    if (recovery === undefined || before === undefined) return
-    this.#removals.inheritFromStore(before.aliveAt)
-    this.members.hasRecovered = false
-    this.when(
-      () => this.members.hasAllOfOthers,
-      () => void this.#recover(recovery, before),
-    )
+    if (recovery === undefined || (before === undefined && others === undefined)) return
+    if (before !== undefined) this.#removals.inheritFromStore(before.aliveAt)
+    members.hasRecovered = false
+    // A node whose clock is behind has refused its peers' data. If they depart meanwhile, it needs their copies.
+    const hasSynced = (): boolean => members.hasAllOfOthers && !(others && members.wasClockBehind)
+    this.when(hasSynced, () => void this.#recover(recovery, before))
   }
 
   /** Restores or discards the remaining stored records, once the peers' data has arrived. */
-  async #recover(recovery: Recovery, before: Header): Promise<void> {
-    const outlivedMs = this.#housekeeping.rejoined(before)
-    const outcome = await recovery.decide(this.#forgottenBefore, outlivedMs)
+  async #recover(recovery: Recovery, before: Header | undefined): Promise<void> {
+    // The other copies come first, because they show whether this node's own is outdated.
+    const hasMerged = this.#otherCopies && (await this.#otherCopies.mergeAtStart(before))
+    const outlivedMs = before && this.#housekeeping.rejoined(before)
+    const outcome = await recovery.decide({ forgottenBefore: this.#forgottenBefore, outlivedMs })
+    await recovery.future.settle((record) => this.#mayDiscard(record))
+    // Store the merged data before the header says that this copy replaces theirs.
+    if (hasMerged) await this.durable?.drain()
+    this.durable?.alive()
     this.members.hasRecovered = true
     this.subscriptions.endPreviews((name) => this.table.find(name) !== undefined)
     this.#housekeeping.recovered(before, outcome?.isTakenBack !== false)
     if (this.#housekeeping.succession.hasPredecessorEnded) void this.#succeed()
+    this.#watchDepartures(recovery)
     this.#early.release()
     this.#env.soon()
     if (outcome === undefined) return
@@ -743,6 +757,38 @@ export class Replicator {
         fields,
         'stale durable keys replaced by the state of the cluster after a long downtime',
       )
+  }
+
+  /**
+   * Whether to give up a record from the future instead of waiting for it: a cluster has kept running without it, or
+   * its key is no longer durable.
+   */
+  #mayDiscard({ key, writer }: FutureRecord): boolean {
+    if (this.durable?.isDurable(key) !== true) return true
+    const isOutlived =
+      this.#otherCopies?.hasSyncedWithRunningCluster === true ||
+      this.#housekeeping.outlivedMs(writer) !== undefined
+    return isOutlived && !this.members.isClockBehind
+  }
+
+  /** Merges the copies of departed members whenever they may have formed a quorum without this node. */
+  #watchDepartures(recovery: Recovery): void {
+    const others = this.#otherCopies
+    if (others === undefined) return
+    const merge = async (): Promise<void> => {
+      if (await others.mergeDeparted()) {
+        await recovery.future.settle((record) => this.#mayDiscard(record))
+        await this.durable?.drain()
+        this.#housekeeping.copiesSettled()
+      }
+      this.#watchDepartures(recovery)
+    }
+    others.whenQuorumDeparted(() => void merge())
+  }
+
+  /** Describes the stored writes from the future that recovery is waiting for, if any. */
+  get recoveryProblem(): string | undefined {
+    return this.#recovery?.future.problem
   }
 
   async #succeed(): Promise<void> {
@@ -827,13 +873,14 @@ export class Replicator {
       if (change.type === 'Joined') {
         this.#dissemination.add(change.node, change.isNeighbour)
         // Prompt the new member to repeat its sync request, which was ignored if it came before this node saw the join.
-        if (this.members.isComplete) this.#repair.begin(nodeKey(change.node), false)
+        if (this.members.hasAllOfOthers) this.#repair.begin(nodeKey(change.node), false)
       } else {
         this.#dissemination.remove(change.node)
         this.#writes.nodeRemoved(change.node)
         this.#reads.nodeRemoved(change.node)
         this.#repair.nodeRemoved(change.node)
         this.#pieces.nodeRemoved(change.node)
+        this.#otherCopies?.departed(change.uid)
       }
     }
     this.#catchUp.goOn()
@@ -871,18 +918,24 @@ export class Replicator {
     const housekeeping = this.#housekeeping
     const nodes = staying.map(nodeKey)
     const peerOf = (node: string): Peer | undefined => this.#dissemination.peer(node)
+    const lacksWrites = (node: string): boolean =>
+      Boolean(peerOf(node)?.behind) || this.members.hasRefusedStamp(node)
     const isSuperseded = (): boolean =>
-      nodes.every((node) => !peerOf(node)?.behind) &&
+      !this.members.counted.some(lacksWrites) &&
       nodes.some((node) => peerOf(node)?.isUpToDate && peerOf(node)?.isNeighbour)
     if (isSuperseded()) housekeeping.superseded()
     else this.when(isSuperseded, () => housekeeping.superseded())
     const heirs = staying.filter((node) => peerOf(nodeKey(node))?.isNew === false)
     housekeeping.values.giveRightsTo(heirs, housekeeping.granters)
     housekeeping.handOver()
+    const admittedSince = this.#env.now() - JUST_ADMITTED_MS
     return () =>
       nodes.every((node) => {
         const peer = peerOf(node)
-        if (peer === undefined || peer.isNew) return true
+        if (peer === undefined) return true
+        // A member that was just admitted is about to request the data. That matters unless another one has it.
+        if (peer.isNew)
+          return peer.addedAt < admittedSince || nodes.some((each) => peerOf(each)?.isUpToDate)
         const hasWrites = peer.behind === 0 || lagging.includes(node)
         return hasWrites && !housekeeping.inheritance.isSendingTo(node)
       })
@@ -903,6 +956,7 @@ export class Replicator {
     this.#early.dropAll()
     this.#housekeeping.close(isLast)
     this.#recovery?.stop()
+    this.#otherCopies?.stop()
     await this.durable?.drain()
     await this.durable?.close()
   }
@@ -940,5 +994,7 @@ const TOO_LATE =
   "replicated write may be lost, because this node has left the cluster. Unless the node was downed, write earlier: in a shutdown task of the phase service-stop, or in a disposer with defaults: '0.11'"
 const NO_QUORUM = { type: 'Shortfall', reason: 'NotEnoughReplicas' } as const
 const NAMES_MAX = 20
+/** A member that has not requested the data for this long is assumed to run no replicator. */
+const JUST_ADMITTED_MS = 10_000
 const Probe = LWWRegisterKey.create<number>('troupe/probe')
 const PROBED = writeAll({ timeoutMs: 5_000 })

@@ -40,7 +40,8 @@ export class LmdbPages {
         if (isUnchanged()) throw error
       }
     }
-    throw new Error(`${this.#path} changes too fast to be read; try again under less load`)
+    const message = `${this.#path} changes too fast to be read; try again under less load`
+    throw Object.assign(new Error(message), { code: 'EBUSY' })
   }
 
   /** Returns the named trees in `main`. */

@@ -11,7 +11,7 @@ import {
   HEADER_ID,
   type HeaderNotes,
 } from './durable-record.ts'
-import type { DurableSettings, DurableStore } from './durable-store.ts'
+import type { DurableSettings, SlotStore } from './durable-store.ts'
 
 /**
  * Writes the changes of durable keys to a store, from which `Recovery` loads them.
@@ -25,7 +25,7 @@ export class DurableKeys {
   isClosed = false
   readonly #table: ReplicaTable
   readonly #env: Environment
-  readonly store: DurableStore
+  readonly store: SlotStore
   readonly #writeBehindMs: number
   readonly #keys: KeyPatterns<true>
   readonly #prefixes: string[] = []
@@ -99,10 +99,10 @@ export class DurableKeys {
 
   // ---- existing records ----
 
-  /** Continues numbering after the loaded records' `ids`, and keeps the store's liveness timestamp. */
-  opened(ids: Iterable<number>, aliveAt: number): void {
+  /** Continues numbering after the last loaded record, and keeps the store's liveness timestamp. */
+  opened(lastId: number | undefined, aliveAt: number): void {
     this.#aliveAt = aliveAt
-    for (const id of ids) this.#lastId = Math.max(this.#lastId, id)
+    this.#lastId = Math.max(this.#lastId, lastId ?? HEADER_ID)
   }
 
   /** Adds a restored record's store `ids` and size to its key's bookkeeping. */
@@ -126,6 +126,17 @@ export class DurableKeys {
   /** Schedules these records for removal. */
   drop(ids: readonly number[]): void {
     for (const id of ids) this.#obsolete.add(id)
+    this.#writeSoon()
+  }
+
+  /** Replaces records that were only partly restored with a snapshot of their key, even if it is no longer durable. */
+  replace(ids: readonly number[], name: string): void {
+    const entry = this.#table.find(name)
+    if (entry === undefined) return this.drop(ids)
+    const kept = this.#keptOf(name)
+    kept.ids.push(...ids)
+    kept.isOutdated = true
+    this.#dirty.set(name, entry)
     this.#writeSoon()
   }
 

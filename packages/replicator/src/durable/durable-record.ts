@@ -68,6 +68,29 @@ export function decodeHeader(header: Uint8Array): Header | undefined {
   return { ...(JSON.parse(rest || '{}') as HeaderNotes), replica, aliveAt: Number(aliveAt) }
 }
 
+/** Returns the uid of the process that wrote a copy's keys. */
+export function writerOf({ replica, writer = replica }: Header): string {
+  return writer
+}
+
+/**
+ * Splits a stored copy into its header and its other records. Those are in write order, because `CounterLife` needs the
+ * metadata in a counter's first record. Throws if the header is unknown or missing.
+ */
+export function decodeCopy(stored: ReadonlyMap<number, Uint8Array>): {
+  readonly header: Header | undefined
+  readonly records: readonly StoredRecord[]
+} {
+  const bytes = stored.get(HEADER_ID)
+  const header = bytes && decodeHeader(bytes)
+  if (header === undefined && stored.size > 0)
+    throw new Error('it was written by another version or another program')
+  const records = [...stored].filter(([id]) => id !== HEADER_ID).sort(([a], [b]) => a - b)
+  return { header, records }
+}
+
+export type StoredRecord = readonly [id: number, bytes: Uint8Array]
+
 export function encodeRecord(record: DurableRecord): Uint8Array {
   const writer = new ByteWriter(record.type === 'State' ? record.state.length + 64 : 64)
   writer.byte(record.type === 'Deletion' ? DELETION : record.isWhole ? WHOLE : CHANGES)

@@ -29,3 +29,21 @@ export interface DurableSettings {
    */
   readonly writeBehindMs?: number
 }
+
+/** One node slot of a store that the whole cluster shares. */
+export interface SlotStore extends DurableStore {
+  /** Named so that no property of an application's own store is mistaken for it. */
+  readonly troupeSlots?: Slots | undefined
+}
+
+/** Reads the copies in the other node slots, without disturbing their owners. Usable after `DurableStore.load`. */
+export interface Slots {
+  /** The name of this node's slot. */
+  readonly own: string
+  /** Returns the header record of each other slot that has one. A damaged header is empty. */
+  headers(): Promise<ReadonlyMap<string, Uint8Array>>
+  /** Returns all records of a slot. Rejects with `DamagedCopy` if a retry cannot help. */
+  load(slot: string): Promise<ReadonlyMap<number, Uint8Array>>
+}
+
+export class DamagedCopy extends Error {}

@@ -10,6 +10,7 @@ import { Recovery } from './recovery.ts'
 
 const Prices = LWWMapKey.create<string, number>('prices')
 const DAY = 86_400_000
+const NO_ABSENCE = { forgottenBefore: 0, outlivedMs: undefined }
 
 function tableOf(
   id: string,
@@ -84,7 +85,7 @@ it("Recovery merges a key's old stored records while the store is rewriting that
   await keys.drain()
   keys.rewrite('prices')
   keys.flush()
-  await recovery.decide(0)
+  await recovery.decide(NO_ABSENCE)
   keys.flush()
   await keys.drain()
 
@@ -138,7 +139,7 @@ it('Recovery yields to the event loop repeatedly while it loads and restores a l
   }
 
   expect(await turnsOf(recovery.load())).toBeGreaterThanOrEqual(10)
-  expect(await turnsOf(recovery.decide(0))).toBeGreaterThanOrEqual(10)
+  expect(await turnsOf(recovery.decide(NO_ABSENCE))).toBeGreaterThanOrEqual(10)
   expect(table.find('prices')?.value?.toJSON()).toMatchObject({ 'fruit-0': 1, 'fruit-99': 1 })
 })
 

@@ -1,19 +1,20 @@
-import { reasonOf, type TimerTask } from '@troupe/actor'
-import { timerTask } from '@troupe/actor/spi'
+import { reasonOf } from '@troupe/actor'
 import type { Environment } from '../environment.ts'
 import { ReplicatorError } from '../errors.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
-import { factOf } from '../housekeeping/ages.ts'
-import { shortestExpiry } from '../housekeeping/expiry.ts'
 import { Entry, isRefusal, ReplicaTable } from '../replica-table.ts'
+import { type Absence, CopyRules, reserveMsOf } from './copy-rules.ts'
 import type { DurableKeys } from './durable-keys.ts'
 import {
-  decodeHeader,
+  decodeCopy,
   decodeRecord,
   type DurableRecord,
   type Header,
-  HEADER_ID,
+  type StoredRecord,
+  writerOf,
 } from './durable-record.ts'
+import { FutureRecords } from './future-records.ts'
+import { Pacer } from './pacer.ts'
 import type { StaleDeletions } from './stale-deletions.ts'
 
 /** The outcome of loading durable keys after the node was down for about `tombstoneMs` or longer. */
@@ -39,8 +40,11 @@ export interface Return {
  * - Values so old that they could resurrect removed entries.
  * - Deletions, which could destroy a key that was recreated since.
  * - Keys that may have expired, unless the application uses them first.
+ *
+ * Records with timestamps from the future wait in `future`.
  */
 export class Recovery {
+  readonly future: FutureRecords
   readonly #env: Environment
   readonly #table: ReplicaTable
   readonly #keys: DurableKeys
@@ -52,10 +56,9 @@ export class Recovery {
    */
   #aliveAt = Infinity
   #isOld = false
-  #unsent: ReadonlySet<string> | undefined
-  #expiryMsOf: (name: string) => number = () => Infinity
-  /** Returns a key's `expireAfterMs`: the current setting or the one before the restart, whichever is shorter. */
-  #laterExpiryMsOf: (name: string) => number = () => Infinity
+  /** The uid of the process that wrote this store. */
+  #writer = ''
+  #rules: CopyRules
   /**
    * The stored records of keys that may have expired while the node was down. They wait here until the application uses
    * the key or the initial sync ends.
@@ -65,9 +68,8 @@ export class Recovery {
   #scratch: ReplicaTable | undefined
   /** Caches the results of `storedEntry`. */
   readonly #decoded = new WeakMap<SetAside[], Entry | undefined>()
-  #resting: TimerTask | undefined
+  readonly #pacer: Pacer
   #hasFailed = false
-  #isOver = false
 
   constructor(
     env: Environment,
@@ -81,40 +83,38 @@ export class Recovery {
     this.#table = table
     this.#keys = keys
     this.#dissemination = dissemination
+    this.#rules = new CopyRules(env.settings, table, undefined)
+    this.#pacer = new Pacer(env)
+    this.future = new FutureRecords(env, this.#pacer)
   }
 
   /**
    * Loads the store, and returns its header, if any. Rejects with STORE_NOT_LOADED if any record is unusable. A retry
-   * pauses first.
+   * pauses first. `survey` returns the date of the newest copy in the other node slots.
    */
-  async load(): Promise<Header | undefined> {
-    if (this.#hasFailed) await this.#pause(LOAD_PAUSE_MS)
+  async load(survey?: () => Promise<number | undefined>): Promise<Header | undefined> {
+    if (this.#hasFailed) await this.#pacer.pause(LOAD_PAUSE_MS)
     try {
-      const records = new Map(await this.#read())
-      const header = records.get(HEADER_ID)
-      records.delete(HEADER_ID)
-      const written = header && decodeHeader(header)
-      if (written === undefined && (header !== undefined || records.size > 0)) {
-        throw new Error('it was written by another version or another program')
-      }
+      const { header: written, records } = decodeCopy(
+        await this.#read(() => this.#keys.store.load()),
+      )
+      const newestAt = survey && (await this.#read(survey))
+      this.#writer = written === undefined ? '' : writerOf(written)
       this.#aliveAt = written?.aliveAt ?? Infinity
       this.#isOld = this.#awayMs > this.#usableMs
       if (written && this.#staleDeletions)
         this.#staleDeletions.before = Math.min(this.#aliveAt, this.#env.wallMs()) - this.#usableMs
-      this.#keys.opened(records.keys(), written?.aliveAt ?? this.#env.wallMs())
+      // A new copy must not seem newer than the others before it has their data, or they would count as too old.
+      const createdAt = Math.min(this.#env.wallMs(), newestAt ?? Infinity)
+      this.#keys.opened(records.at(-1)?.[0], written?.aliveAt ?? createdAt)
       const aside: SetAside[] = []
       const unused = new Map<string, SetAside[]>()
-      this.#unsent = written?.unsent && new Set(written.unsent)
-      const facts = written?.ages?.map((age) => factOf(age, 0)) ?? []
-      this.#expiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, facts)
-      const ofWriter = facts.filter(({ at }) => at === 0)
-      this.#laterExpiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, ofWriter)
-      // Replay in write order, because `CounterLife` needs the metadata in a counter's first record.
-      const ordered = [...records].sort(([a], [b]) => a - b)
-      await this.#inTurns(ordered, ([id, bytes]) => {
+      this.future.clear()
+      this.#rules = new CopyRules(this.#env.settings, this.#table, written)
+      await this.#pacer.inTurns(records, ([id, bytes]) => {
         const record = decodeRecord(bytes)
         if (this.#isOld || record.type === 'Deletion') aside.push({ ids: [id], record })
-        else if (this.#expiryMsOf(record.name) < Infinity) {
+        else if (this.#rules.mayExpire(record.name)) {
           if (!unused.has(record.name)) unused.set(record.name, [])
           unused.get(record.name)?.push({ ids: [id], record })
         } else {
@@ -178,35 +178,23 @@ export class Recovery {
     }
   }
 
-  /** Reads all records, with retries for transient failures. */
-  async #read(): Promise<ReadonlyMap<number, Uint8Array>> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await this.#keys.store.load()
-      } catch (error) {
-        if (attempt === READS_MAX) throw error
-      }
-      await this.#pause(READ_PAUSE_MS)
-    }
+  /** Reads the store, with retries for transient failures. */
+  #read<T>(read: () => Promise<T>): Promise<T> {
+    return this.#pacer.retry(read, (_, attempt) => attempt < READS_MAX)
   }
 
   get #awayMs(): number {
     return this.#env.wallMs() - this.#aliveAt
   }
 
-  /** The maximum age of a store that is restored at once. `#reserveMs` allows for joining, syncing and clock skew. */
+  /** The maximum age of a store that is restored at once. */
   get #usableMs(): number {
-    return this.#env.settings.tombstoneMs - this.#reserveMs
-  }
-
-  get #reserveMs(): number {
-    return this.#env.settings.tombstoneMs / 10
+    return this.#env.settings.tombstoneMs - reserveMsOf(this.#env.settings)
   }
 
   /** Abandons recovery at shutdown. */
   stop(): void {
-    this.#isOver = true
-    if (this.#resting !== undefined) this.#env.timers.cancel(this.#resting)
+    this.#pacer.stop()
   }
 
   /**
@@ -232,32 +220,19 @@ export class Recovery {
   /**
    * Restores or discards the stored records that `load` did not apply, after the initial sync. Returns a report only if
    * the node was down for about `tombstoneMs` or longer.
-   *
-   * Peers may have dropped tombstones older than `forgottenBefore`. `outlivedMs` is how long the cluster has run since
-   * this node's previous process left it, or undefined if the cluster has no record of that.
    */
-  async decide(forgottenBefore: number, outlivedMs?: number): Promise<Return | undefined> {
+  async decide(absence: Absence): Promise<Return | undefined> {
     const awayMs = this.#awayMs
-    const isTakenBack = forgottenBefore <= this.#aliveAt
+    const isTakenBack = absence.forgottenBefore <= this.#aliveAt
     const names = new Set<string>()
     const restored = new Set<string>()
     const lost = new Set<string>()
-    // If the cluster kept running while this node was down, it may be about to forget an old deletion, so restoring one
-    // needs a safety margin. After a full restart, no margin is needed.
-    const reserveMs = outlivedMs === undefined ? 0 : this.#reserveMs
-    await this.#inTurns(this.#undecided(), ({ ids, record }) => {
+    await this.#pacer.inTurns(this.#undecided(), ({ ids, record }) => {
       names.add(record.name)
-      if (record.type === 'State' && this.#isObsolete(record.name, outlivedMs)) {
-        this.#keys.drop(ids)
-        return
-      }
+      if (this.#rules.isObsolete(record, absence)) return this.#keys.drop(ids)
       // Leave the record in the store for a process that knows its type.
-      if (record.type === 'State' && !this.#isOld && !this.#table.typeNamed(record.valueType))
-        return this.#env.limitedLog.warn({ key: record.name, type: record.valueType }, UNLISTED)
-      const isOfUse =
-        record.type === 'Deletion'
-          ? forgottenBefore + reserveMs <= record.deletedAt
-          : isTakenBack || !this.#isOld
+      if (!this.#isOld && this.#warnIfUnlisted(record)) return
+      const isOfUse = record.type === 'Deletion' || isTakenBack || !this.#isOld
       if (isOfUse && this.#isRestored(ids, record)) restored.add(record.name)
       else {
         this.#keys.drop(ids)
@@ -269,71 +244,103 @@ export class Recovery {
     for (const name of restored) this.#keys.rewrite(name)
     this.#aside = []
     this.#table.livesAside.clear()
-    this.#keys.alive()
     return this.#isOld ? { awayMs, isTakenBack, keys: names.size, lost: [...lost] } : undefined
   }
 
-  #isObsolete(name: string, outlivedMs: number | undefined): boolean {
-    if (outlivedMs === undefined || this.#expiryMsOf(name) === Infinity) return false
-    const expiryMs = this.#laterExpiryMsOf(name)
-    // Discard the stored value in two cases: the peers had received it before this node shut down, or they lack the key
-    // and have had time to expire it. Peers expire nothing for `expiryMs` after a crash, so a key that they lack before
-    // then was never replicated, and is kept.
-    return this.#unsent?.has(name) === false || (outlivedMs >= expiryMs && !this.#table.find(name))
+  /**
+   * Merges the copy in another node slot by the same rules, and leaves it unchanged. If a record is unusable, it merges
+   * the rest, and then rejects.
+   */
+  async mergeOther(
+    slot: string,
+    header: Header,
+    records: readonly StoredRecord[],
+    absence: Absence,
+  ): Promise<void> {
+    const rules = new CopyRules(this.#env.settings, this.#table, header)
+    const writer = writerOf(header)
+    const merge = (record: DurableRecord): void => {
+      const wallMs = this.#spreading(record.name, () => this.#merge(record))
+      if (wallMs === undefined) return
+      const restore = (): void => void this.#isAccepted(record, () => merge(record))
+      this.future.add({ key: record.name, slot, writer, wallMs, restore, discard() {} })
+    }
+    let damage: Error | undefined
+    await this.#pacer.inTurns(records, ([, bytes]) => {
+      try {
+        const record = decodeRecord(bytes)
+        if (!rules.isObsolete(record, absence) && !this.#warnIfUnlisted(record)) merge(record)
+      } catch (error) {
+        damage ??= error as Error
+      }
+    })
+    if (damage !== undefined) throw damage
   }
 
-  /** Restores a record. Returns false if the merge is refused, as when the key now has another type. */
+  /** Warns and returns true if the record has a custom type that this process does not know. */
+  #warnIfUnlisted(record: DurableRecord): boolean {
+    if (record.type === 'Deletion' || this.#table.typeNamed(record.valueType)) return false
+    this.#env.limitedLog.warn({ key: record.name, type: record.valueType }, UNLISTED)
+    return true
+  }
+
+  /** Restores a record of this node's copy. Returns false if the merge is refused, as when the key has another type. */
   #isRestored(ids: readonly number[], record: DurableRecord): boolean {
     if (record.type === 'State') this.#staleDeletions?.makeRoomFor(record.name)
+    return this.#isAccepted(record, () =>
+      this.#spreading(record.name, () => this.#restore(ids, record)),
+    )
+  }
+
+  /** Runs `merge`, and warns if it refuses the record. */
+  #isAccepted({ name }: DurableRecord, merge: () => void): boolean {
     try {
-      const from = this.#table.find(record.name)?.changes ?? 0
-      this.#restore(ids, record)
-      // Send the restored changes like a local write, because peers may have synced with this node already.
-      const entry = this.#table.find(record.name)
-      if (entry !== undefined && entry.changes > from) this.#dissemination.written(entry, from)
+      merge()
       return true
-    } catch {
+    } catch (error) {
+      this.#env.limitedLog.warn({ key: name, reason: reasonOf(error) }, REFUSED)
       return false
     }
   }
 
+  /** Sends the changes that `merge` makes like a local write, because peers may have synced with this node already. */
+  #spreading<T>(name: string, merge: () => T): T {
+    const from = this.#table.find(name)?.changes ?? 0
+    const result = merge()
+    const entry = this.#table.find(name)
+    if (entry !== undefined && entry.changes > from) this.#dissemination.written(entry, from)
+    this.#env.soon()
+    return result
+  }
+
   #restore(ids: readonly number[], record: DurableRecord): void {
+    const wallMs = this.#merge(record)
+    if (wallMs === undefined) return this.#keys.holds(ids, record)
+    const replace = (): void => this.#keys.replace(ids, record.name)
+    this.future.add({
+      key: record.name,
+      slot: this.#keys.store.troupeSlots?.own,
+      writer: this.#writer,
+      wallMs,
+      restore: () => (this.#isRestored(ids, record) ? this.#keys.rewrite(record.name) : replace()),
+      discard: replace,
+    })
+  }
+
+  /**
+   * Merges a record into the table, and throws if it is refused. If it has writes from the future, merges the others,
+   * and returns the latest timestamp.
+   */
+  #merge(record: DurableRecord): number | undefined {
     const { name } = record
     const now = this.#env.now()
-    if (record.type === 'Deletion') this.#table.delete(name, now, record.deletedAt)
-    else {
-      const outcome = this.#table.merge(
-        name,
-        record.valueType,
-        record.state,
-        now,
-        record.layout,
-        true,
-      )
-      const cure = outcome === 'UnknownType' ? '; add it to settings.replicator.types' : ''
-      if (isRefusal(outcome)) throw new Error(`${name} (${record.valueType}): ${outcome}${cure}`)
-    }
-    this.#keys.holds(ids, record)
-  }
-
-  /** Processes `items` in slices of `TURN_MS`, so that a large store does not block the event loop. */
-  async #inTurns<T>(items: Iterable<T>, act: (item: T) => void): Promise<void> {
-    let startedAt = this.#env.now()
-    for (const item of items) {
-      if (this.#env.now() - startedAt >= TURN_MS) {
-        await this.#pause(0)
-        startedAt = this.#env.now()
-      }
-      act(item)
-    }
-  }
-
-  /** Waits for `ms`. Never resolves after `stop`. */
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#resting = timerTask(resolve)
-      if (!this.#isOver) this.#env.timers.start(this.#resting, ms)
-    })
+    if (record.type === 'Deletion') return void this.#table.delete(name, now, record.deletedAt)
+    const { valueType, state, layout } = record
+    const outcome = this.#table.merge(name, valueType, state, now, layout, true)
+    if (outcome === 'StampTooFarAhead') return this.#table.refusedWallMs
+    const cure = outcome === 'UnknownType' ? '; add it to settings.replicator.types' : ''
+    if (isRefusal(outcome)) throw new Error(`${name} (${valueType}): ${outcome}${cure}`)
+    return undefined
   }
 }
 
@@ -366,7 +373,7 @@ function* recordsOf(
 
 const UNLISTED =
   'stored key is not restored, because its custom CRDT type is unknown. Add the type to settings.replicator.types, and restart'
-const TURN_MS = 10
+const REFUSED =
+  'stored writes were discarded, because their key now has another type, or they cannot be decoded'
 const READS_MAX = 10
-const READ_PAUSE_MS = 1_000
 const LOAD_PAUSE_MS = 10_000

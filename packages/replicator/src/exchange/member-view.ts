@@ -135,6 +135,11 @@ export class MemberView {
     if (this.#taking.has(node)) this.#refusedBy.set(node, now)
   }
 
+  /** Whether `node` has ever refused one of this node's timestamps, and so may lack a write that is no longer queued. */
+  hasRefusedStamp(node: string): boolean {
+    return this.#refusedBy.has(node)
+  }
+
   /**
    * Whether a majority of nodes recently refused this node's timestamps. Two nodes alone cannot tell whose clock is
    * wrong. Refused changes are resent every few seconds, so old refusals are ignored.

@@ -54,6 +54,8 @@ export class Peer {
   readonly node: UniqueAddress
   /** Whether every change is pushed to this peer. Other peers get the initial sync, quorum writes and repairs. */
   readonly isNeighbour: boolean
+  /** When this node first saw the peer as a member, on the monotonic clock. */
+  readonly addedAt: number
   readonly #settings: PeerSettings
   readonly #now: () => number
   readonly #lags = new Map<string, Lag>()
@@ -82,6 +84,7 @@ export class Peer {
     this.isNeighbour = isNeighbour
     this.#settings = settings
     this.#now = now
+    this.addedAt = now()
   }
 
   /** The number of keys with unacknowledged changes. */

@@ -13,7 +13,7 @@ type Returned = Copy & { readonly fact: Fact; isOverdue?: true }
  * with it also confirm it.
  */
 export class History {
-  /** The latest fact of each kind and name. */
+  /** The latest fact of each kind and name. A process departs only once, so of `Outlived` it is the earliest. */
   readonly #latest = new Map<string, Fact>()
   /** The metadata of restored stores that may be outdated, by the uid of the process that wrote each. */
   readonly #copies = new Map<string, Returned>()
@@ -23,7 +23,10 @@ export class History {
     if (fact.kind === 'Copy') {
       const { copy } = fact
       if (!this.#copies.has(copy.writer)) this.#copies.set(copy.writer, { ...copy, fact })
-    } else if (fact.at >= (this.#latest.get(id)?.at ?? fact.at)) this.#latest.set(id, fact)
+      return
+    }
+    const at = this.#latest.get(id)?.at ?? fact.at
+    if (fact.kind === 'Outlived' ? fact.at <= at : fact.at >= at) this.#latest.set(id, fact)
   }
 
   timeOf(kind: Fact['kind'], name: string = ''): number | undefined {

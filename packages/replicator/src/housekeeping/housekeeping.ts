@@ -1,7 +1,7 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import type { DurableKeys } from '../durable/durable-keys.ts'
-import type { Header } from '../durable/durable-record.ts'
+import { type Header, writerOf } from '../durable/durable-record.ts'
 import type { Environment } from '../environment.ts'
 import { CommonSettings } from '../exchange/common-settings.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
@@ -76,6 +76,8 @@ export class Housekeeping {
   readonly #expiryId: string
   readonly #handedOver = new Set<string>()
   readonly #withoutAges = new Set<string>()
+  /** The uids of the processes that count as outlived once recovery has merged and stored their copies. */
+  readonly #outlivedSoon = new Set<string>()
   #isLeaving = false
   #isClosing = false
   /** The members that have received all data of this node. */
@@ -186,7 +188,10 @@ export class Housekeeping {
       this.inheritance.nodeRemoved(node)
       this.#caughtUp.delete(node)
       this.granters.announced.delete(name)
-      if (!this.#handedOver.delete(node)) this.#expiry.restartAll(at)
+      if (!this.#handedOver.delete(node)) {
+        this.#expiry.restartAll(at)
+        if (this.#durable !== undefined) this.#pruning.mayReturn(name, at)
+      }
       if (this.#withoutAges.delete(name)) this.#learn({ kind: 'OutlivedEarlierRelease', at })
       // If this node is itself downed or exiting, it cannot know whether it will outlive the removed member.
       const { isMember, status } = this.#members
@@ -194,12 +199,18 @@ export class Housekeeping {
         this.#copy.survivors.delete(name)
         if (!isMember || (status === 'Up' && !this.#isLeaving)) this.#copy.peers.delete(name)
         if (isMember) this.#copy.outlived = name
-        if (this.#takeover.runningSince <= at) this.#history.learn({ kind: 'Outlived', name, at })
+        if (this.#isShared && !this.#members.hasRecovered) this.#outlivedSoon.add(name)
+        else if (this.#takeover.runningSince <= at) this.#learn({ kind: 'Outlived', name, at })
       }
     }
     this.#stopLeading()
     this.#store()
     if (change.type === 'Removed') this.inheritRights()
+  }
+
+  /** Whether this node reads the stored copies of departed members. */
+  get #isShared(): boolean {
+    return this.#durable?.store.troupeSlots !== undefined
   }
 
   retire(replica: string): void {
@@ -255,48 +266,79 @@ export class Housekeeping {
     this.#env.post(from, { type: 'AgesTaken', number })
   }
 
-  /**
-   * Loads the pruning and expiry state from the durable store's header. Skips the `Copy` facts, which describe this
-   * store and other restored ones: `recovered` applies them, unless this store is discarded as too old.
-   */
+  /** Begins recovery, if there is a stored copy to restore. `header` is that of this node's copy. */
   loaded(header: Header | undefined): void {
-    if (header === undefined) return this.#store()
-    const now = this.#env.now()
-    const awayMs = Math.max(0, this.#env.wallMs() - (header.notedAt ?? Infinity))
-    this.#copy.loaded(header)
-    // Most stored ages do not advance while the node is down. The exception is how long no value has needed a departed
-    // replica's id. That is safe, because `RemovalMemory` must also allow dropping the id.
-    for (const age of header.ages ?? [])
-      if (age.kind !== 'Copy')
-        this.#learn(factOf(age, age.kind === 'Inactive' ? now - awayMs : now))
+    if (header !== undefined || this.#isShared) this.#copy.loaded(header)
+    if (header !== undefined) this.#learnStored(header)
     this.#store()
   }
 
   /**
-   * Returns the milliseconds since this node's previous process left the running cluster, or undefined if the cluster
-   * has no record of that. In that case it also restarts every key's expiry time, unless the store has their access
-   * times. Call it after the initial sync.
+   * Loads the pruning and expiry state from a copy's header. Skips the `Copy` facts, which describe that copy and other
+   * restored ones: they apply only once its data is restored.
    */
-  rejoined({ replica, writer = replica, ages = [] }: Header): number | undefined {
-    const outlivedAt = this.#history.timeOf('Outlived', writer)
-    const outlivedMs = outlivedAt === undefined ? undefined : this.#env.now() - outlivedAt
-    const hasUses = ages.some(({ kind, name }) => kind === 'HandedOver' && name === this.#expiryId)
-    if (outlivedMs === undefined && !hasUses) this.#expiry.restartAll(this.#env.now())
+  #learnStored({ ages = [], notedAt = Infinity }: Header): void {
+    const now = this.#env.now()
+    const awayMs = Math.max(0, this.#env.wallMs() - notedAt)
+    // Most stored ages do not advance while the node is down. The exception is how long no value has needed a departed
+    // replica's id. That is safe, because `RemovalMemory` must also allow dropping the id.
+    for (const age of ages)
+      if (age.kind !== 'Copy')
+        this.#learn(factOf(age, age.kind === 'Inactive' ? now - awayMs : now))
+  }
+
+  /** Returns how long the cluster had run without this process at time `at`, or undefined if it has no record of that. */
+  outlivedMs(replica: string, at: number = this.#env.now()): number | undefined {
+    const outlivedAt = this.#history.timeOf('Outlived', replica)
+    return outlivedAt === undefined ? undefined : Math.max(0, at - outlivedAt)
+  }
+
+  /** Returns `outlivedMs` for this node's previous process. Call it after the initial sync. */
+  rejoined(header: Header): number | undefined {
+    const outlivedMs = this.outlivedMs(writerOf(header))
+    if (outlivedMs === undefined) this.#assumeUses(header)
     return outlivedMs
   }
 
+  /** Restarts every key's expiry time for a copy that no cluster has outlived, unless it has their access times. */
+  #assumeUses({ ages = [] }: Header): void {
+    const hasUses = ages.some(({ kind, name }) => kind === 'HandedOver' && name === this.#expiryId)
+    if (!hasUses) this.#expiry.restartAll(this.#env.now())
+  }
+
   /**
-   * Called when the durable keys are recovered. Records which store this node has loaded, and tells the peers.
+   * Records that the copy in another node slot is merged. Unless a member owns that slot, the copy counts as restored,
+   * so that the counts and rights in it are taken over.
+   */
+  copyMerged(header: Header, outlivedMs: number | undefined): void {
+    this.#learnStored(header)
+    if (this.isMember(header.replica)) return
+    if (outlivedMs === undefined) this.#assumeUses(header)
+    for (const age of header.ages ?? [])
+      if (age.kind === 'Copy') this.#learn(factOf(age, this.#env.now()))
+    this.#outlivedSoon.add(writerOf(header))
+  }
+
+  /**
+   * Called when the durable keys are recovered. Records which store this node has loaded, if any, and tells the peers.
    * `isRestored` is false if the store was discarded as too old.
    */
-  recovered({ replica, writer = replica }: Header, isRestored: boolean): void {
-    const now = this.#env.now()
-    const copies = this.#copy.recovered(now)
+  recovered(header: Header | undefined, isRestored: boolean): void {
+    const copies = this.#copy.recovered(this.#env.now())
     for (const fact of isRestored ? copies : []) {
       this.#learn(fact)
-      if (fact.kind === 'Copy' && fact.copy.writer === writer) this.succession.own = fact.copy
+      if (fact.kind === 'Copy' && header && fact.copy.writer === writerOf(header))
+        this.succession.own = fact.copy
     }
-    const facts = [...this.#history.facts(), ...this.#announcement(now)]
+    this.copiesSettled()
+  }
+
+  /** Tells the peers which copies this node has restored or merged. */
+  copiesSettled(): void {
+    const at = this.#env.now()
+    for (const name of this.#outlivedSoon) this.#learn({ kind: 'Outlived', name, at })
+    this.#outlivedSoon.clear()
+    const facts = [...this.#history.facts(), ...this.#announcement(at)]
     for (const to of this.#caughtUp.values()) this.inheritance.send(to, facts)
     this.#confirmCopies()
   }
@@ -329,7 +371,11 @@ export class Housekeeping {
   }
 
   #confirmCopies(): void {
-    for (const { departed, active } of this.#history.confirm(this.isMember)) {
+    const confirmed = this.#history.confirm(this.isMember)
+    for (const { departed, active, survivors } of confirmed) {
+      for (const id of survivors)
+        if (!this.isMember(id) && !confirmed.some(({ writer }) => writer === id))
+          this.#pruning.mayReturn(id, this.#env.now())
       for (const id of departed) if (!this.isMember(id)) this.#pruning.departed(id)
       for (const remnant of active) this.#pruning.inherit(remnant, Infinity)
     }
@@ -394,6 +440,7 @@ export class Housekeeping {
         this.#handedOver.add(nodeKey(from))
         return void this.#copy.survivors.delete(from.uid)
       case 'Copy':
+        this.#pruning.returned(fact.copy.writer, this.#env.now())
         if (from === undefined || fact.copy.successor !== from.uid) this.#history.learn(fact)
         else if (this.#isEarly) this.succession.announced(fact.copy)
         return
@@ -600,7 +647,7 @@ export class Housekeeping {
     const entry = this.#table.find(name)
     const isIdle =
       step === 'Inactive'
-        ? this.#pruning.isInactiveSince(name, now - this.#inactiveMinMs)
+        ? this.#isForgettable(name, now - this.#inactiveMinMs)
         : entry !== undefined && this.#expiry.isIdle(entry, now)
     const verdict = verdictOn(step, entry, isIdle, this.#members.isComplete)
     // Expiry has two phases, `Idle` and `Expire`. A local write between them keeps the key, and reaches the peers
@@ -617,6 +664,11 @@ export class Housekeeping {
       this.#durable?.forget(name)
     }
     return verdict !== 'Refuse'
+  }
+
+  #isForgettable(remnant: string, since: number): boolean {
+    const pruning = this.#pruning
+    return pruning.isInactiveSince(remnant, since) && !pruning.mayBeRepeated(remnant, since)
   }
 
   /**

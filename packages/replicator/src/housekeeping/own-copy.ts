@@ -18,7 +18,10 @@ export class OwnCopy {
   /** The previous process's metadata, which stays in the store's header until recovery ends. */
   #loaded: HeaderNotes | undefined
 
-  loaded({ replica, writer = replica, unsent, ages = [] }: Header): void {
+  /** Begins recovery. `header` is undefined for a new node slot. */
+  loaded(header: Header | undefined): void {
+    if (header === undefined) return void (this.#loaded = {})
+    const { replica, writer = replica, unsent, ages = [] } = header
     // A header from an earlier release has no description of its store (`Copy`), so supply a default.
     const copy = { writer, survivors: [], departed: [writer], active: [] }
     const all = ages.length > 0 ? ages : [ageOf({ kind: 'Copy', copy, at: 0 }, 0)]

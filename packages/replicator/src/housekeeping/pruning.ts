@@ -1,4 +1,4 @@
-import { BoundedCounter } from '@troupe/crdt'
+import { BoundedCounter, PNCounterMap, ResettableCounter } from '@troupe/crdt'
 import type { Fact } from './ages.ts'
 import type { Unpruned } from './copy.ts'
 
@@ -94,6 +94,34 @@ export class Pruning {
         for (const id of replicas) this.inherit(JSON.stringify([type, id]), Infinity)
   }
 
+  /**
+   * Records that the stored copy of a crashed replica may have a write that no member has. In a `ResettableCounter`,
+   * that write repeats the counts that the replica had taken over. They count once only while the members still know
+   * whose they were. So those ids stay until the copy has returned, or is too old.
+   */
+  mayReturn(replica: string, now: number): void {
+    if (this.remnants.some(isOfResettable)) this.inherit(JSON.stringify([UNSENT, replica]), now)
+  }
+
+  /** Ends the wait of `mayReturn`. The earliest time wins on all members, so it uses one in the distant past. */
+  returned(replica: string, now: number): void {
+    const remnant = JSON.stringify([UNSENT, replica])
+    if (this.#inactiveAt.has(remnant)) this.inherit(remnant, now - LONG_AGO_MS)
+  }
+
+  /**
+   * Whether a copy that was stored after `at` may return, and repeat the counts of `remnant`. Until the takeover of the
+   * copy's replica is near, those counts are folded into its own, which its later write replaces.
+   */
+  mayBeRepeated(remnant: string, at: number): boolean {
+    if (!isOfResettable(remnant)) return false
+    for (const [each, inactiveAt] of this.#inactiveAt) {
+      if (inactiveAt <= at || !each.startsWith(`["${UNSENT}"`)) continue
+      if ((this.#waitedMs.get(partsOf(each)[1]) ?? Infinity) >= this.#pruneAfterMs / 2) return true
+    }
+    return false
+  }
+
   get unpruned(): Unpruned {
     const active = this.remnants.filter((remnant) => this.#inactiveAt.get(remnant) === Infinity)
     return { departed: [...this.#waitedMs.keys()], active }
@@ -155,10 +183,22 @@ export function isSettled(fact: Fact): boolean {
   return fact.kind === 'Inactive' && partsOf(fact.name)[0] !== RIGHTS
 }
 
+/** Whether the remnant's type is, or contains, a `ResettableCounter`. */
+function isOfResettable(remnant: string): boolean {
+  const [type] = partsOf(remnant)
+  return type.includes(ResettableCounter.typeName) || type.includes(PNCounterMap.typeName)
+}
+
 function partsOf(remnant: string): readonly [type: string, replica: string] {
   return JSON.parse(remnant) as [string, string]
 }
 
 /** The only CRDT type in which taking over a departed replica's share from stale data is unsafe. */
 export const RIGHTS: string = BoundedCounter.typeName
+/**
+ * The type of the remnants that `mayReturn` creates. No value has it, so earlier releases store, forward and forget
+ * them like any other.
+ */
+const UNSENT = 'troupe/unsent'
+const LONG_AGO_MS = 3_650 * 86_400_000
 const RECORDS_MAX = 10_000

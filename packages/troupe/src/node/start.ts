@@ -143,7 +143,7 @@ export async function startNode(
     const store = watch?.guardStore(opened.store) ?? opened.store
     const member = await Cluster.start(system, settings)
     const slot = (await step(member.slot({ timeoutMs: READY_MS }))) ?? name ?? 'node'
-    const keyStore = hasKeys ? await keyStoreOf(setting, slot) : undefined
+    const keyStore = hasKeys ? await keyStoreOf(setting, slot, isArbitrated) : undefined
     const nodeName = name ?? slot
     const guard = startGuard(app, member, { name: nodeName, store: setting, records })
     const node = await step(

@@ -1,6 +1,6 @@
 import { type Platform, reasonOf } from '@troupe/actor'
 import type { PersistenceStore } from '@troupe/persistence'
-import type { DurableStore } from '@troupe/replicator'
+import type { Slots, SlotStore } from '@troupe/replicator/spi'
 import { join } from 'node:path'
 import { FolderRecords } from './coordination/folder-store.ts'
 import { checkOwner, claim, type Records } from './coordination/records.ts'
@@ -92,20 +92,28 @@ export function notOpened(place: string, cause: unknown): TroupeError {
   )
 }
 
+/** Returns the store of a node's durable keys. `isSlot` means that `node` is a node slot, and that the others are readable. */
 export async function keyStoreOf(
   setting: string | PersistenceStore,
   node: string,
-): Promise<DurableStore> {
+  isSlot: boolean = false,
+): Promise<SlotStore> {
   if (typeof setting === 'object') {
     const message =
       'durable keys and remembered entities need a folder or a PostgreSQL URL as store'
     throw new TroupeError('INVALID_SETTING', message)
   }
   if (isPostgres(setting)) {
-    return (await import('@troupe/replicator/postgres')).postgresStore({ url: setting, node })
+    const { postgresStore } = await import('@troupe/replicator/postgres')
+    const store = postgresStore({ url: setting, node }) as SlotStore & { slots(): Slots }
+    return isSlot ? Object.assign(store, { troupeSlots: store.slots() }) : store
   }
-  const path = join(setting, `keys-${encodeURIComponent(node)}.mdb`)
-  return (await import('@troupe/replicator/lmdb')).lmdbStore({ path })
+  const [{ lmdbStore }, { folderSlots, keyFileOf }] = await Promise.all([
+    import('@troupe/replicator/lmdb'),
+    import('./transfer/key-files.ts'),
+  ])
+  const store = lmdbStore({ path: join(setting, keyFileOf(node)) })
+  return isSlot ? Object.assign(store, { troupeSlots: folderSlots(setting, node) }) : store
 }
 
 export function withMethods(

@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/actor'
 import { SharedStore } from '@troupe/cluster/spi'
 import type { PersistenceStore, Write, WriteOutcome } from '@troupe/persistence'
-import type { DurableStore } from '@troupe/replicator'
+import type { SlotStore } from '@troupe/replicator/spi'
 import { Timers } from '../timers.ts'
 import { notOpened, withMethods } from './open-store.ts'
 import { type Records, ROSTER, type StoredRecord, TIMELINE } from './coordination/records.ts'
@@ -104,7 +104,7 @@ export class StoreWatch {
     })
   }
 
-  guardKeys(store: DurableStore): DurableStore {
+  guardKeys(store: SlotStore): SlotStore {
     return {
       load: () => store.load(),
       write: (changes) =>
@@ -112,6 +112,7 @@ export class StoreWatch {
           store.write(changes).then(() => void (this.#hasWritten = true), this.#failed),
         ),
       close: () => store.close(),
+      troupeSlots: store.troupeSlots,
     }
   }
 

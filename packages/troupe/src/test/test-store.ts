@@ -7,7 +7,7 @@ import type {
   Write,
   WriteOutcome,
 } from '@troupe/persistence'
-import type { DurableStore } from '@troupe/replicator'
+import type { SlotStore } from '@troupe/replicator/spi'
 import type { MemoryRoster } from '@troupe/testkit/spi'
 import { withMethods } from '../store/open-store.ts'
 
@@ -157,10 +157,19 @@ export class TestStore {
   }
 
   /** Wraps a node's key store so that it shares the entity store's faults, as in one database. */
-  keysOf(keys: DurableStore, travel: () => Promise<void>, node = ''): DurableStore {
+  keysOf(keys: SlotStore, travel: () => Promise<void>, node = ''): SlotStore {
+    const read = <T>(act: () => Promise<T>): Promise<T> =>
+      this.#reach(node, travel, () => (this.#fails() ? this.#failure(travel) : act()))
+    const slots = keys.troupeSlots
     return {
-      load: () =>
-        this.#reach(node, travel, () => (this.#fails() ? this.#failure(travel) : keys.load())),
+      troupeSlots: slots && {
+        get own() {
+          return slots.own
+        },
+        headers: () => read(() => slots.headers()),
+        load: (slot) => read(() => slots.load(slot)),
+      },
+      load: () => read(() => keys.load()),
       write: (changes) =>
         this.#reach(node, travel, () => this.#unreliably(() => keys.write(changes), travel)),
       close: () => keys.close(),

@@ -1,21 +1,9 @@
-import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { checkLmdbFile, type LmdbPages, type LmdbTree } from '@troupe/actor/spi'
 import { lmdbLayout } from '@troupe/persistence/lmdb'
 import { open, type RootDatabase } from 'lmdb'
 
 export const STATE_FILE = 'state.mdb'
-
-export function keyFileOf(slot: string): string {
-  return `keys-${encodeURIComponent(slot)}.mdb`
-}
-
-export function slotsIn(folder: string): string[] {
-  return (existsSync(folder) ? readdirSync(folder) : []).flatMap((name) => {
-    const slot = /^keys-(.+)\.mdb$/.exec(name)?.[1]
-    return slot === undefined ? [] : decodeURIComponent(slot)
-  })
-}
 
 /**
  * Opens the gate file, which serves as a lock between processes. A process must hold this file's write lock to open or

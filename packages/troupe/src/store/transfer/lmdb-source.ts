@@ -7,10 +7,11 @@ import { lmdbLayout } from '@troupe/persistence/lmdb'
 import { open, type RootDatabase, type Transaction } from 'lmdb'
 import { FolderRecords } from '../coordination/folder-store.ts'
 import { type Item, type Key, quoted, type Source } from './items.ts'
-import { keyFileOf, markOf, openGate, slotsIn, STATE_FILE } from './lmdb-folder.ts'
+import { KeyReader, slotsIn } from './key-files.ts'
+import { markOf, openGate, STATE_FILE } from './lmdb-folder.ts'
 import { RECORDS, settingItems, slotItems } from './settings.ts'
 
-const { encodedKey, numberOfKey, rowPrefixOf, textOfKey, unpack, MODE } = lmdbLayout
+const { encodedKey, rowPrefixOf, textOfKey, unpack, MODE } = lmdbLayout
 
 /** Reads a store folder, even while nodes use it. */
 export class FolderSource implements Source {
@@ -133,53 +134,6 @@ interface Snapshot {
   readonly decode: (bytes: Buffer | undefined) => unknown
 }
 
-/**
- * Reads a running node's durable key file, which has no gate lock and so must not be opened with `lmdb`.
- *
- * A node numbers its records in ascending order, and deletes a record only when a later record replaces it. So reading
- * to the end misses no data. Exporting a replaced record is harmless, because records are merged on load.
- */
-class KeyReader {
-  readonly pages: LmdbPages
-  readonly #slot: string
-  #last: Buffer | undefined
-
-  constructor(folder: string, slot: string) {
-    this.pages = new LmdbPages(join(folder, keyFileOf(slot)))
-    this.#slot = slot
-  }
-
-  get hasRecords(): boolean {
-    return this.#last !== undefined
-  }
-
-  *news(): Generator<Key> {
-    for (let isAtEnd = false; !isAtEnd;) {
-      const step = this.pages.readLatest((main) => this.#step(main))
-      for (const [key, bytes] of step.found) {
-        this.#last = key
-        const number = numberOfKey(key)
-        if (!Number.isSafeInteger(number)) throw this.pages.damaged()
-        yield { kind: 'key', slot: this.#slot, number, bytes }
-      }
-      isAtEnd = step.isAtEnd
-    }
-  }
-
-  /** Reads a small batch, because a commit by the node during the read forces a retry. */
-  #step(main: LmdbTree): { found: [key: Buffer, value: Buffer][]; isAtEnd: boolean } {
-    const found: [Buffer, Buffer][] = []
-    const cursor = this.pages.cursor(main, this.#last)
-    if (this.#last !== undefined && cursor.key?.equals(this.#last) === true) cursor.next()
-    for (let bytes = 0; cursor.key !== undefined && bytes < STEP_BYTES; cursor.next()) {
-      const value = cursor.value()
-      found.push([cursor.key, value])
-      bytes += value.length + 100
-    }
-    return { found, isAtEnd: cursor.key === undefined }
-  }
-}
-
 /** Yields each entity, followed by its rows. The tables that are keyed by id are read side by side. */
 function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const [heads, states, dueTimes, extras] = [
@@ -267,5 +221,3 @@ function idOf(key: Buffer): string {
   if (encodedKey(id).equals(key)) return id
   throw new Error(`the id ${quoted(id)} is damaged; restore ${STATE_FILE} from a backup`)
 }
-
-const STEP_BYTES = 8_192

@@ -18,7 +18,8 @@ import {
   type Row,
   type Target,
 } from './items.ts'
-import { keyFileOf, type Mark, markOf, openGate, slotsIn, STATE_FILE } from './lmdb-folder.ts'
+import { keyFileOf, slotsIn } from './key-files.ts'
+import { type Mark, markOf, openGate, STATE_FILE } from './lmdb-folder.ts'
 import { RECORDS, refusalOfOwner } from './settings.ts'
 
 const { BASE_VERSION, KEY_LENGTH_MAX, MODE, openTables, pack, rowPrefixOf, VERSION } = lmdbLayout

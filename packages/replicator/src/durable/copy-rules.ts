@@ -1,0 +1,56 @@
+import { factOf } from '../housekeeping/ages.ts'
+import { shortestExpiry } from '../housekeeping/expiry.ts'
+import type { ReplicaTable } from '../replica-table.ts'
+import type { ReplicatorSettings } from '../settings.ts'
+import type { DurableRecord, Header } from './durable-record.ts'
+
+/** What the cluster has done since a stored copy was last written. */
+export interface Absence {
+  /** Peers may have dropped tombstones older than this wall-clock time. */
+  readonly forgottenBefore: number
+  /** How long the cluster has run since the copy's process left it. Undefined if it has no record of that. */
+  readonly outlivedMs: number | undefined
+}
+
+/** Decides which records of one stored copy would undo an expiry, or delete a key that was created again. */
+export class CopyRules {
+  readonly #table: ReplicaTable
+  readonly #reserveMs: number
+  readonly #unsent: ReadonlySet<string> | undefined
+  readonly #expiryMsOf: (name: string) => number
+  /** Returns a key's `expireAfterMs`: the current setting or that of the copy's process, whichever is shorter. */
+  readonly #laterExpiryMsOf: (name: string) => number
+
+  constructor(settings: ReplicatorSettings, table: ReplicaTable, header: Header | undefined) {
+    const facts = header?.ages?.map((age) => factOf(age, 0)) ?? []
+    const ofWriter = facts.filter(({ at }) => at === 0)
+    this.#table = table
+    this.#reserveMs = reserveMsOf(settings)
+    this.#unsent = header?.unsent && new Set(header.unsent)
+    this.#expiryMsOf = shortestExpiry(settings.expireAfterMs, facts)
+    this.#laterExpiryMsOf = shortestExpiry(settings.expireAfterMs, ofWriter)
+  }
+
+  mayExpire(name: string): boolean {
+    return this.#expiryMsOf(name) < Infinity
+  }
+
+  isObsolete(record: DurableRecord, { forgottenBefore, outlivedMs }: Absence): boolean {
+    // If the cluster kept running without the copy, it may be about to forget an old deletion, so restoring one needs a
+    // safety margin. After a full restart, no margin is needed.
+    if (record.type === 'Deletion')
+      return record.deletedAt < forgottenBefore + (outlivedMs === undefined ? 0 : this.#reserveMs)
+    const { name } = record
+    if (outlivedMs === undefined || !this.mayExpire(name)) return false
+    // Discard the stored value in two cases: the peers had received it before its node shut down, or they lack the key
+    // and have had time to expire it. Peers expire nothing for one period after a crash, so a key that they lack before
+    // then was never replicated, and is kept.
+    if (this.#unsent?.has(name) === false) return true
+    return outlivedMs >= this.#laterExpiryMsOf(name) && !this.#table.find(name)
+  }
+}
+
+/** Returns the part of `tombstoneMs` that allows for joining, syncing and clock skew. */
+export function reserveMsOf({ tombstoneMs }: ReplicatorSettings): number {
+  return tombstoneMs / 10
+}
