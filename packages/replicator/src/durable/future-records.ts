@@ -47,7 +47,7 @@ export class FutureRecords {
    * them. One record that must wait keeps the others too, because it suggests that this node's clock is behind.
    */
   async settle(mayDiscard: (record: FutureRecord) => boolean): Promise<void> {
-    while (this.#records.length > 0) {
+    for (let round = 0; this.#records.length > 0; round++) {
       await this.#pacer.inTurns(this.#records.splice(0), (record) => {
         const stamp = { wallMs: record.wallMs, counter: 0, replica: record.writer }
         if (this.#env.replica.observe(stamp)) record.restore()
@@ -58,7 +58,7 @@ export class FutureRecords {
       else {
         const fields = fieldsOf(awaited)
         this.#problem = `${AWAITED} (${JSON.stringify(fields)})`
-        this.#env.limitedLog.warn(fields, AWAITED)
+        if (round % ROUNDS_PER_WARNING === 0) this.#env.log.warn(fields, AWAITED)
         await this.#pacer.pause(RETRY_MS)
       }
     }
@@ -67,7 +67,10 @@ export class FutureRecords {
 
   #discardAll(): void {
     const records = this.#records.splice(0)
-    for (const record of records) record.discard()
+    for (const record of records) {
+      this.#env.counters.refuse('StampTooFarAhead')
+      record.discard()
+    }
     if (records.length > 0) this.#env.log.warn(fieldsOf(records), DISCARDED)
   }
 }
@@ -85,3 +88,4 @@ const AWAITED =
 const DISCARDED =
   'stored writes were discarded, because their timestamps are more than a minute ahead. Check the clocks'
 const NAMES_MAX = 20
+const ROUNDS_PER_WARNING = 10
