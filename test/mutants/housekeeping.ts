@@ -6,6 +6,7 @@ const simulated = {
   simulation: 'replicated data survives deploys that replace every process',
 }
 const tested = { tests: ['test/replicator/deploys.test'] }
+const slots = { tests: ['test/troupe/app/node-slots.test'] }
 
 /** What the replicator must remember when its processes are replaced. */
 export const housekeepingMutants: readonly Mutant[] = [
@@ -47,8 +48,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a restart of all nodes leaves stored keys unused',
     file: replicator('housekeeping/housekeeping'),
-    search: 'if (outlivedMs === undefined && !hasUses)',
-    replacement: 'if (outlivedMs === undefined && hasUses)',
+    search: 'if (!hasUses)',
+    replacement: 'if (hasUses)',
     ...simulated,
   },
   {
@@ -74,7 +75,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   },
   {
     name: 'housekeeping: a stored copy restores expired keys',
-    file: replicator('durable/recovery'),
+    file: replicator('durable/copy-rules'),
     search: 'if (outlivedMs === undefined ||',
     replacement: 'if (name || outlivedMs === undefined ||',
     ...simulated,
@@ -82,8 +83,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a new cluster discards stored keys that expire',
     file: replicator('housekeeping/housekeeping'),
-    search: "timeOf('Outlived', writer)",
-    replacement: "timeOf('Outlived', writer) ?? 0",
+    search: "timeOf('Outlived', replica)",
+    replacement: "timeOf('Outlived', replica) ?? 0",
     ...tested,
   },
   {
@@ -228,15 +229,15 @@ export const housekeepingMutants: readonly Mutant[] = [
   },
   {
     name: 'housekeeping: a stored copy is judged by the current expiry setting alone',
-    file: replicator('durable/recovery'),
+    file: replicator('durable/copy-rules'),
     search: 'expireAfterMs, facts)',
     replacement: 'expireAfterMs, [])',
     ...tested,
   },
   {
     name: 'housekeeping: an unsent key is dropped before its time',
-    file: replicator('durable/recovery'),
-    search: 'outlivedMs >= expiryMs',
+    file: replicator('durable/copy-rules'),
+    search: 'outlivedMs >= this.#laterExpiryMsOf(name)',
     replacement: 'outlivedMs >= 0',
     ...tested,
   },
@@ -292,8 +293,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'counter life: a stored counter hides new counts',
     file: replicator('durable/recovery'),
-    search: 'record.layout,\n        true,',
-    replacement: 'record.layout,\n        false,',
+    search: 'now, layout, true)',
+    replacement: 'now, layout, false)',
     ...simulated,
   },
   {
@@ -361,7 +362,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   },
   {
     name: 'counter life: stored records are restored in any order',
-    file: replicator('durable/recovery'),
+    file: replicator('durable/durable-record'),
     search: '.sort(([a], [b]) => a - b)',
     replacement: '',
     tests: ['test/replicator/counter-lives.test'],
@@ -445,7 +446,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   },
   {
     name: 'old copy: the newest copy drops a deletion that an older copy needs',
-    file: replicator('durable/recovery'),
+    file: replicator('durable/copy-rules'),
     search: 'outlivedMs === undefined ? 0 : this.#reserveMs',
     replacement: 'this.#reserveMs',
     tests: ['test/replicator/old-copies.test'],
@@ -512,5 +513,61 @@ export const housekeepingMutants: readonly Mutant[] = [
     search: 'if (isInTable(name)) continue',
     replacement: 'if (name || isInTable(name)) continue',
     ...tested,
+  },
+  {
+    name: 'node slots: a starting node reads only its own copy',
+    file: replicator('durable/other-copies'),
+    search: 'for (const { copy, outlivedMs } of wanted)',
+    replacement: 'for (const { copy, outlivedMs } of wanted.slice(0, 0))',
+    ...slots,
+  },
+  {
+    name: 'node slots: the survivors do not merge the copies of an evicted majority',
+    file: replicator('durable/other-copies'),
+    search: 'this.#departures.size > count',
+    replacement: 'this.#departures.size > count + 9',
+    ...slots,
+  },
+  {
+    name: 'node slots: a copy that the cluster has outlived is merged',
+    file: replicator('durable/copy-choice'),
+    search: 'outlivedMs < known.pruneAfterMs',
+    replacement: 'outlivedMs < Infinity',
+    ...slots,
+  },
+  {
+    name: 'node slots: a leaving node does not wait for a member that was just admitted',
+    file: replicator('replicator'),
+    search: 'peer.addedAt < admittedSince',
+    replacement: 'peer.addedAt > admittedSince',
+    ...slots,
+  },
+  {
+    name: 'node slots: records from the future are always discarded',
+    file: replicator('replicator'),
+    search: 'return isOutlived && !this.members.isClockBehind',
+    replacement: 'return isOutlived || !this.members.isClockBehind',
+    ...slots,
+  },
+  {
+    name: 'node slots: a node with a slow clock recovers before it has the data',
+    file: replicator('replicator'),
+    search: '!(others && members.wasClockBehind)',
+    replacement: 'true',
+    ...slots,
+  },
+  {
+    name: 'node slots: ids are dropped while the copy of a crashed node may repeat their counts',
+    file: replicator('housekeeping/housekeeping'),
+    search: '&& !pruning.mayBeRepeated(remnant, since)',
+    replacement: '',
+    ...slots,
+  },
+  {
+    name: 'node slots: ids are dropped although a node is missing after a cold start',
+    file: replicator('housekeeping/housekeeping'),
+    search: 'for (const id of survivors)',
+    replacement: 'for (const id of survivors.slice(0, 0))',
+    ...slots,
   },
 ]

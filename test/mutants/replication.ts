@@ -101,9 +101,9 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'a deletion on disk counts however old it is',
-    file: replicator('durable/recovery'),
-    search: 'forgottenBefore + reserveMs <= record.deletedAt',
-    replacement: 'forgottenBefore <= Infinity',
+    file: replicator('durable/copy-rules'),
+    search: 'return record.deletedAt < forgottenBefore +',
+    replacement: 'return Infinity < forgottenBefore +',
     tests: ['test/replicator/deleting.test'],
   },
   {

@@ -85,7 +85,15 @@ function build(commit: string, folder: string): void {
 
 /** Vitest's global set-up, so that parallel test files do not each build a release. */
 export function setup(): void {
-  // Some files, such as `since-07-commands.test.ts`, always compare with one of these four releases.
-  for (const release of [...COMPARED, ...COMPARED_APPS, '0.7.0', '0.8.0', '0.9.0', '0.10.0'])
+  // Some files, such as `since-07-commands.test.ts`, always compare with one of these five releases.
+  for (const release of [
+    ...COMPARED,
+    ...COMPARED_APPS,
+    '0.7.0',
+    '0.8.0',
+    '0.9.0',
+    '0.10.0',
+    '0.11.0',
+  ])
     checkoutOf(release)
 }

@@ -39,3 +39,13 @@ it('History reports a restored store that may be outdated as overdue once, and f
 
   expect([...history.facts()]).toEqual([])
 })
+
+it('History keeps the earliest time of a departure, so that an old copy cannot make it seem recent', () => {
+  const history = new History()
+  for (const at of [20, 10, 30]) {
+    history.learn({ kind: 'Outlived', name: 'a', at })
+    history.learn({ kind: 'Forgotten', name: 'a', at })
+  }
+
+  expect([history.timeOf('Outlived', 'a'), history.timeOf('Forgotten', 'a')]).toEqual([10, 30])
+})

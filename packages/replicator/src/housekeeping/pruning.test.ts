@@ -58,3 +58,21 @@ it('Pruning forgets the oldest departed replica, and reports doing so, when it t
   expect(dropped).toHaveBeenCalledOnce()
   expect([...pruning.facts(0)][0]).toMatchObject({ name: 'node-1' })
 })
+
+it('Pruning keeps the ids in resettable counters from shortly before the takeover of a crashed replica, until its copy has returned or is too old', () => {
+  const NESTED = '["ORMap<PNCounterMap>","old"]'
+  const pruning = new Pruning(300, () => {})
+  const kept = (since: number) =>
+    [NESTED, COUNTER].map((remnant) => pruning.mayBeRepeated(remnant, since))
+  for (const remnant of [NESTED, COUNTER]) pruning.inherit(remnant, 0)
+  pruning.departed('leader')
+  pruning.mayReturn('leader', 50)
+  expect(kept(49)).toEqual([false, false])
+
+  pruning.waited(150)
+  expect(kept(49)).toEqual([true, false])
+  expect(kept(50)).toEqual([false, false])
+
+  pruning.returned('leader', 200)
+  expect(kept(49)).toEqual([false, false])
+})

@@ -1,0 +1,99 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { lmdbStore } from '@troupe/replicator/lmdb'
+import { DamagedCopy } from '@troupe/replicator/spi'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { keyStoreOf } from '../../../packages/troupe/src/store/open-store.ts'
+import { root } from '../../repo/repository.ts'
+import { seeds, storeKinds } from '../../simulation/seeds.ts'
+import { postgresPool } from '../support/postgres-pool.ts'
+import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
+import { launch, replaceAll } from '../support/replace-all.ts'
+import { sampleFolder } from '../support/troupe-command.ts'
+
+const ROUNDS = Number(process.env['TROUPE_REPLACEMENTS'] ?? seeds(5, 3))
+const programs = postgresPrograms()
+
+function removedLater(folder: string): string {
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}
+
+async function newStore(kind: string): Promise<string> {
+  if (kind === 'a folder') return removedLater(mkdtempSync(join(tmpdir(), 'troupe-slots-')))
+  const server = await startPostgres(programs!)
+  onTestFinished(() => server.stop())
+  return server.url
+}
+
+const current = () => ({ project: removedLater(sampleFolder('churn-sample.ts')), checkout: root })
+
+describe.skipIf(programs === undefined)('node slots', () => {
+  it.each(storeKinds(['a folder', 'PostgreSQL']))(
+    'on %s keep a confirmed flag and an exact counter while all three nodes are replaced at once, with kills during the joins',
+    { timeout: 120_000 + ROUNDS * 60_000 },
+    async (kind) => {
+      const release = current()
+      const releases = Array.from({ length: ROUNDS + 1 }, () => release)
+      const killed = await replaceAll(releases, await newStore(kind), { seed: 7, kills: true })
+
+      expect(killed).toBeGreaterThan(0)
+    },
+  )
+
+  it('on PostgreSQL report a damaged header or record of another slot, and reject for an outage instead', async () => {
+    const server = await startPostgres(programs!)
+    onTestFinished(() => server.stop())
+    const pool = postgresPool(server.url)
+    for (const slot of ['good', 'bad-header', 'bad-record']) {
+      const store = await keyStoreOf(server.url, slot)
+      await store.load()
+      await store.write(new Map([0, 1].map((id) => [id, Uint8Array.of(id + 1)])))
+      await store.close()
+    }
+    // The policy raises an error for two rows, as a corrupt page does.
+    await pool.query(`
+      create role shop login;
+      grant usage on schema troupe to shop;
+      grant all on all tables in schema troupe to shop;
+      alter table troupe.replica_records enable row level security;
+      create policy damage on troupe.replica_records using
+        (1 / (case when (node, id) in (('bad-header', 0), ('bad-record', 1)) then 0 else 1 end) = 1)`)
+    await pool.end()
+    const store = await keyStoreOf(server.url.replace('postgres@', 'shop@'), 'own', true)
+    onTestFinished(() => store.close())
+    await store.load()
+    const slots = store.troupeSlots!
+
+    const lengths = [...(await slots.headers())].map(([slot, { length }]) => [slot, length])
+    expect(Object.fromEntries(lengths)).toEqual({ good: 1, 'bad-header': 0, 'bad-record': 1 })
+    expect((await slots.load('good')).size).toBe(2)
+    await expect(slots.load('bad-record')).rejects.toBeInstanceOf(DamagedCopy)
+    await server.crash()
+    await expect(slots.load('good')).rejects.not.toBeInstanceOf(DamagedCopy)
+    await expect(slots.headers()).rejects.toThrow()
+    await server.restart()
+  }, 120_000)
+
+  it('in a folder cost a warning and not the start if another slot is damaged, and stay unchanged', async () => {
+    const [release, folder] = [current(), await newStore('a folder')]
+    const first = launch(release, folder)
+    await first.get('/on')
+    await first.stop()
+    const foreign = lmdbStore({ path: join(folder, 'keys-foreign.mdb') })
+    await foreign.load()
+    await foreign.write(new Map([[0, new TextEncoder().encode('another program')]]))
+    await foreign.close()
+    writeFileSync(join(folder, 'keys-torn.mdb'), 'not an LMDB file')
+    writeFileSync(join(folder, 'keys-empty.mdb'), '')
+    writeFileSync(join(folder, 'keys-100%.mdb'), 'not a slot')
+    const next = launch(release, folder)
+
+    expect(await next.get()).toBe('on 1')
+    const { output } = await next.stop()
+    const warnings = output.split('\n').filter((line) => line.includes('node slot is damaged'))
+    expect(warnings.map((line) => JSON.parse(line).slot).sort()).toEqual(['foreign', 'torn'])
+    expect(readFileSync(join(folder, 'keys-torn.mdb'), 'utf8')).toBe('not an LMDB file')
+  }, 120_000)
+})
