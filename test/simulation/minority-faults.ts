@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import type { Random } from '@troupe/actor'
 import { DistributedData } from '@troupe/replicator'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
@@ -45,8 +46,11 @@ export class MinorityFaults {
       case 0:
       case 1: {
         this.#heal?.()
-        const some = nodes.filter(() => this.#draws.next() < 0.4)
+        const drawn = nodes.filter(() => this.#draws.next() < 0.4)
+        // The draws can leave either side empty.
+        const some = drawn.length === 0 || drawn.length === nodes.length ? [a] : drawn
         const rest = nodes.filter((node) => !some.includes(node))
+        assert.ok(some.length > 0 && rest.length > 0, 'the partition cuts no link')
         this.#heal = network.partition(some, rest)
         return
       }

@@ -186,6 +186,9 @@ async function isPutForMost(
     if (reply?.type !== 'UpdateTimeout') return reply?.type === 'UpdateSuccess'
     // From now on it only asks whether they have got it.
     write = () => {}
+    // A node that is shutting down replies at once, so a retry without a pause would stop virtual time.
+    await clock.advance(20)
+    if (!node.isRunning || node.incarnation !== incarnation) return false
   }
 }
 

@@ -237,11 +237,13 @@ function cuts({ network, nodes }: Simulation, draws: Random): (() => void)[] {
   const kind = draws.below(4)
   if (kind === 0) return [network.partition(part, rest)]
   if (kind === 1) return part.flatMap((a) => rest.map((b) => network.cutOneWay(a, b)))
-  // With a bridge, or some links only.
-  if (kind === 2) return [network.partition(part, rest.slice(1))]
-  return part.flatMap((a) =>
-    rest.flatMap((b) => (draws.next() < 0.5 ? [network.partition([a], [b])] : [])),
-  )
+  // With a bridge, which must not be the only node of its side.
+  if (kind === 2 && rest.length > 1) return [network.partition(part, rest.slice(1))]
+  if (kind === 2) return [network.partition(part.slice(1), rest)]
+  // Some links only, but at least one.
+  const links = part.flatMap((a) => rest.map((b) => [[a], [b]]))
+  const drawn = links.filter(() => draws.next() < 0.5)
+  return (drawn.length > 0 ? drawn : links.slice(0, 1)).map((ends) => network.partition(...ends))
 }
 
 // ---- leases ----
