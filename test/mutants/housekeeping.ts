@@ -522,6 +522,14 @@ export const housekeepingMutants: readonly Mutant[] = [
     ...slots,
   },
   {
+    name: 'node slots: a starting node trusts the copy of a member that has not recovered',
+    file: replicator('durable/other-copies'),
+    search: 'copies.filter(hasRecovered).map(',
+    replacement: 'copies.map(',
+    tests: ['test/simulation/churn.test'],
+    simulation: 'under churn',
+  },
+  {
     name: 'node slots: the survivors do not merge the copies of an evicted majority',
     file: replicator('durable/other-copies'),
     search: 'this.#departures.size > count',

@@ -36,7 +36,9 @@ const SITUATIONS = [
 
 /** On release 0.11.0, seeds 11, 13 and 42 lose writes to an empty copy, a replacement of all nodes and a slow clock. */
 const USUAL_COUNT = seeds(300, 60)
-const SEEDS = seedList(USUAL_COUNT)
+/** These seeds have found faults in expiry after a cold start, and in joins to a node with a fast clock. */
+const FAILED_SEEDS = HAS_USUAL_SEEDS ? [114, 134, 338, 418, 561] : []
+const SEEDS = [...new Set([...seedList(USUAL_COUNT), ...FAILED_SEEDS])]
 const reached = new Map<string, number>()
 
 // One test for each seed, so that a long run reports every seed that fails.

@@ -21,7 +21,7 @@ export { InstanceLease, type LeaseAnswered } from './singleton/instance-lease.ts
 export { PacedSender } from './singleton/paced-sender.ts'
 export { clusterSettings } from './settings.ts'
 export { appSetups, postponedStarts, startWithApp } from './app-setups.ts'
-export { isOutsideRoster, joinProblem } from './cluster.ts'
+export { isOutsideRoster, joinProblem, rosterSlots } from './cluster.ts'
 export { lacksServices } from './services/catch-up.ts'
 export { findCrdtType, listedTypes } from './serialization/custom-crdts.ts'
 export { NotData } from './serialization/message-writer.ts'

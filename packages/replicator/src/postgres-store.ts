@@ -114,11 +114,11 @@ class PostgresStore implements DurableStore {
     return new Map(records.map(({ id, bytes }) => [Number(id), bytes]))
   }
 
-  /** Reads the copies of the other nodes as node slots. */
-  slots(): Slots {
+  /** Reads the node slots that `names` lists. Copies under other names may belong to another cluster. */
+  slots(names: () => readonly string[]): Slots {
     return {
       own: this.#node,
-      headers: () => this.#headers(),
+      headers: () => this.#headers(names().filter((name) => name !== this.#node)),
       load: (slot) =>
         this.#recordsOf(slot).catch((cause: unknown) => {
           throw isDamage(cause) ? new DamagedCopy(reasonOf(cause), { cause }) : cause
@@ -126,18 +126,17 @@ class PostgresStore implements DurableStore {
     }
   }
 
-  /** Reads the headers of all other nodes in one statement. If a row is damaged, reads them one by one. */
-  async #headers(only?: string): Promise<ReadonlyMap<string, Uint8Array>> {
+  /** Reads the headers in one statement. If a row is damaged, reads them one by one. */
+  async #headers(nodes: readonly string[]): Promise<ReadonlyMap<string, Uint8Array>> {
     type Row = { readonly node: string; readonly bytes: Uint8Array }
     try {
-      const rows = await this.#database.query<Row>(HEADERS, [this.#node, only ?? null])
+      const rows = await this.#database.query<Row>(HEADERS, [nodes])
       return new Map(rows.map(({ node, bytes }) => [node, bytes]))
     } catch (error) {
       if (!isDamage(error)) throw error
-      if (only !== undefined) return new Map([[only, new Uint8Array()]])
+      if (nodes.length === 1) return new Map(nodes.map((node) => [node, new Uint8Array()]))
       const headers: [string, Uint8Array][] = []
-      for (const { node } of await this.#database.query<Row>(OTHERS, [this.#node, null]))
-        headers.push(...(await this.#headers(node)))
+      for (const node of nodes) headers.push(...(await this.#headers([node])))
       return new Map(headers)
     }
   }
@@ -220,9 +219,7 @@ const OPEN = `
 
 const RECORDS = 'select id, bytes from SCHEMA.replica_records where node = $1'
 
-const OTHERS = 'select node from SCHEMA.replicas where node <> $1 and node = coalesce($2, node)'
-
-const HEADERS = `select node, bytes from SCHEMA.replica_records where id = 0 and node = any(array(${OTHERS}))`
+const HEADERS = 'select node, bytes from SCHEMA.replica_records where id = 0 and node = any($1)'
 
 const OPTIONS = { url: true, pool: true, node: true, schema: true } as const
 const LOAD_TIMEOUT_MS = 60_000

@@ -42,11 +42,12 @@ describe.skipIf(programs === undefined)('node slots', () => {
     },
   )
 
-  it('on PostgreSQL report a damaged header or record of another slot, and reject for an outage instead', async () => {
+  it('on PostgreSQL are only those of the roster, report a damaged header or record of another slot, and reject for an outage instead', async () => {
     const server = await startPostgres(programs!)
     onTestFinished(() => server.stop())
     const pool = postgresPool(server.url)
-    for (const slot of ['good', 'bad-header', 'bad-record']) {
+    const listed = ['own', 'good', 'bad-header', 'bad-record']
+    for (const slot of [...listed, 'of-another-cluster']) {
       const store = await keyStoreOf(server.url, slot)
       await store.load()
       await store.write(new Map([0, 1].map((id) => [id, Uint8Array.of(id + 1)])))
@@ -61,7 +62,7 @@ describe.skipIf(programs === undefined)('node slots', () => {
       create policy damage on troupe.replica_records using
         (1 / (case when (node, id) in (('bad-header', 0), ('bad-record', 1)) then 0 else 1 end) = 1)`)
     await pool.end()
-    const store = await keyStoreOf(server.url.replace('postgres@', 'shop@'), 'own', true)
+    const store = await keyStoreOf(server.url.replace('postgres@', 'shop@'), 'own', () => listed)
     onTestFinished(() => store.close())
     await store.load()
     const slots = store.troupeSlots!

@@ -125,7 +125,44 @@ it('a failed write of an evicted node stays out of a deploy that begins after pr
   expect([namesOn(a), namesOn(b)]).toEqual(['confirmed', 'confirmed'])
 })
 
+it(
+  'a deleted key stays deleted after a full restart, a day after a node left with its value',
+  { tags: 'long' },
+  async () => {
+    const { t, nodes, put } = await cluster()
+    const [a, b, c] = nodes
+    await put(a, 'sale')
+    await put(a, 'kept', LWWMapKey.create('count/other'))
+    // The copy of node c is then dated between two of the times at which the others refresh their dates.
+    await t.clock.advance('3m')
+    await c.restart()
+    await c.leave()
+    await t.run(a.data.delete(Flags, MAJORITY))
+    await t.clock.advance('1436m')
+    for (let i = 0; i < 6; i++) await t.clock.advance('1m')
+    for (const node of [b, a]) await node.leave()
+    await a.restart()
+
+    expect([...a.data.keys()].filter((name) => !name.startsWith('troupe/'))).toEqual([
+      'count/other',
+    ])
+  },
+)
+
 describe('stored writes from the future', () => {
+  it('keep two nodes from starting whose only source has a fast clock', async () => {
+    const { t, nodes, offsets, put, namesOn } = await cluster()
+    const [a, b, c] = nodes
+    for (const node of [b, c]) await node.leave()
+    offsets.set('a', 90_000)
+    await put(a, 'sale')
+    const starting = [b, c].map((node) => node.restart().then(() => namesOn(node)))
+    await t.clock.advance('5s')
+    a.crash()
+
+    expect(await Promise.all(starting)).toEqual(['sale', 'sale'])
+  })
+
   it('keep a node with a slow clock from starting, and are restored once the clock is corrected', async () => {
     const { t, nodes, offsets, put, namesOn, warnings } = await cluster(2)
     const [a, b] = nodes
@@ -196,6 +233,38 @@ describe('stored writes from the future', () => {
 
     expect(namesOn(a)).toBe('before')
     expect(warnings('stored writes were discarded')).toHaveLength(1)
+  })
+})
+
+describe('a start in which no key is durable', () => {
+  it('discards the writes from the future in all node slots, also of keys that can expire', async () => {
+    const { t, nodes, offsets, release, put, namesOn } = await cluster()
+    const [a] = nodes
+    for (const { name } of nodes) offsets.set(name, 600 * MINUTE)
+    await put(a, 'ahead', Cart)
+    for (const node of nodes) node.crash()
+    offsets.clear()
+    await t.deploy(release(['none']), { nodes: [a.name] })
+    await a.leave()
+    await t.deploy(release(['cart/*']), { nodes: [a.name] })
+
+    expect(namesOn(a, Cart)).toBe('')
+  })
+
+  it.each([0, 1, 2])('stores the writes of the copies that it replaces (node %i)', async (i) => {
+    const { t, nodes, release, put, namesOn } = await cluster()
+    const writer = nodes[(i + 1) % 3]!
+    await put(writer, 'early')
+    await t.clock.advance('1s')
+    nodes[i]!.crash()
+    await put(writer, 'late')
+    for (const node of nodes) node.crash()
+    await t.deploy(release(['none']), { nodes: [writer.name] })
+    await t.clock.advance('6m')
+    await writer.leave()
+    await t.deploy(release(['flags']), { nodes: [writer.name] })
+
+    expect(namesOn(writer)).toBe('early,late')
   })
 })
 

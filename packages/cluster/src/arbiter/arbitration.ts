@@ -61,6 +61,8 @@ export class Arbitration {
   readonly #store: Store
   readonly #peers = new Map<string, Peer>()
   readonly #toExpel = new Set<string>()
+  /** The occupied and vacant node slots in the last roster read. */
+  slots: readonly string[] = []
   #own: Entry | undefined
   #leaseUntil = -Infinity
   #confirmedAt = -Infinity
@@ -271,7 +273,8 @@ export class Arbitration {
     return absent.filter(({ status }) => status !== 'Leaving' && status !== 'Exiting')
   }
 
-  #observe({ nodes }: Roster, now: number): void {
+  #observe({ nodes, vacant }: Roster, now: number): void {
+    this.slots = [...nodes.map(({ slot }) => slot), ...vacant]
     const uids = new Set(nodes.map(({ uid }) => uid))
     for (const known of [this.#peers, this.#toExpel])
       for (const uid of known.keys()) if (!uids.has(uid)) known.delete(uid)

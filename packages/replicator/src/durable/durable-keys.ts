@@ -49,6 +49,8 @@ export class DurableKeys {
   #notes: Notes | undefined
   /** Whether the current header is stored or being written. */
   #hasHeader = false
+  /** Whether this node's store, or any node slot, has ever been written. */
+  #hasCopies = false
   readonly #onSettled: (() => void)[] = []
   #isWriting = false
   #isTimerRunning = false
@@ -100,7 +102,8 @@ export class DurableKeys {
   // ---- existing records ----
 
   /** Continues numbering after the last loaded record, and keeps the store's liveness timestamp. */
-  opened(lastId: number | undefined, aliveAt: number): void {
+  opened(lastId: number | undefined, aliveAt: number, hasCopies: boolean): void {
+    this.#hasCopies = hasCopies
     this.#aliveAt = aliveAt
     this.#lastId = Math.max(this.#lastId, lastId ?? HEADER_ID)
   }
@@ -129,7 +132,7 @@ export class DurableKeys {
     this.#writeSoon()
   }
 
-  /** Replaces records that were only partly restored with a snapshot of their key, even if it is no longer durable. */
+  /** Stores a snapshot of a key, even if it is no longer durable. It also replaces `ids`, which were partly restored. */
   replace(ids: readonly number[], name: string): void {
     const entry = this.#table.find(name)
     if (entry === undefined) return this.drop(ids)
@@ -156,13 +159,18 @@ export class DurableKeys {
   }
 
   /**
-   * Marks the store's header as outdated, and schedules a write if any key is stored. `notes` supplies the header's
+   * Marks the store's header as outdated, and schedules a write if it is needed. `notes` supplies the header's
    * housekeeping metadata.
    */
   note(notes: Notes | undefined): void {
     this.#notes = notes
     this.#hasHeader = false
-    if (this.#kept.size > 0) this.#writeSoon()
+    if (this.#needsHeader) this.#writeSoon()
+  }
+
+  /** In a shared store, a header without keys still tells the next start which other copies are outdated. */
+  get #needsHeader(): boolean {
+    return this.#kept.size > 0 || (this.#hasCopies && this.store.troupeSlots !== undefined)
   }
 
   // ---- writing ----
@@ -263,6 +271,7 @@ export class DurableKeys {
       changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt, ...notes }))
     }
     this.#hasHeader = true
+    this.#hasCopies = true
     for (const id of this.#obsolete) changes.set(id, undefined)
     for (let id = this.#inDoubt?.lastId ?? 0; id > this.#lastId; id--) changes.set(id, undefined)
     for (const { written, replaced } of pages) {
@@ -280,7 +289,7 @@ export class DurableKeys {
   }
 
   get #hasSomething(): boolean {
-    const isHeaderOld = !this.#hasHeader && this.#kept.size > 0
+    const isHeaderOld = !this.#hasHeader && this.#needsHeader
     return isHeaderOld || this.#dirty.size + this.#obsolete.size > 0
   }
 

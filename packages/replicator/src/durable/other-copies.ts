@@ -1,3 +1,4 @@
+import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import type { Environment } from '../environment.ts'
 import type { MemberView } from '../exchange/member-view.ts'
@@ -60,7 +61,12 @@ export class OtherCopies {
 
   /** Whether this node has the data of a member that had every confirmed write. */
   get hasSyncedWithRunningCluster(): boolean {
-    return this.#members.hasRecovered || [...this.#recovered].some((uid) => this.#hasSent(uid))
+    const members = this.#members
+    const isSource = (node: UniqueAddress): boolean =>
+      this.#recovered.has(node.uid) &&
+      members.hasAllOf(nodeKey(node)) &&
+      !members.hasRefusedDataOf(nodeKey(node))
+    return members.hasRecovered || members.others.some(isSource)
   }
 
   #hasSent(uid: string): boolean {
@@ -76,11 +82,11 @@ export class OtherCopies {
     this.#mayLackWrites = false
     // A member that departed during the sync may have handed its last writes to a peer that had synced already.
     const isRunning = this.hasSyncedWithRunningCluster
-    return this.#merge(own, (copy) =>
+    const wasSent = (copy: ListedCopy): boolean =>
       this.#hasSent(copy.replica)
         ? this.#recovered.has(copy.replica)
-        : isRunning && isHandedOver(copy) && !this.#departures.has(copy.replica),
-    )
+        : isHandedOver(copy) && !this.#departures.has(copy.replica)
+    return this.#merge(own, (copy) => isRunning && wasSent(copy))
   }
 
   /** Merges the copies of departed members. The remaining members send their own data. */

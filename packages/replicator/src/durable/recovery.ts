@@ -106,7 +106,8 @@ export class Recovery {
         this.#staleDeletions.before = Math.min(this.#aliveAt, this.#env.wallMs()) - this.#usableMs
       // A new copy must not seem newer than the others before it has their data, or they would count as too old.
       const createdAt = Math.min(this.#env.wallMs(), newestAt ?? Infinity)
-      this.#keys.opened(records.at(-1)?.[0], written?.aliveAt ?? createdAt)
+      const hasCopies = written !== undefined || newestAt !== undefined
+      this.#keys.opened(records.at(-1)?.[0], written?.aliveAt ?? createdAt, hasCopies)
       const aside: SetAside[] = []
       const unused = new Map<string, SetAside[]>()
       this.future.clear()
@@ -248,7 +249,7 @@ export class Recovery {
   }
 
   /**
-   * Merges the copy in another node slot by the same rules, and leaves it unchanged. If a record is unusable, it merges
+   * Merges the copy in another node slot by the same rules, and leaves it unchanged. If a record is damaged, it merges
    * the rest, and then rejects.
    */
   async mergeOther(
@@ -260,10 +261,14 @@ export class Recovery {
     const rules = new CopyRules(this.#env.settings, this.#table, header)
     const writer = writerOf(header)
     const merge = (record: DurableRecord): void => {
-      const wallMs = this.#spreading(record.name, () => this.#merge(record))
-      if (wallMs === undefined) return
-      const restore = (): void => void this.#isAccepted(record, () => merge(record))
-      this.future.add({ key: record.name, slot, writer, wallMs, restore, discard() {} })
+      const { name: key } = record
+      this.#isAccepted(record, () => {
+        const wallMs = this.#spreading(key, () => this.#merge(record))
+        if (wallMs !== undefined)
+          this.future.add({ key, slot, writer, wallMs, restore: () => merge(record), discard() {} })
+      })
+      // This node's copy will replace the other, so it also takes the keys that are no longer durable.
+      if (!this.#keys.isDurable(key)) this.#keys.replace([], key)
     }
     let damage: Error | undefined
     await this.#pacer.inTurns(records, ([, bytes]) => {

@@ -189,6 +189,11 @@ export class MemberView {
     return this.#sentAll.has(node)
   }
 
+  /** Whether this node lacks some data of `node`, because it has refused a timestamp as too far ahead. */
+  hasRefusedDataOf(node: string): boolean {
+    return this.#refused.has(node)
+  }
+
   /** Whether any peer has sent all its data. */
   get hasSomeState(): boolean {
     return this.#sentAll.size > 0

@@ -64,10 +64,12 @@ export class History {
 
   /**
    * Drops the facts older than `before`. Also drops and returns the unconfirmed stores that were restored before then,
-   * if `overdue` has already reported them.
+   * if `overdue` has already reported them. `Outlived` has its own limit, because a copy without that fact counts as
+   * current for as long as it can be restored.
    */
-  forgetBefore(before: number): readonly Copy[] {
-    for (const [id, { at }] of this.#latest) if (at < before) this.#latest.delete(id)
+  forgetBefore(before: number, outlivedBefore: number = before): readonly Copy[] {
+    for (const [id, { kind, at }] of this.#latest)
+      if (at < (kind === 'Outlived' ? outlivedBefore : before)) this.#latest.delete(id)
     return this.#remove(({ fact, isOverdue }) => isOverdue === true && fact.at < before)
   }
 

@@ -1,5 +1,6 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
+import { reserveMsOf } from '../durable/copy-rules.ts'
 import type { DurableKeys } from '../durable/durable-keys.ts'
 import { type Header, writerOf } from '../durable/durable-record.ts'
 import type { Environment } from '../environment.ts'
@@ -80,6 +81,8 @@ export class Housekeeping {
   readonly #outlivedSoon = new Set<string>()
   #isLeaving = false
   #isClosing = false
+  /** Whether the header carries the keys' access times, as that of the cluster's last member does at shutdown. */
+  #storesUses = false
   /** The members that have received all data of this node. */
   readonly #caughtUp = new Map<string, UniqueAddress>()
   /** The synced members that have yet to be told for which bounded counters this node now grants rights. */
@@ -144,7 +147,7 @@ export class Housekeeping {
 
   written(entry: Entry): void {
     this.read(entry)
-    if (this.#copy.written(entry.name)) this.#store()
+    if (this.#copy.written(entry.name) || this.#storesUses) this.#store()
   }
 
   // ---- bounded counter grants ----
@@ -200,7 +203,8 @@ export class Housekeeping {
         if (!isMember || (status === 'Up' && !this.#isLeaving)) this.#copy.peers.delete(name)
         if (isMember) this.#copy.outlived = name
         if (this.#isShared && !this.#members.hasRecovered) this.#outlivedSoon.add(name)
-        else if (this.#takeover.runningSince <= at) this.#learn({ kind: 'Outlived', name, at })
+        else if (this.#isShared || this.#takeover.runningSince <= at)
+          this.#learn({ kind: 'Outlived', name, at })
       }
     }
     this.#stopLeading()
@@ -296,14 +300,18 @@ export class Housekeeping {
   /** Returns `outlivedMs` for this node's previous process. Call it after the initial sync. */
   rejoined(header: Header): number | undefined {
     const outlivedMs = this.outlivedMs(writerOf(header))
-    if (outlivedMs === undefined) this.#assumeUses(header)
+    this.#assumeUses(header, outlivedMs)
     return outlivedMs
   }
 
-  /** Restarts every key's expiry time for a copy that no cluster has outlived, unless it has their access times. */
-  #assumeUses({ ages = [] }: Header): void {
+  /**
+   * Treats every key as used when a copy's process left the cluster, unless its access times are in the copy, or with
+   * the members that outlived it.
+   */
+  #assumeUses({ ages = [], unsent }: Header, outlivedMs: number | undefined): void {
     const hasUses = ages.some(({ kind, name }) => kind === 'HandedOver' && name === this.#expiryId)
-    if (!hasUses) this.#expiry.restartAll(this.#env.now())
+    const isHandedOver = outlivedMs !== undefined && unsent !== undefined
+    if (!hasUses && !isHandedOver) this.#expiry.restartAll(this.#env.now() - (outlivedMs ?? 0))
   }
 
   /**
@@ -313,7 +321,7 @@ export class Housekeeping {
   copyMerged(header: Header, outlivedMs: number | undefined): void {
     this.#learnStored(header)
     if (this.isMember(header.replica)) return
-    if (outlivedMs === undefined) this.#assumeUses(header)
+    this.#assumeUses(header, outlivedMs)
     for (const age of header.ages ?? [])
       if (age.kind === 'Copy') this.#learn(factOf(age, this.#env.now()))
     this.#outlivedSoon.add(writerOf(header))
@@ -389,12 +397,11 @@ export class Housekeeping {
   close(isLast: boolean): void {
     if (!this.#members.isComplete) return
     this.#isClosing = true
-    const uses = this.#expiry.isEnabled && isLast ? this.#uses(this.#env.now()) : []
-    // Non-durable keys vanish with the last member, so skip their times.
-    this.#store(uses.filter((fact) => fact.kind !== 'Used' || this.#durable?.isDurable(fact.name)))
+    this.#storesUses = this.#expiry.isEnabled && isLast
+    this.#store()
   }
 
-  #store(uses: readonly Fact[] = []): void {
+  #store(): void {
     this.#durable?.note((hasAllChanges) => {
       const now = this.#env.now()
       this.#copy.isClosed = (this.#isClosing && hasAllChanges) || undefined
@@ -406,7 +413,10 @@ export class Housekeeping {
       const facts = [
         ...this.#past(now),
         ...[...this.#pruning.facts(now)].filter(isSettled),
-        ...uses,
+        // Non-durable keys vanish with the last member, so skip their times.
+        ...(this.#storesUses ? this.#uses(now) : []).filter(
+          (fact) => fact.kind !== 'Used' || this.#durable?.isDurable(fact.name),
+        ),
       ]
       return this.#copy.notes(this.#env.self.uid, unpruned, facts, now, this.#env.wallMs())
     })
@@ -511,7 +521,8 @@ export class Housekeeping {
   #reviewCopies(now: number): void {
     const { pruneAfterMs, tombstoneMs } = this.#env.settings
     const overdue = replicasIn(this.#history.overdue(now - pruneAfterMs))
-    const lapsed = this.#history.forgetBefore(now - tombstoneMs)
+    const outlivedBefore = now - this.#restorableMs - reserveMsOf(this.#env.settings)
+    const lapsed = this.#history.forgetBefore(now - tombstoneMs, outlivedBefore)
     if (overdue.size + lapsed.length === 0) return
     const active = this.values.activeReplicas()
     this.#pruning.departedInDoubt(replicasIn(lapsed), active.keys())
@@ -676,7 +687,11 @@ export class Housekeeping {
    * lasts until older stores, which could still need the id, can no longer be restored.
    */
   get #inactiveMinMs(): number {
-    if (this.#durable === undefined) return SETTLE_MS
+    return this.#durable === undefined ? SETTLE_MS : this.#restorableMs
+  }
+
+  /** The age of the oldest store that can still be restored. */
+  get #restorableMs(): number {
     const wallMs = this.#env.wallMs()
     return Math.max(this.#env.settings.tombstoneMs, wallMs - this.#removals.forgottenBefore(wallMs))
   }

@@ -1,7 +1,7 @@
 import { ActorSystem, type ActorSystemOptions, Behaviors } from '@troupe/actor'
 import { checkNames, traceMessages } from '@troupe/actor/spi'
 import { type Arbiter, Cluster, type ClusterSettings } from '@troupe/cluster'
-import { clusterSettings } from '@troupe/cluster/spi'
+import { clusterSettings, rosterSlots } from '@troupe/cluster/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { ShardingSettings } from '@troupe/sharding'
 import { type App, type AppNode, checkApp, definitionsOf } from '../api/app.ts'
@@ -143,7 +143,8 @@ export async function startNode(
     const store = watch?.guardStore(opened.store) ?? opened.store
     const member = await Cluster.start(system, settings)
     const slot = (await step(member.slot({ timeoutMs: READY_MS }))) ?? name ?? 'node'
-    const keyStore = hasKeys ? await keyStoreOf(setting, slot, isArbitrated) : undefined
+    const slots = isArbitrated ? () => rosterSlots(member) : undefined
+    const keyStore = hasKeys ? await keyStoreOf(setting, slot, slots) : undefined
     const nodeName = name ?? slot
     const guard = startGuard(app, member, { name: nodeName, store: setting, records })
     const node = await step(

@@ -92,11 +92,11 @@ export function notOpened(place: string, cause: unknown): TroupeError {
   )
 }
 
-/** Returns the store of a node's durable keys. `isSlot` means that `node` is a node slot, and that the others are readable. */
+/** Returns the store of a node's durable keys. If `node` is a node slot, `slots` lists those of its cluster. */
 export async function keyStoreOf(
   setting: string | PersistenceStore,
   node: string,
-  isSlot: boolean = false,
+  slots?: () => readonly string[],
 ): Promise<SlotStore> {
   if (typeof setting === 'object') {
     const message =
@@ -105,15 +105,17 @@ export async function keyStoreOf(
   }
   if (isPostgres(setting)) {
     const { postgresStore } = await import('@troupe/replicator/postgres')
-    const store = postgresStore({ url: setting, node }) as SlotStore & { slots(): Slots }
-    return isSlot ? Object.assign(store, { troupeSlots: store.slots() }) : store
+    const store = postgresStore({ url: setting, node }) as SlotStore & {
+      slots(names: () => readonly string[]): Slots
+    }
+    return slots ? Object.assign(store, { troupeSlots: store.slots(slots) }) : store
   }
   const [{ lmdbStore }, { folderSlots, keyFileOf }] = await Promise.all([
     import('@troupe/replicator/lmdb'),
     import('./transfer/key-files.ts'),
   ])
   const store = lmdbStore({ path: join(setting, keyFileOf(node)) })
-  return isSlot ? Object.assign(store, { troupeSlots: folderSlots(setting, node) }) : store
+  return slots ? Object.assign(store, { troupeSlots: folderSlots(setting, node) }) : store
 }
 
 export function withMethods(
