@@ -94,7 +94,10 @@ describe.skipIf(programs === undefined)('node slots', () => {
     expect(await next.get()).toBe('on 1')
     const { output } = await next.stop()
     const warnings = output.split('\n').filter((line) => line.includes('node slot is damaged'))
-    expect(warnings.map((line) => JSON.parse(line).slot).sort()).toEqual(['foreign', 'torn'])
+    expect(warnings.map((line) => String(JSON.parse(line).slot)).sort()).toEqual([
+      'foreign',
+      'torn',
+    ])
     expect(readFileSync(join(folder, 'keys-torn.mdb'), 'utf8')).toBe('not an LMDB file')
   }, 120_000)
 })
