@@ -11,7 +11,7 @@ import {
   SupervisorStrategy,
   UserError,
 } from 'troupe'
-import { type ActorContext, Routers } from 'troupe/actor'
+import { type ActorContext, Routers, RoutingStrategy } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
@@ -394,6 +394,42 @@ describe('an actor() that has stopped permanently', () => {
       ).toHaveLength(lines)
     },
   )
+})
+
+describe('a message that a pool cannot route', () => {
+  type Bill = { type: 'Bill'; customer?: string; replyTo: ActorRef<string> }
+  const worker = Behaviors.handle<Bill>({ Bill: () => sleep(100).then(() => 'billed') })
+  const byCustomer = RoutingStrategy.consistentHashing<Bill>(({ customer }) => customer!)
+  const pool = Routers.pool(3, worker, { strategy: byCustomer })
+  const supervised = (strategy: SupervisorStrategy) => Behaviors.supervise(pool).onFailure(strategy)
+  const ownStrategy = {
+    create: () => ({ update() {}, select: ({ customer }: Bill) => customer!.length % 3 }),
+  }
+
+  async function billed(behavior: Behavior<Bill>) {
+    const Billing = actor('billing', () => behavior)
+    await using t = await start({ actors: [Billing] })
+    const bill = (fields: object) =>
+      codeOf(request(refOf(t.nodes[0], Billing), { type: 'Bill', ...fields }))
+    const others = range(30).map((i) => bill({ customer: `c${i}` }))
+    await t.clock.advance(10)
+    expect(await bill({})).toBe('HANDLER_FAILED')
+    return (await Promise.all(others)).filter((reply) => reply === 'billed').length
+  }
+
+  it.each([
+    ['by default', pool],
+    ['under a supervisor that restarts', supervised(SupervisorStrategy.restart())],
+  ])('fails alone with a built-in strategy, %s', async (_, behavior) => {
+    expect(await billed(behavior)).toBe(30)
+  })
+
+  it.each([
+    ['a supervisor that stops', supervised(SupervisorStrategy.stop)],
+    ["the app's own strategy", Routers.pool(3, worker, { strategy: ownStrategy })],
+  ])('fails the pool with %s', async (_, behavior) => {
+    expect(await billed(behavior)).toBeLessThan(10)
+  })
 })
 
 describe('an entity() handle used as a value', () => {

@@ -247,7 +247,10 @@ function report(
   if (decision.logLevel !== 'off') {
     // `undefined` is never a valid message.
     const messageType = message === undefined ? 'Start' : typeOf(message)
-    const isRestarted = layer === undefined && restartingParents.has(cell.parent as object)
+    const isRestarted =
+      layer === undefined &&
+      decision.type === 'Stop' &&
+      restartingParents.has(cell.parent as object)
     const fields = { err: cause, messageType, decision: isRestarted ? 'Restart' : decision.type }
     // Avoid logging a shared failure, such as a database outage, for every restarting actor.
     const told = reportedOf(cause)

@@ -36,6 +36,14 @@ export class RestartDecision {
     return this.#strategy.type === 'Backoff' && this.#strategy.limit === undefined
   }
 
+  get alwaysStops(): boolean {
+    return this.#strategy.type === 'Stop'
+  }
+
+  get logLevel(): FailureLogLevel {
+    return this.#strategy.logLevel ?? 'error'
+  }
+
   /** When the latest backoff ends, on the monotonic clock; 0 if there was none. */
   get restartAt(): number {
     return this.#lastRestartAt
@@ -68,7 +76,7 @@ export class RestartDecision {
 
   /** Returns whether the user chose this outcome: false for the default strategy, or one that has given up. */
   isChosen({ type }: Decision): boolean {
-    return !this.isDefault && (type !== 'Stop' || this.#strategy.type === 'Stop')
+    return !this.isDefault && (type !== 'Stop' || this.alwaysStops)
   }
 
   /** Returns whether `strategy` has the same settings as this instance's. */
@@ -82,7 +90,7 @@ export class RestartDecision {
    */
   failed(now: number, random: number, starting: boolean): Decision {
     const strategy = this.#strategy
-    const { logLevel = 'error' } = strategy
+    const { logLevel } = this
     const stop: Decision = { type: 'Stop', logLevel }
     switch (strategy.type) {
       case 'Resume':

@@ -2,7 +2,14 @@ import type { ActorRef } from '../actor-ref.ts'
 import type { ActorContext } from '../actor-context.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import type { Attempts } from '../refs/attempts.ts'
-import { compareRoutees, RoundRobinLogic, type Routee, type RoutingLogic } from './routing-logic.ts'
+import {
+  compareRoutees,
+  ConsistentHashingLogic,
+  RandomLogic,
+  RoundRobinLogic,
+  type Routee,
+  type RoutingLogic,
+} from './routing-logic.ts'
 import type { RoutingStrategy } from './routing-strategy.ts'
 
 /** Holds one router's routees, and forwards messages to them. */
@@ -25,6 +32,12 @@ export class Routees<in out M> {
     this.#broadcast = broadcast
     this.#attempts = (context.self as ActorCell).dispatcher.attempts
     this.#attempts.relays.add(context.self)
+  }
+
+  /** False for the app's own strategy, whose state is unknown after a throw. */
+  get hasBuiltInStrategy(): boolean {
+    const builtIn = [RoundRobinLogic, RandomLogic, ConsistentHashingLogic]
+    return builtIn.some((each) => this.#logic instanceof each)
   }
 
   get count(): number {
