@@ -44,6 +44,32 @@ function withActor(setUp: (context: ActorContext<number>) => (round: number) => 
 }
 
 describe('expectSteady (the leak check for tests)', () => {
+  it('names a leaked follow, which does not keep idle time from being skipped', async () => {
+    const feed = entity('feed', { state: {}, streams: { items: {} }, methods: {} })
+    let timers = 0
+    const check = expectSteady(
+      defineApp({ name: 'steady', entities: { feed } }),
+      QUICK,
+      async (t, round) => {
+        const { platform } = t.nodes[0].system
+        if (round === 0) {
+          const start = platform.timers.start.bind(platform.timers)
+          platform.timers.start = (task, ms) => (timers++, start(task, ms))
+        }
+        const follow = t.nodes[0].client.feed.stream('news', 'items', { follow: true })
+        follow[Symbol.asyncIterator]()
+          .next()
+          .catch(() => {})
+        await t.clock.advance('1s')
+      },
+    )
+
+    expect(await growingIn(check)).toContain('subscriptions to entities')
+    // Without skipping, the timer of the subscriptions alone starts 172,800 times a day.
+    expect(timers).toBeGreaterThan(0)
+    expect(timers).toBeLessThan(172_800)
+  })
+
   it('fails with a message that names the growing metric, its daily values, and the `allow` option that would ignore it', async () => {
     const check = expectSteady(empty, { ...QUICK, allow: [/bytes/g] }, (t, round) =>
       t.run(t.nodes[0].data.update(GCounterKey.create(`rate:${round}`), (n) => n.increment())),

@@ -11,7 +11,7 @@ import {
   WATCH_ARGUMENT_BYTES_MAX,
   WRITES_QUERY,
 } from '../../client/live-client.ts'
-import { TICK_MS, type Ticked, type Update } from '../../record/feed-protocol.ts'
+import { RENEW_MS, TICK_MS, type Ticked, type Update } from '../../record/feed-protocol.ts'
 import { Follower, type LocalSubscription, Watcher } from './subscriptions.ts'
 import { type Outgoing, Upstream } from './upstream.ts'
 
@@ -138,13 +138,16 @@ export class Hub {
   async #tickAll(): Promise<void> {
     const { cluster, timers } = this.#environment
     while (this.#upstreams.size + this.#publishers.size > 0) {
-      await timers.sleep(TICK_MS)
+      const before = timers.elapsed()
+      await (this.#starting.size > 0 ? timers.sleep(TICK_MS) : timers.idle(TICK_MS))
       if (timers.isStopped) break
       const now = timers.elapsed()
       const uids = new Set(cluster.state.members.map(({ node }) => node.uid))
       const isMember = (uid: string): boolean => uids.has(uid)
+      // After a pause, or time that a test has skipped, subscribers renew their leases before any of them expires.
+      const leaseTime = now - before < RENEW_MS ? now : before
       for (const each of this.#publishers)
-        if (!each.tick(now, isMember)) this.#publishers.delete(each)
+        if (!each.tick(leaseTime, isMember)) this.#publishers.delete(each)
       for (const each of this.#starting) if (!each.isStarting(now)) this.#starting.delete(each)
       for (const [storeId, upstream] of this.#upstreams) {
         upstream.tick(now, isMember)
