@@ -1,8 +1,10 @@
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
+import { Worker } from 'node:worker_threads'
 import { memoryStore } from '@troupe/persistence'
-import { entity } from 'troupe'
+import { actor, type ActorRef, Behaviors, entity, refOf, request } from 'troupe'
 import { simulateApp, testApp } from 'troupe/test'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { defineApp } from '../../kits/app.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
@@ -195,6 +197,27 @@ it('settled() names both causes when a due reminder cannot run because no node i
   await t.clock.advance('2m')
   await expect(t.settled()).rejects.toThrow(
     /reminder note.*\n.*No node is running.*\n.*store is failing/,
+  )
+})
+
+it('a request to an actor that times out while it waits for a worker thread names the thread', async () => {
+  type Hash = { type: 'Hash'; replyTo: ActorRef<unknown> }
+  const Hasher = actor('hasher', () =>
+    Behaviors.handle<Hash>({
+      Hash() {
+        const thread = new Worker('setInterval(() => {}, 1_000)', { eval: true })
+        onTestFinished(() => void thread.terminate())
+        return once(thread, 'message')
+      },
+    }),
+  )
+  await using t = await testApp(defineApp({ name: 'hashes', actors: [Hasher] }), {
+    nodes: 1,
+    logger,
+    strict: false,
+  })
+  await expect(request(refOf(t.nodes[0], Hasher), { type: 'Hash' })).rejects.toThrow(
+    /^.*did not answer Hash.*a worker thread/,
   )
 })
 

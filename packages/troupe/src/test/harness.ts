@@ -1,4 +1,4 @@
-import type { ActorRef, AskOptions } from '@troupe/actor'
+import { ActorError, type ActorRef, type AskOptions } from '@troupe/actor'
 import { PromiseRef, RUN_TIME, switchesOf, type SystemCore } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
 import type { EntityRef } from '@troupe/sharding'
@@ -350,8 +350,10 @@ class Router implements Transport {
     } catch (error) {
       if (machine.node !== node) throw nodeStopped(machine)
       const hint = this.#backend.timeoutHint()
-      if (hint !== undefined && error instanceof TroupeError && error.code.endsWith('_TIMED_OUT'))
-        error.message += `. ${hint}`
+      const isOwn = error instanceof TroupeError || error instanceof ActorError
+      // The hint ends the first line, because a list of the last messages may follow.
+      if (hint !== undefined && isOwn && error.code.endsWith('_TIMED_OUT'))
+        error.message = error.message.replace(/$/m, `. ${hint}`)
       // Recapture the stack trace, because an error created inside the cluster lacks the test's stack frames.
       if (error instanceof Error && !error.name.startsWith('TestKit'))
         Error.captureStackTrace(error)
