@@ -15,9 +15,23 @@ export interface Polled<T> {
   /** The latest result, kept while requests fail. */
   readonly value?: T | undefined
   readonly error?: ApiError
+  /** The time until the next request. */
+  readonly pauseMs?: number
 }
 
-export function usePolled<T>(path: string, everyMs: number, version?: unknown): Polled<T> {
+/** The duration of this page's fastest request, as an estimate of the network's round trip. */
+let roundTripMs = Infinity
+/** A costly poll pauses this many times as long as the nodes work on it, so that it takes about 1 % of their time. */
+const PAUSE_FACTOR = 100
+const PAUSE_MS_MAX = 30_000
+
+/** Requests `path` every `everyMs`, and at once when `version` changes. `isCostly` allows a longer pause. */
+export function usePolled<T>(
+  path: string,
+  everyMs: number,
+  version?: unknown,
+  isCostly: boolean = false,
+): Polled<T> {
   const [state, setState] = useState<Polled<T> & { path?: string }>({})
   const hurry = useRef(() => {})
   useEffect(() => hurry.current(), [version])
@@ -25,10 +39,19 @@ export function usePolled<T>(path: string, everyMs: number, version?: unknown): 
     const controller = new AbortController()
     const { signal } = controller
     const poll = async (): Promise<void> => {
+      // The fastest request shows the cost. Others may have waited for a busy or unreachable node.
+      let [fastestMs, pauseMs] = [Infinity, everyMs]
       while (!signal.aborted) {
         const hurried = new Promise<void>((resolve) => (hurry.current = resolve))
         try {
-          setState({ path, value: await api().request<T>(path, {}, 10_000, signal) })
+          const startedAt = performance.now()
+          const value = await api().request<T>(path, {}, 10_000, signal)
+          const isFirst = fastestMs === Infinity
+          fastestMs = Math.min(fastestMs, performance.now() - startedAt)
+          roundTripMs = Math.min(roundTripMs, fastestMs)
+          const restMs = Math.min(PAUSE_FACTOR * (fastestMs - roundTripMs), PAUSE_MS_MAX)
+          if (isCostly && !isFirst) pauseMs = Math.max(everyMs, restMs)
+          setState({ path, value, pauseMs })
         } catch (error) {
           if (signal.aborted) return
           setState((old) => ({
@@ -37,12 +60,12 @@ export function usePolled<T>(path: string, everyMs: number, version?: unknown): 
             error: error as ApiError,
           }))
         }
-        await Promise.race([hurried, new Promise((resolve) => setTimeout(resolve, everyMs))])
+        await Promise.race([hurried, new Promise((resolve) => setTimeout(resolve, pauseMs))])
       }
     }
     void poll()
     return () => controller.abort()
-  }, [path, everyMs])
+  }, [path, everyMs, isCostly])
   return state.path === path ? state : {}
 }
 

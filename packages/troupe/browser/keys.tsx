@@ -11,6 +11,8 @@ export function Keys(): JSX.Element {
   const { value: nodes = [], error } = usePolled<NodeAnswer<string[]>[]>(
     `keys?search=${encodeURIComponent(search)}`,
     2_000,
+    undefined,
+    true,
   )
   const names = [...new Set(nodes.flatMap(({ answer }) => answer ?? []))].sort()
   return (
@@ -40,10 +42,11 @@ export function Keys(): JSX.Element {
 }
 
 function Replicas({ name }: { name: string }): JSX.Element {
-  const { value: latest, error } = usePolled<KeyReport>(
-    `data?key=${encodeURIComponent(name)}`,
-    1_000,
-  )
+  const {
+    value: latest,
+    error,
+    pauseMs = 0,
+  } = usePolled<KeyReport>(`data?key=${encodeURIComponent(name)}`, 1_000, undefined, true)
   const report = error ? undefined : latest
   const rows = (report?.nodes ?? []).map(({ node, value, problem }) => [
     node,
@@ -55,6 +58,11 @@ function Replicas({ name }: { name: string }): JSX.Element {
       {report && (
         <p class={report.agree ? 'notice agree' : 'notice'} role="status">
           {verdictOf(report)}
+        </p>
+      )}
+      {pauseMs > 2_000 && (
+        <p class="muted">
+          Reading this key is costly, so it refreshes every {Math.round(pauseMs / 1_000)} s.
         </p>
       )}
       <Table head={['Node', 'Value']} rows={rows} empty={error ? '' : 'Loading…'} />

@@ -60,6 +60,19 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     await shows(/MailboxFull.*overloaded.*Lost to/)
   })
 
+  it('refreshes a key less often if the nodes need long to report it, and says so', async () => {
+    await dev.client.counter('a').view()
+    const isKeyReport = ({ pathname }: URL) => pathname.endsWith('/data')
+    await page.route(isKeyReport, async (route) => {
+      await new Promise((resolve) => setTimeout(resolve, 600))
+      await route.continue()
+    })
+    await page.getByRole('link', { name: 'Replicated data' }).click()
+    await button('views').click()
+    await shows(/refreshes every 30 s/)
+    await page.unroute(isKeyReport)
+  })
+
   it('paginates a list of thousands of entities, and keeps the rendered page small', async () => {
     const count = IS_SHORT_RUN ? 11_000 : 100_000
     expect((await fetch(`${dev.url}/fill/${count}`)).status).toBe(200)
