@@ -1,4 +1,11 @@
-import { encodeState, GCounter, HybridClock, mergeState, type PNCounterMap } from '@troupe/crdt'
+import {
+  type Crdt,
+  encodeState,
+  GCounter,
+  HybridClock,
+  mergeState,
+  type PNCounterMap,
+} from '@troupe/crdt'
 import { GCounterKey, PNCounterMapKey } from '@troupe/replicator'
 import { MemoryStore } from '@troupe/testkit'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
@@ -146,5 +153,45 @@ it(
 
     expect([a, b].map((node) => dataOf(node).read(Views)?.value)).toEqual([101, 101])
     expect([a, b].map((node) => dataOf(node).read(Likes)?.get('ada'))).toEqual([100, 100])
+  },
+)
+
+it.each(['many keys', 'one map'])(
+  'the leader takes over the counts in %s a few thousand at a time, and keeps each exact',
+  { tags: 'long' },
+  async (shape) => {
+    const ids = Array.from({ length: 12_000 }, (_, i) => `post-${i}`)
+    await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 30_000 } })
+    const [a, b, c] = cluster.nodes
+    const isMap = shape === 'one map'
+    for (const id of ids)
+      void (isMap
+        ? dataOf(c).update(Likes, (likes) => likes.increment(id, 3))
+        : dataOf(c).update(GCounterKey.create(id), (views) => views.increment(3)))
+    await cluster.clock.advance('5s')
+    const { uid } = c.cluster.self
+    await c.stop()
+    const counters = (): Crdt[] =>
+      isMap
+        ? [dataOf(a).read(Likes) as PNCounterMap<string>]
+        : ids.map((id) => dataOf(a).read(GCounterKey.create(id)) as GCounter)
+    const changes = () => counters().reduce((sum, counter) => sum + counter.changes, 0)
+    const batches: number[] = []
+    for (
+      let seconds = 0;
+      seconds < 200 && counters().at(-1)!.activeReplicas!().includes(uid);
+      seconds += 5
+    ) {
+      const before = changes()
+      await cluster.clock.advance('5s')
+      if (changes() > before) batches.push(changes() - before)
+    }
+
+    expect(counters().filter((each) => each.activeReplicas!().includes(uid))).toEqual([])
+    expect(batches.length).toBeGreaterThan(1)
+    expect(Math.max(...batches)).toBeLessThan(16_000)
+    const countOn = (id: string) =>
+      isMap ? dataOf(b).read(Likes)?.get(id) : dataOf(b).read(GCounterKey.create(id))?.value
+    expect(new Set(ids.map(countOn))).toEqual(new Set([3]))
   },
 )

@@ -11,6 +11,9 @@ import type { ByteWriter } from './wire/byte-writer.ts'
 export let dotsIn: (value: Dotted) => Iterable<Dot>
 export let spentIn: (value: Dotted) => readonly string[]
 
+/** Prunes like `value.prune(gone, into)`, but stops after about `changesMax` changes. */
+export let pruneSome: (value: Dotted, gone: string, into: string, changesMax: number) => boolean
+
 /**
  * The base class of observed-remove CRDTs, in which a removal undoes only the writes that it has seen. Each is a view
  * of a store of *dots*, or uniquely numbered additions. A value nested in a map shares the map's store, change numbers,
@@ -26,6 +29,7 @@ export abstract class Dotted implements Crdt {
   static {
     dotsIn = (value) => (value.counts ? [] : value.store.walk())
     spentIn = (value) => value.store.spentReplicas()
+    pruneSome = (value, gone, into, changesMax) => value.#prune(gone, into, changesMax)
   }
 
   protected constructor(replica: Replica) {
@@ -110,11 +114,18 @@ export abstract class Dotted implements Crdt {
   }
 
   prune(gone: string, into: string): boolean {
+    return this.#prune(gone, into, Infinity)
+  }
+
+  #prune(gone: string, into: string, changesMax: number): boolean {
     if (!this.counts || this.#place !== undefined || !this.store.isMe(into) || gone === into) {
       return false
     }
     const before = this.changes
-    for (const { path } of this.store.liveOf(gone)) this.partAt(path, 0).takeOver(gone)
+    for (const { path } of this.store.liveOf(gone)) {
+      if (this.changes - before >= changesMax) break
+      this.partAt(path, 0).takeOver(gone)
+    }
     return this.changes > before
   }
 

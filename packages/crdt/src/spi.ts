@@ -1,7 +1,7 @@
 // Internal API for Troupe's packages. It may change in any release.
 import { BoundedCounter, dropEarlierSums } from './bounded-counter.ts'
 import type { Crdt } from './crdt.ts'
-import { Dotted, spentIn } from './dotted.ts'
+import { Dotted, pruneSome, spentIn } from './dotted.ts'
 import {
   dropEarlierCounts,
   type IsOld,
@@ -24,10 +24,19 @@ export function dropEarlierLife(counter: SlotCounter | BoundedCounter, isOld: Is
     : dropEarlierCounts(counter, isOld)
 }
 
-/** Prunes like `value.prune(gone, self)`, but keeps a counter's later deltas from growing with each pruned replica. */
-export function takeOver(value: Crdt, gone: string, self: string): boolean {
-  return value instanceof SlotCounter
-    ? takeOverCounts(value, gone)
+/**
+ * Prunes like `value.prune(gone, self)`, but keeps a counter's later deltas from growing with each pruned replica. In a
+ * map of counters, it stops after about `changesMax` changes.
+ */
+export function takeOver(
+  value: Crdt,
+  gone: string,
+  self: string,
+  changesMax: number = Infinity,
+): boolean {
+  if (value instanceof SlotCounter) return takeOverCounts(value, gone)
+  return value instanceof Dotted
+    ? pruneSome(value, gone, self, changesMax)
     : value.prune?.(gone, self) === true
 }
 

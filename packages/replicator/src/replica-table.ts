@@ -229,6 +229,13 @@ export class ReplicaTable {
     return this.#tree
   }
 
+  /** Builds the digest trees of the table and of large values. Otherwise the first comparison would, in one long turn. */
+  buildDigestTrees(): void {
+    void this.tree.size
+    for (const { weight, value } of this.#entries.values())
+      if (weight > LARGE_WEIGHT) void value?.entryDigests?.size
+  }
+
   typeNamed(typeName: string): CrdtType<Crdt> | undefined {
     return this.#types.get(typeName) ?? findCrdtType(typeName)
   }
@@ -538,3 +545,5 @@ function mixed(word: number): number {
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
   return (hash ^ (hash >>> 16)) >>> 0
 }
+/** A value with fewer changes builds its digest tree within a millisecond. */
+const LARGE_WEIGHT = 1_000

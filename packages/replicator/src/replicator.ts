@@ -721,6 +721,11 @@ export class Replicator {
     const [recovery, others, { members }] = [this.#recovery, this.#otherCopies, this]
     const before = await recovery?.load(others && (() => others.survey()))
     this.#housekeeping.loaded(before)
+    // This runs before the callers that wait for the initial sync, so the node does not serve yet.
+    this.when(
+      () => members.isComplete,
+      () => members.hasSomeState && this.table.buildDigestTrees(),
+    )
     if (recovery === undefined || (before === undefined && others === undefined)) return
     if (before !== undefined) this.#removals.inheritFromStore(before.aliveAt)
     members.hasRecovered = false

@@ -576,7 +576,9 @@ export class Housekeeping {
 
   #takeOver(): void {
     const heirs = new Map([...this.#pruning.heirs].filter(([, heir]) => this.isMember(heir)))
-    this.values.takeOver(replicasByType(this.#pruning.remnants), heirs, this.#areAllCurrent)
+    const departed = replicasByType(this.#pruning.remnants)
+    // The next tick continues an unfinished takeover, after a new roll call.
+    if (!this.values.takeOver(departed, heirs, this.#areAllCurrent)) this.#scannedAt = -Infinity
   }
 
   get #agreements(): readonly Agreement<HousekeepingStep>[] {

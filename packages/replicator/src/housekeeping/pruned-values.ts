@@ -41,22 +41,32 @@ export class PrunedValues {
   /**
    * Moves departed replicas' counts and rights to this node. If `heirs` maps a replica to a member, passes its rights
    * on to that member. `isCompact` selects the format that keeps a counter's later deltas small.
+   *
+   * One call makes about `TAKEOVER_CHANGES_MAX` changes at most, and returns whether it has finished.
    */
-  takeOver(departed: ActiveReplicas, heirs: ReadonlyMap<string, string>, isCompact: boolean): void {
+  takeOver(
+    departed: ActiveReplicas,
+    heirs: ReadonlyMap<string, string>,
+    isCompact: boolean,
+  ): boolean {
     const { uid } = this.#env.self
+    let left = TAKEOVER_CHANGES_MAX
     for (const entry of this.#table.entries) {
       const { value } = entry
       const replicas = value && departed.get(value.typeName)
       if (value?.prune === undefined || replicas === undefined) continue
       for (const gone of value.activeReplicas?.() ?? replicas) {
         if (!replicas.has(gone)) continue
-        const [heir, before] = [heirs.get(gone), rightsIn(entry)]
+        const [heir, before, changes] = [heirs.get(gone), rightsIn(entry), entry.changes]
         this.#write(entry, () =>
-          isCompact ? takeOver(value, gone, uid) : value.prune?.(gone, uid),
+          isCompact ? takeOver(value, gone, uid, left) : value.prune?.(gone, uid),
         )
         if (heir !== undefined) this.#transfer(entry, heir, rightsIn(entry) - before)
+        left -= entry.changes - changes
+        if (left <= 0) return false
       }
     }
+    return true
   }
 
   /** Takes over the rights that the store's previous process held in durable bounded counters. */
@@ -124,3 +134,6 @@ export class PrunedValues {
 export function rightsIn(entry: Entry | undefined): number {
   return entry?.value instanceof BoundedCounter ? entry.value.rights : 0
 }
+
+/** About 5,000 counters. That keeps the turns of the leader, and of the peers that merge its writes, short. */
+const TAKEOVER_CHANGES_MAX = 15_000
