@@ -97,6 +97,18 @@ describe.concurrent('npm run bench', () => {
     expect(code).toBe(0)
   }, 300_000)
 
+  it.each(['reminders', 'leave-map'])(
+    'measures the longest turn of the case %s',
+    async (name) => {
+      const { code, out, err } = await bench('pauses', '--case', name, '--json', '--quick')
+
+      expect(err).toBe('')
+      expect((JSON.parse(out) as { readonly value: number }).value).toBeGreaterThan(1)
+      expect(code).toBe(0)
+    },
+    300_000,
+  )
+
   it('prints a Markdown table with --markdown', async () => {
     const { out } = await bench('local', '--case', 'fan-in', '--markdown', '--quick')
 
