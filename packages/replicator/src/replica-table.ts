@@ -229,7 +229,7 @@ export class ReplicaTable {
     return this.#tree
   }
 
-  /** Builds the digest trees of the table and of large values. Otherwise the first comparison would, in one long turn. */
+  /** Builds the large digest trees before the node serves. Otherwise its first comparison would, in one long turn. */
   buildDigestTrees(): void {
     void this.tree.size
     for (const { weight, value } of this.#entries.values())

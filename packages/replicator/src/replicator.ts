@@ -635,7 +635,9 @@ export class Replicator {
 
   /** Handles the end of the initial sync from `node`. */
   #completed(from: UniqueAddress, node: string, message: MessageOf<'Complete'>): void {
+    const wasComplete = this.members.isComplete
     this.members.gotAllFrom(node)
+    if (!wasComplete && this.members.isComplete) this.table.buildDigestTrees()
     this.#removals.inherit(message.forgottenBefore)
     for (const { name, ...values } of this.#dissemination.differentSettings(node, message)) {
       const fields = { self: this.#env.self.address, node: from.address, ...values }
@@ -721,11 +723,6 @@ export class Replicator {
     const [recovery, others, { members }] = [this.#recovery, this.#otherCopies, this]
     const before = await recovery?.load(others && (() => others.survey()))
     this.#housekeeping.loaded(before)
-    // This runs before the callers that wait for the initial sync, so the node does not serve yet.
-    this.when(
-      () => members.isComplete,
-      () => members.hasSomeState && this.table.buildDigestTrees(),
-    )
     if (recovery === undefined || (before === undefined && others === undefined)) return
     if (before !== undefined) this.#removals.inheritFromStore(before.aliveAt)
     members.hasRecovered = false
@@ -744,6 +741,7 @@ export class Replicator {
     // Store the merged data before the header says that this copy replaces theirs.
     if (hasMerged) await this.durable?.drain()
     this.durable?.alive()
+    if (this.members.hasSomeState) this.table.buildDigestTrees()
     this.members.hasRecovered = true
     this.subscriptions.endPreviews((name) => this.table.find(name) !== undefined)
     this.#housekeeping.recovered(before, outcome?.isTakenBack !== false)

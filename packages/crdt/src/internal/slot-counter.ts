@@ -185,12 +185,13 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   /** See `Crdt.activeReplicas`. */
   activeReplicas(): readonly string[] {
-    const active = new Set<string>()
-    for (const slot of this.index.all()) {
+    // Pruning calls this for every counter in one turn, so it avoids an iterator and, mostly, a set.
+    const active: string[] = []
+    for (let slot = this.index.firstAfter(0); slot !== undefined; slot = slot.newer) {
       const { up, down } = this.#left(slot)
-      if (up + down > 0) active.add(writerOf(slot.replica))
+      if (up + down > 0) active.push(writerOf(slot.replica))
     }
-    return [...active]
+    return active.length > 1 ? [...new Set(active)] : active
   }
 
   /** See `Crdt.prune`. */
