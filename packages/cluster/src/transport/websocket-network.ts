@@ -125,7 +125,9 @@ function listen(
   })
   return new Promise((resolve, reject) => {
     server.once('error', reject)
-    server.listen(port, host, () => {
+    // Without `exclusive`, the workers of `node:cluster` share even port 0, and so one address. A fixed port stays
+    // shared, because a reload starts the next worker while the previous one still listens.
+    server.listen({ port, host, exclusive: port === 0 }, () => {
       server.off('error', reject)
       server.on('error', () => {})
       resolve({
