@@ -124,6 +124,18 @@ describe("the project template's Dockerfile", () => {
   })
 })
 
+it("the project template's Compose file uses one database role, which is not named after Troupe's schema", () => {
+  const { app, postgres } = parseAllDocuments(template('deploy/compose.yaml'))[0]!.toJS().services
+  const role = postgres.environment.POSTGRES_USER
+
+  expect(role).not.toBe('troupe')
+  // The image names the database after the role.
+  expect(app.environment.TROUPE_STORE).toBe(
+    `postgres://${role}:\${POSTGRES_PASSWORD:?}@postgres/${role}`,
+  )
+  expect(postgres.healthcheck.test.at(-1)).toBe(role)
+})
+
 describe("the project template's Kubernetes manifest", () => {
   const specOf = (kind: string) =>
     parseAllDocuments(template('deploy/kubernetes.yaml'))

@@ -200,6 +200,27 @@ describe.skipIf(programs === undefined)('a node that starts on PostgreSQL', () =
     )
   })
 
+  it("warns about other tables in Troupe's schema, until they are moved or the role no longer searches it", async () => {
+    await sql('create role troupe login', 'create database troupe owner troupe')
+    const store = urlOf('troupe', 'troupe')
+    const own = postgresPool(store)
+    onTestFinished(() => own.end())
+    const warned = async () =>
+      (await started(store)).logs.records.flatMap(({ phrase, fields }) =>
+        phrase.startsWith('the schema troupe holds other tables') ? [fields['tables']] : [],
+      )
+    expect(await warned()).toEqual([])
+
+    await own.query('create table orders (id text); create table users (id text)')
+    expect(await warned()).toEqual([['orders', 'users']])
+
+    await own.query('alter table troupe.orders set schema public')
+    expect(await warned()).toEqual([['users']])
+
+    await own.query('alter role troupe set search_path = public')
+    expect(await warned()).toEqual([])
+  })
+
   it('warns when all nodes together can exceed the connection limit', async () => {
     await sql('create role pair login connection limit 25', 'create database pair owner pair')
     expect((await started(urlOf('pair', 'pair'))).warnings).toEqual([])

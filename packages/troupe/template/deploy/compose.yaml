@@ -9,7 +9,7 @@ services:
       replicas: 3
     ports: ['127.0.0.1:7070-7072:7070']
     environment:
-      TROUPE_STORE: postgres://troupe:${POSTGRES_PASSWORD:?}@postgres/troupe
+      TROUPE_STORE: postgres://app:${POSTGRES_PASSWORD:?}@postgres/app
       TROUPE_SECRET: ${TROUPE_SECRET:?}
       TROUPE_TOKEN: ${TROUPE_TOKEN:?}
     # A node that its cluster has downed exits, and must be started again.
@@ -31,12 +31,13 @@ services:
   postgres:
     image: postgres:17
     environment:
-      POSTGRES_USER: troupe
+      # Do not name the role troupe: your own SQL would then use Troupe's schema.
+      POSTGRES_USER: app
       POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?}
     volumes: ['postgres:/var/lib/postgresql/data']
     restart: unless-stopped
     healthcheck:
-      test: [CMD, pg_isready, -h, 127.0.0.1, -U, troupe]
+      test: [CMD, pg_isready, -h, 127.0.0.1, -U, app]
       interval: 2s
       start_period: 30s
 volumes:

@@ -53,6 +53,17 @@ export class PostgresRecords implements Records {
     return (await this.#database.query(sql, [indexes])).length > 0
   }
 
+  async otherTables(): Promise<readonly string[]> {
+    const own = APP_LAYOUTS.flatMap((layout) => [
+      layout.versionTable,
+      ...Object.keys(layout.tables),
+    ])
+    const sql = `select tablename from pg_tables where schemaname = 'troupe'
+      and schemaname = any(current_schemas(false)) and tablename <> all($1) order by 1`
+    const rows = await this.#database.query<{ readonly tablename: string }>(sql, [own])
+    return rows.map((row) => row.tablename)
+  }
+
   async read(name: string): Promise<StoredRecord | undefined> {
     const [row] = await this.#database.call<Row>('read_record', [name])
     return row && { version: Number(row.version), value: row.value, ageMs: row.age_ms }
