@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import { type ServerOptions, WebSocket, WebSocketServer } from 'ws'
 import { TroupeError } from '../errors.ts'
 import { Close } from '../sockets/platform.ts'
+import { CloseWatch } from './close-watch.ts'
 import { intercept } from './intercept.ts'
 import type { UpgradeOptions } from './upgrade-options.ts'
 import { closeIfUnanswered } from './websocket-unanswered.ts'
@@ -25,13 +26,17 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   if (routes.open.size === 0) server.off('upgrade', routes.listener).on('upgrade', routes.listener)
   routes.open.add(route.path)
   const sockets = new WebSocketServer(optionsOf(route.frameBytesMax))
+  const closeWatch = new CloseWatch(system, server, route.path)
   routes.upgrades.set(route.path, (request, socket, head) => {
     // Reject an upgrade whose body is incomplete: Node.js 26 would keep parsing the connection while the session reads
     // it.
     if (socket !== request.socket && !request.complete) return void socket.destroy()
     const { headers } = request
     request.headers = { ...headers, [KEY]: request.headersDistinct[KEY]?.join() }
-    sockets.handleUpgrade(request, socket, head, (accepted) => route.accept(accepted, request))
+    sockets.handleUpgrade(request, socket, head, (accepted) => {
+      closeWatch.add(accepted)
+      route.accept(accepted, request)
+    })
     request.headers = headers
   })
   system.coordinatedShutdown.addTask(
