@@ -5,7 +5,8 @@ import { root } from './repository.ts'
 /**
  * The code blocks of README and docs as files, next to the tests so that they resolve packages as
  * the tests do. A block fenced as `ts` is a whole program or a whole test and is run; `ts fragment`
- * is a part of one and is not. The test of the npm install runs the `ts drizzle` and `ts postgres` blocks.
+ * is a part of one and is not. The test of the npm install runs the `ts drizzle` and `ts postgres` blocks,
+ * and the two files named `hosts.long.test.ts` run those tagged `fastify`, `nestjs`, `pm2` and `sentry`.
  */
 export interface Example {
   /** `README-1`: the page and the number of the block in it. */
