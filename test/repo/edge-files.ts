@@ -71,6 +71,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/troupe/src/store/coordination/lock-file.ts',
   'packages/troupe/src/store/coordination/postgres-lock.ts',
   'packages/troupe/src/store/transfer/export-file.ts',
+  'packages/troupe/src/store/transfer/key-files.ts',
   'packages/troupe/src/store/transfer/lmdb-folder.ts',
   'packages/troupe/src/store/transfer/lmdb-source.ts',
   'packages/troupe/src/store/transfer/lmdb-target.ts',
