@@ -1,13 +1,14 @@
 import { EventEmitter } from 'node:events'
 import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { Timers } from '../timers.ts'
 import { CloseWatch } from './close-watch.ts'
 
 function watched(listening = true) {
   const kit = ActorTestKit.create()
   onTestFinished(() => kit.shutdown())
   const [server, socket] = [{ listening }, new EventEmitter()]
-  const watch = new CloseWatch(kit.system, server, '/_troupe/live')
+  const watch = new CloseWatch(kit.system, new Timers(kit.system), server, '/_troupe/live')
   watch.add(socket)
   async function warningsAfter(seconds: number) {
     for (let i = 0; i < seconds; i++) {

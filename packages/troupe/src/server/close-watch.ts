@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/actor'
-import { Timers } from '../timers.ts'
+import type { Timers } from '../timers.ts'
 
 /**
  * Warns once if the host has closed its HTTP server, and that close is waiting for the WebSockets at `path`. It closes
@@ -13,11 +13,16 @@ export class CloseWatch {
   #sockets = 0
   #isPolling = false
 
-  constructor(system: ActorSystem, server: { readonly listening: boolean }, path: string) {
+  constructor(
+    system: ActorSystem,
+    timers: Timers,
+    server: { readonly listening: boolean },
+    path: string,
+  ) {
     this.#system = system
     this.#server = server
     this.#path = path
-    this.#timers = new Timers(system)
+    this.#timers = timers
   }
 
   add(socket: { once(event: 'close', listener: () => void): unknown }): void {

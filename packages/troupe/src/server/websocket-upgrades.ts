@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import { type ServerOptions, WebSocket, WebSocketServer } from 'ws'
 import { TroupeError } from '../errors.ts'
 import { Close } from '../sockets/platform.ts'
+import type { Timers } from '../timers.ts'
 import { CloseWatch } from './close-watch.ts'
 import { intercept } from './intercept.ts'
 import type { UpgradeOptions } from './upgrade-options.ts'
@@ -13,6 +14,7 @@ import { closeIfUnanswered } from './websocket-unanswered.ts'
 export interface SocketRoute {
   readonly path: string
   readonly frameBytesMax: number
+  readonly timers: Timers
   /** Takes over a new socket. The route must reply to pings itself. */
   accept(socket: WebSocket, request: IncomingMessage): void
   /** Closes the route's connections at shutdown. Further upgrades get a 503. */
@@ -26,7 +28,7 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   if (routes.open.size === 0) server.off('upgrade', routes.listener).on('upgrade', routes.listener)
   routes.open.add(route.path)
   const sockets = new WebSocketServer(optionsOf(route.frameBytesMax))
-  const closeWatch = new CloseWatch(system, server, route.path)
+  const closeWatch = new CloseWatch(system, route.timers, server, route.path)
   routes.upgrades.set(route.path, (request, socket, head) => {
     // Reject an upgrade whose body is incomplete: Node.js 26 would keep parsing the connection while the session reads
     // it.

@@ -88,6 +88,7 @@ export function acceptClients(node: RunningNode, server: Server, isLocal: boolea
     addSocketRoute(node.system, server, {
       path: EDGE_PATH,
       frameBytesMax: FRAME_BYTES_MAX,
+      timers: node.timers,
       accept,
       close,
     })

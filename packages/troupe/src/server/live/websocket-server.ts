@@ -77,6 +77,7 @@ function addRoute(
   return addSocketRoute(node.system, server, {
     path,
     frameBytesMax: FRAME_BYTES_MAX,
+    timers: node.timers,
     accept(socket, request) {
       const session = sessionOn(socket, request, sessions, entrance)
       // Refuse clients only after the WebSocket upgrade, because browsers hide a failed upgrade's HTTP status from the
