@@ -159,10 +159,11 @@ describe('a pool router', () => {
   it('spawns new routees when it is restarted', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
-    const strategy = RoutingStrategy.consistentHashing<Job>((message) => {
-      if (message.type === 'Fail') throw new Error('no key')
-      return message.type
-    })
+    const select = ({ type }: Job) => {
+      if (type === 'Fail') throw new Error('no routee')
+      return 0
+    }
+    const strategy = { create: () => ({ update() {}, select }) }
     const pool = Routers.pool(2, worker(heard.ref), { strategy, broadcast: isStop })
     const router = kit.spawn(Behaviors.supervise(pool).onFailure(SupervisorStrategy.restart()))
 

@@ -48,8 +48,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a restart of all nodes leaves stored keys unused',
     file: replicator('housekeeping/housekeeping'),
-    search: 'if (!hasUses)',
-    replacement: 'if (hasUses)',
+    search: 'if (!hasUses && !isHandedOver)',
+    replacement: 'if (hasUses || isHandedOver)',
     ...simulated,
   },
   {
@@ -69,8 +69,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a departed replica is forgotten while stored copies name it',
     file: replicator('housekeeping/housekeeping'),
-    search: 'if (this.#durable === undefined) return SETTLE_MS',
-    replacement: 'if (SETTLE_MS > 0) return SETTLE_MS',
+    search: 'this.#durable === undefined ? SETTLE_MS',
+    replacement: 'SETTLE_MS > 0 ? SETTLE_MS',
     ...simulated,
   },
   {
@@ -153,8 +153,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: the last node stores no uses',
     file: replicator('housekeeping/housekeeping'),
-    search: '&& isLast ? this',
-    replacement: '&& !isLast ? this',
+    search: 'isEnabled && isLast',
+    replacement: 'isEnabled && !isLast',
     ...tested,
   },
   {
