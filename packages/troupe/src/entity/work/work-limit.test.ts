@@ -41,3 +41,25 @@ it('WorkLimit grants a freed permit to the oldest waiter of the entity type that
     }
   })
 })
+
+it('WorkLimit serves the waiters that go first, newest first, before the others of their type', () => {
+  const limit = new WorkLimit(1)
+  const granted: string[] = []
+  const wait = (name: string, goesFirst: boolean): (() => void) => {
+    const grant = (): void => void granted.push(name)
+    limit.wait('a', grant, goesFirst)
+    return grant
+  }
+  limit.tryAcquire('a')
+  wait('plain 1', false)
+  wait('first 1', true)
+  const cancelled = wait('first 2', true)
+  wait('plain 2', false)
+  wait('first 3', true)
+  limit.cancel('a', cancelled)
+  limit.cancel('a', cancelled)
+  expect([limit.waiting, limit.waitingOf('a')]).toEqual([4, 4])
+  for (let i = 0; i < 4; i++) limit.release('a')
+
+  expect(granted).toEqual(['first 3', 'first 1', 'plain 1', 'plain 2'])
+})

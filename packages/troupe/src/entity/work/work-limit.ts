@@ -1,3 +1,5 @@
+import { LinkedList, type ListNode } from '../../linked-list.ts'
+
 /**
  * Bounds a node's concurrent work, such as reminders and sends, fairly across entity types. Pure. A freed permit goes
  * to the waiting type that holds the fewest permits. A type without permits gets one even above the limit, so that
@@ -5,12 +7,17 @@
  */
 export class WorkLimit {
   running = 0
-  waiting = 0
   readonly #limit: number
   readonly #types = new Map<string, Share>()
+  /** Each waiter's place in the queue of its type. */
+  readonly #nodes = new Map<() => void, ListNode<() => void>>()
 
   constructor(limit: number) {
     this.#limit = limit
+  }
+
+  get waiting(): number {
+    return this.#nodes.size
   }
 
   /** After a true result, call `release`. */
@@ -27,14 +34,14 @@ export class WorkLimit {
    * `goesFirst`, the caller overtakes others of its type.
    */
   wait(type: string, grant: () => void, goesFirst = false): void {
-    const share = this.#shareOf(type)
-    if (goesFirst) share.waiters = new Set([grant, ...share.waiters])
-    else share.waiters.add(grant)
-    this.waiting++
+    const { waiters } = this.#shareOf(type)
+    this.#nodes.set(grant, goesFirst ? waiters.unshift(grant) : waiters.push(grant))
   }
 
   cancel(type: string, grant: () => void): void {
-    if (this.#shareOf(type).waiters.delete(grant)) this.waiting--
+    const node = this.#nodes.get(grant)
+    if (node !== undefined) this.#shareOf(type).waiters.remove(node)
+    this.#nodes.delete(grant)
   }
 
   waitingOf(type: string): number {
@@ -45,11 +52,10 @@ export class WorkLimit {
     this.#shareOf(type).running--
     this.running--
     for (let share = this.#next(); share !== undefined; share = this.#next()) {
-      const [grant] = share.waiters as unknown as [() => void]
-      share.waiters.delete(grant)
+      const grant = share.waiters.shift() as () => void
+      this.#nodes.delete(grant)
       share.running++
       this.running++
-      this.waiting--
       grant()
     }
   }
@@ -69,12 +75,13 @@ export class WorkLimit {
 
   #shareOf(type: string): Share {
     let share = this.#types.get(type)
-    if (share === undefined) this.#types.set(type, (share = { running: 0, waiters: new Set() }))
+    if (share === undefined)
+      this.#types.set(type, (share = { running: 0, waiters: new LinkedList() }))
     return share
   }
 }
 
 interface Share {
   running: number
-  waiters: Set<() => void>
+  readonly waiters: LinkedList<() => void>
 }
