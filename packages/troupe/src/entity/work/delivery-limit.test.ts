@@ -28,3 +28,14 @@ it("DeliveryLimit returns the short one-second retry delay when only one of an e
 
   expect(limit.acquire(batch('inbox', 'a'), 120_000)).toBe(1_000)
 })
+
+it('DeliveryLimit spreads the retries of a backlog of over 4,000 batches, without delaying other entity types', () => {
+  const limit = new DeliveryLimit(1)
+  for (const type of ['inbox', 'mail']) limit.acquire(batch(type, 'first'), 0)
+  const delays = Array.from({ length: 40_000 }, (_, id) =>
+    limit.acquire(batch('inbox', `${id}`), 0),
+  )
+
+  expect([0, 3_999, 7_999, 39_999].map((i) => delays[i])).toEqual([1_000, 1_000, 2_000, 10_000])
+  expect(limit.acquire(batch('mail', 'a'), 0)).toBe(1_000)
+})

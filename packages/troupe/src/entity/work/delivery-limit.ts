@@ -23,14 +23,21 @@ export class DeliveryLimit {
     if (type === undefined)
       this.#types.set(
         batch.type,
-        (type = { bytes: 0, targets: new Map(), startedAt: new Map(), startsSum: 0 }),
+        (type = {
+          bytes: 0,
+          targets: new Map(),
+          startedAt: new Map(),
+          startsSum: 0,
+          bookedUntil: 0,
+        }),
       )
     const held = type.bytes + (type.targets.get(batch.id) ?? 0)
     if (held > 0 && held >= this.#bytesMax - this.bytes) {
       this.postponed++
       // Use the mean age of the type's in-flight batches as the delay, because the oldest batch may be an outlier.
       const ageMs = now - type.startsSum / type.startedAt.size
-      return Math.min(Math.max(ageMs, PAUSE_MS_MIN), PAUSE_MS_MAX)
+      type.bookedUntil = Math.max(type.bookedUntil, now) + RETRY_GAP_MS
+      return Math.min(Math.max(ageMs, type.bookedUntil - now, PAUSE_MS_MIN), PAUSE_MS_MAX)
     }
     type.startedAt.set(batch, Math.floor(now))
     type.startsSum += Math.floor(now)
@@ -60,6 +67,8 @@ interface InFlight {
   readonly targets: Map<string, number>
   readonly startedAt: Map<Batch, number>
   startsSum: number
+  /** The time by which all postponed batches can be retried, `RETRY_GAP_MS` apart. */
+  bookedUntil: number
 }
 
 /** Returns an upper bound of what the batch adds to the waiting calls of its sender and its target. */
@@ -72,5 +81,10 @@ function bytesOf({ sends }: Batch): number {
  * loaded.
  */
 const BATCH_BYTES = 12 * 1_024
+/**
+ * The least mean time between retries of one type's postponed batches, which is about the CPU time of a delivery. Each
+ * postponement costs a write, so a large backlog that retried faster would leave no time for deliveries.
+ */
+const RETRY_GAP_MS = 0.25
 const PAUSE_MS_MIN = 1_000
 const PAUSE_MS_MAX = 120_000
