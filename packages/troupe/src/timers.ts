@@ -1,5 +1,5 @@
 import type { ActorSystem, Platform, TimerTask } from '@troupe/actor'
-import { detached, timerTask } from '@troupe/actor/spi'
+import { addAbortListener, detached, removeAbortListener, timerTask } from '@troupe/actor/spi'
 
 /** Clocks and timers for code outside of actors. No timer outlives the system. */
 export class Timers {
@@ -107,11 +107,11 @@ export class Timers {
     return new Promise((resolve) => {
       const wake = (): void => {
         cancel()
-        signal?.removeEventListener('abort', wake)
+        removeAbortListener(signal, wake)
         resolve()
       }
       const cancel = this.after(delayMs, wake, wake)
-      signal?.addEventListener('abort', wake)
+      addAbortListener(signal, wake)
     })
   }
 }

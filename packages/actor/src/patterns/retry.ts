@@ -1,3 +1,4 @@
+import { addAbortListener, removeAbortListener } from '../abort-listeners.ts'
 import type { Askable } from '../actor-context.ts'
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { ActorSystem } from '../actor-system.ts'
@@ -75,10 +76,10 @@ export async function pause(
       resolve()
     }
     const timer: SystemTimer = { ...timerTask(resolve), system, systemEnded: end }
-    signal?.addEventListener('abort', end)
+    addAbortListener(signal, end)
     system.platform.timers.start(timer, delayMs)
   })
-  signal?.removeEventListener('abort', end)
+  removeAbortListener(signal, end)
 }
 
 const OPTIONS: Readonly<Record<keyof RetryOptions, true>> = {

@@ -1,3 +1,4 @@
+import { addAbortListener, removeAbortListener } from '../abort-listeners.ts'
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { typeOf } from '../dead-letters.ts'
@@ -437,8 +438,8 @@ function abortBy(signal: AbortSignal, ref: PromiseRef): void {
     rejected.catch(() => {})
     ref.settle(rejected)
   }
-  signal.addEventListener('abort', abort)
-  ;(ref.rare ??= new Rare()).stopListening = () => signal.removeEventListener('abort', abort)
+  addAbortListener(signal, abort)
+  ;(ref.rare ??= new Rare()).stopListening = () => removeAbortListener(signal, abort)
 }
 
 function endRare(system: SystemCore, ref: PromiseRef, rare: Rare, outcome: unknown): void {

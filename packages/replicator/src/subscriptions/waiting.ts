@@ -1,5 +1,5 @@
 import type { TimerService } from '@troupe/actor'
-import { timerTask } from '@troupe/actor/spi'
+import { addAbortListener, removeAbortListener, timerTask } from '@troupe/actor/spi'
 
 /** The timeout and abort signal of a wait. */
 export interface WaitOptions {
@@ -28,7 +28,7 @@ export function waiting<T>(
       if (isSettled) return
       isSettled = true
       timers.cancel(timer)
-      signal?.removeEventListener('abort', onAbort)
+      removeAbortListener(signal, onAbort)
       end()
       act()
     }
@@ -44,6 +44,6 @@ export function waiting<T>(
       return
     }
     timers.start(timer, timeoutMs)
-    signal?.addEventListener('abort', onAbort)
+    addAbortListener(signal, onAbort)
   })
 }

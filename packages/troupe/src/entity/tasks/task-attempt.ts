@@ -1,5 +1,5 @@
 import type { Logger } from '@troupe/actor'
-import { handleObserved, traceOf } from '@troupe/actor/spi'
+import { addAbortListener, handleObserved, removeAbortListener, traceOf } from '@troupe/actor/spi'
 import { setMaxListeners } from 'node:events'
 import type { Execution } from '../../crash-guard/guard.ts'
 import type { CallOptions, Self, Task } from '../../api/entity.ts'
@@ -195,12 +195,12 @@ export class TaskAttempt {
     const either = new AbortController()
     const abort = ({ target }: Event): void => either.abort((target as AbortSignal).reason)
     const signals = [this.signal, request.signal]
-    for (const signal of signals) signal?.addEventListener('abort', abort)
+    for (const signal of signals) addAbortListener(signal, abort)
     try {
       const onSend = this.recording?.calls
       return await caller.send({ ...request, key, signal: either.signal, isSetup: false, onSend })
     } finally {
-      for (const signal of signals) signal?.removeEventListener('abort', abort)
+      for (const signal of signals) removeAbortListener(signal, abort)
     }
   }
 
