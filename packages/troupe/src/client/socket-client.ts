@@ -3,6 +3,7 @@ import { checkOptionNames, type StreamRequest } from './stream-client.ts'
 import type { SubscribeRequest, Subscription } from './live-client.ts'
 import type { User } from '../api/live-types.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
+import { LinkedList, type ListNode } from '../linked-list.ts'
 import { CALL_TIMEOUT_MS, type EntityCall } from './handles.ts'
 import { Connection, type Problem } from '../sockets/connection.ts'
 import { Close, type SocketPlatform } from '../sockets/platform.ts'
@@ -52,6 +53,8 @@ interface OpenCall {
   /** Builds an attempt's frame header. For a method call, returns undefined if the deadline has passed. */
   head(ref: number, leftMs: number, nodeNow: number): ToNode | undefined
   progressed(): void
+  /** Where the call last joined the queue of unsent calls. */
+  place: ListNode<OpenCall> | undefined
   wasSent: boolean
   /** Whether an attempt was in flight when a connection was lost, so that the call may have been applied. */
   isInDoubt: boolean
@@ -74,7 +77,7 @@ export class SocketClient {
   /** Tokens awaiting a check by the node, oldest first. The value is true once the `check` frame was sent. */
   readonly #checks = new Map<Identity, boolean>()
   readonly #clock: NodeClock
-  readonly #unsent = new Set<OpenCall>()
+  #unsent = new LinkedList<OpenCall>()
   readonly #calls = new Set<OpenCall>()
   /** The calls in flight by ref, including those that the caller has abandoned. */
   readonly #sent = new Map<number, OpenCall>()
@@ -272,11 +275,12 @@ export class SocketClient {
         progressed: () => {
           if (timeoutMs === undefined && this.#calls.has(call)) startTimeout()
         },
+        place: undefined,
         wasSent: false,
         isInDoubt: false,
         end: (error, result) => {
           if (!this.#calls.delete(call)) return
-          this.#unsent.delete(call)
+          if (call.place !== undefined) this.#unsent.remove(call.place)
           cancel?.()
           signal?.removeEventListener('abort', abort)
           if (error === undefined) resolve(result)
@@ -287,7 +291,7 @@ export class SocketClient {
       startTimeout(timeoutMs)
       signal?.addEventListener('abort', abort)
       this.#calls.add(call)
-      this.#unsent.add(call)
+      call.place = this.#unsent.push(call)
       this.#flush()
       this.#adjust()
     })
@@ -371,7 +375,7 @@ export class SocketClient {
   #sendCalls(limits: Welcome): void {
     if (this.#unsent.size > 0 && this.#clock.hasJumped) this.#askForTime()
     const nodeNow = this.#clock.now
-    for (const call of this.#unsent) {
+    for (let call; (call = this.#unsent.first) !== undefined;) {
       if (
         nodeNow === undefined ||
         call.identity.user !== this.#user ||
@@ -379,7 +383,7 @@ export class SocketClient {
         this.#sentCharacters + call.args.length > limits.characters
       )
         return
-      this.#unsent.delete(call)
+      this.#unsent.shift()
       const leftMs = Math.min(Math.floor(call.deadline - this.#platform.elapsed()), TIMEOUT_MS_MAX)
       const ref = ++this.#refs
       const head = leftMs < 1 ? undefined : call.head(ref, leftMs, nodeNow)
@@ -568,7 +572,7 @@ export class SocketClient {
     this.#platform.after(delayMs, () => {
       // Skip calls that have ended, or that a reconnect resends anyway.
       if (this.#welcome !== welcome || !this.#calls.has(call)) return
-      this.#unsent.add(call)
+      call.place = this.#unsent.push(call)
       this.#flush()
     })
   }
@@ -615,8 +619,8 @@ export class SocketClient {
     for (const call of this.#sent.values()) call.isInDoubt = true
     this.#sent.clear()
     this.#sentCharacters = 0
-    this.#unsent.clear()
-    for (const call of this.#calls) this.#unsent.add(call)
+    this.#unsent = new LinkedList()
+    for (const call of this.#calls) call.place = this.#unsent.push(call)
     // Until a node was reached, a refused connection is more likely a wrong URL than a restart.
     const isTransient =
       failure?.code === 'NODE_STOPPED' ||

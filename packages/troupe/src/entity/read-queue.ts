@@ -1,3 +1,5 @@
+import { LinkedList, type ListNode } from '../linked-list.ts'
+
 /**
  * Limits clients' concurrent store reads. Users take turns, and all reads without a user count as one user's reads.
  * Does no I/O.
@@ -5,8 +7,9 @@
 export class ReadQueue {
   waiting = 0
   #free: number
-  /** The waiting reads by user, in the order of their turns. */
-  readonly #users = new Map<string, Set<() => void>>()
+  readonly #users = new Map<string, Waiting>()
+  /** The users with waiting reads, in the order of their turns. */
+  readonly #turns = new LinkedList<string>()
 
   constructor(limit: number) {
     this.#free = limit
@@ -17,14 +20,14 @@ export class ReadQueue {
    * the wait.
    */
   add(user: string, start: () => void): () => void {
-    const reads = this.#users.get(user) ?? new Set()
-    this.#users.set(user, reads.add(start))
+    const { reads } = this.#users.get(user) ?? this.#enqueue(user, new LinkedList())
+    const node = reads.push(start)
     this.waiting++
     if (this.#free > 0) this.#startNext()
     return () => {
-      if (!reads.delete(start)) return
+      if (!reads.remove(node)) return
       this.waiting--
-      if (reads.size === 0) this.#users.delete(user)
+      if (reads.size === 0) this.#dequeue(user)
     }
   }
 
@@ -34,15 +37,31 @@ export class ReadQueue {
   }
 
   #startNext(): void {
-    const [next] = this.#users
-    if (next === undefined) return
-    const [user, reads] = next
-    const [start] = reads as unknown as [() => void]
-    reads.delete(start)
-    this.#users.delete(user)
-    if (reads.size > 0) this.#users.set(user, reads)
+    const user = this.#turns.first
+    if (user === undefined) return
+    const { reads } = this.#dequeue(user)
+    const start = reads.shift() as () => void
+    if (reads.size > 0) this.#enqueue(user, reads)
     this.waiting--
     this.#free--
     start()
   }
+
+  #enqueue(user: string, reads: Waiting['reads']): Waiting {
+    const waiting = { reads, turn: this.#turns.push(user) }
+    this.#users.set(user, waiting)
+    return waiting
+  }
+
+  #dequeue(user: string): Waiting {
+    const waiting = this.#users.get(user) as Waiting
+    this.#users.delete(user)
+    this.#turns.remove(waiting.turn)
+    return waiting
+  }
+}
+
+interface Waiting {
+  readonly reads: LinkedList<() => void>
+  readonly turn: ListNode<string>
 }
