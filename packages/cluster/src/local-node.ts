@@ -23,7 +23,7 @@ export class LocalNode {
   readonly #fence: Fence
   #guard: StallGuard | undefined
   #whenValidated: (() => void)[] = []
-  #waiting: { readonly reached: () => boolean; readonly resolve: () => void }[] = []
+  readonly #waiting = new Set<{ readonly reached: () => boolean; readonly resolve: () => void }>()
 
   constructor(system: ActorSystem, fence: Fence, features: MemberFeatures) {
     this.features = features
@@ -110,7 +110,7 @@ export class LocalNode {
     return new Promise((resolve) => {
       const { timers } = this.#system.platform
       const timer = timerTask(() => {
-        this.#waiting = this.#waiting.filter((each) => each !== waiting)
+        this.#waiting.delete(waiting)
         resolve(false)
       })
       const waiting = {
@@ -120,17 +120,13 @@ export class LocalNode {
           resolve(true)
         },
       }
-      this.#waiting.push(waiting)
+      this.#waiting.add(waiting)
       timers.start(timer, timeoutMs)
     })
   }
 
   #wake(): void {
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const each of waiting) {
-      if (each.reached()) each.resolve()
-      else this.#waiting.push(each)
-    }
+    for (const each of this.#waiting)
+      if (each.reached() && this.#waiting.delete(each)) each.resolve()
   }
 }

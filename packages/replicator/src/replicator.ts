@@ -93,7 +93,7 @@ export class Replicator {
   #isGoingOn = false
   #isHurrying = false
   #sender: { readonly from: UniqueAddress; readonly node: string } | undefined
-  #waiters: { readonly isReached: () => boolean; readonly resolve: () => void }[] = []
+  readonly #waiters = new Set<{ readonly isReached: () => boolean; readonly resolve: () => void }>()
 
   constructor(env: Environment) {
     const { settings } = env
@@ -477,11 +477,9 @@ export class Replicator {
     this.durable?.flush()
     this.#housekeeping.announceGrants()
     this.subscriptions.flush()
-    const waiters = this.#waiters
-    this.#waiters = []
-    for (const each of waiters) {
-      if (each.isReached()) each.resolve()
-      else this.#waiters.push(each)
+    if (this.#waiters.size > 0) {
+      for (const each of Array.from(this.#waiters))
+        if (each.isReached() && this.#waiters.delete(each)) each.resolve()
     }
     if (this.#readReplies.flush()) this.#flushLater()
   }
@@ -948,10 +946,8 @@ export class Replicator {
   when(isReached: () => boolean, resolve: () => void): () => void {
     this.#env.soon()
     const waiter = { isReached, resolve }
-    this.#waiters.push(waiter)
-    return () => {
-      this.#waiters = this.#waiters.filter((each) => each !== waiter)
-    }
+    this.#waiters.add(waiter)
+    return () => void this.#waiters.delete(waiter)
   }
 
   /** Stores the pending changes of durable keys, then closes the store. */
