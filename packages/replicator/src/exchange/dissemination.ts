@@ -246,7 +246,7 @@ export class Dissemination {
 
   /**
    * Sends the changes in `range` to `node` now, ahead of its backlog. Skips changes already in flight, unless
-   * `isAgain`.
+   * `isAgain`. Returns the change number at which it stopped, which the last message can take beyond `range`.
    */
   hurry(
     node: string,
@@ -254,16 +254,18 @@ export class Dissemination {
     range: { readonly from: number; readonly upTo: number },
     now: number,
     isAgain: boolean,
-  ): void {
+  ): number {
     const peer = this.#peers.get(node)
-    if (peer === undefined || (!isAgain && peer.isOnItsWay(entry.name, range.upTo))) return
+    if (peer === undefined || (!isAgain && peer.isOnItsWay(entry.name, range.upTo)))
+      return range.from
     let from = Math.max(range.from, peer.hasUpTo(entry.name))
     while (from < range.upTo) {
       const changes = this.#encode(entry, from)
-      if (changes === undefined) return
+      if (changes === undefined) break
       this.#send(peer, entry, changes, now)
       from = changes.upTo
     }
+    return from
   }
 
   #encode(entry: Entry, from: number): Encoded | undefined {

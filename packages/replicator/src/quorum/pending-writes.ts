@@ -29,6 +29,8 @@ export class PendingWrites {
   readonly #env: Environment
   readonly #dissemination: Dissemination
   readonly #byName = new Map<string, Set<Pending>>()
+  /** The latest retry to each peer, for each key's pending writes. */
+  readonly #resent = new WeakMap<Set<Pending>, Map<string, Resent>>()
   #fresh: Pending[] = []
 
   constructor(env: Environment, dissemination: Dissemination) {
@@ -53,8 +55,7 @@ export class PendingWrites {
       // A write goes to all members anyway, and the fastest form the quorum.
       atOnce: others.length,
       ask: (node, attempt) => {
-        if (attempt > 1)
-          this.#dissemination.hurry(node, entry, { from, upTo }, this.#env.now(), true)
+        if (attempt > 1) this.#resend(node, plan, writes)
       },
       done: (outcome) => {
         writes.delete(pending)
@@ -69,6 +70,20 @@ export class PendingWrites {
       if (this.#hasArrived(node, pending)) quorum.answered(node)
     }
     if (!quorum.isDone) this.#fresh.push(pending)
+  }
+
+  /**
+   * Sends a write again, unless the retry of an earlier write has just included it. A message also holds the key's later
+   * changes, so one message for each of many writes would take quadratic time.
+   */
+  #resend(node: string, { entry, from, upTo, timeoutMs }: WritePlan, writes: Set<Pending>): void {
+    const resent = this.#resent.get(writes) ?? new Map<string, Resent>()
+    const last = resent.get(node)
+    const now = this.#env.now()
+    if (last && last.from <= from && last.upTo >= upTo && now - last.at < timeoutMs * SHARED_RETRY)
+      return
+    const sentUpTo = this.#dissemination.hurry(node, entry, { from, upTo }, now, true)
+    this.#resent.set(writes, resent.set(node, { from, upTo: sentUpTo, at: now }))
   }
 
   /** Sends new writes that the last flush left out. Skips peers beyond the quorum whose sends are being batched. */
@@ -138,6 +153,15 @@ export class PendingWrites {
       for (const { quorum } of writes) quorum.refused(node)
     }
   }
+}
+
+/** For this fraction of a write's timeout, another write's retry counts as its own. Retries are a fifth apart. */
+const SHARED_RETRY = 1 / 20
+
+interface Resent {
+  readonly from: number
+  readonly upTo: number
+  readonly at: number
 }
 
 interface Pending {
