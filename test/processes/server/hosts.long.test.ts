@@ -71,6 +71,18 @@ describe('the workers of node:cluster', () => {
     expect(await host.line('members:')).toBe('members: 2')
   })
 
+  it('emit `listening` for their own cluster port, which a reload can await', async () => {
+    const host = run(`
+      import cluster from 'node:cluster'
+      import { start } from 'troupe'
+      import app from './app.ts'
+      if (cluster.isPrimary) cluster.fork().once('listening', ({ port }) => console.log('listens on', port))
+      else console.log('node at', (await start(app, { store: 'store' })).cluster.self.address)`)
+
+    const port = (await host.line('listens on')).split(' ').at(-1)
+    expect(await host.line('node at')).toMatch(new RegExp(`:${port}$`))
+  })
+
   it('share a fixed cluster port, so that a reload can start the next worker before it stops the last', async () => {
     const [port] = await freePorts(1)
     const host = run(`

@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
@@ -35,8 +36,11 @@ export function webSocketNetwork(
   let current = tls
   let server: Server | undefined
   return {
-    listen: async (host, port, onLink) =>
-      listen((server = serverFor(current)), host, port, onLink, poll, onRefused),
+    async listen(host, port, onLink) {
+      server = serverFor(current)
+      const own = port === 0 && (await isClusterWorker()) ? await freePort(host) : port
+      return await listen(server, host, own, onLink, poll, onRefused)
+    },
     connect: (host, port, handlers) => dial(host, port, handlers, current, poll),
     reloadTls(next) {
       const secure = server as TlsServer | undefined
@@ -125,9 +129,7 @@ function listen(
   })
   return new Promise((resolve, reject) => {
     server.once('error', reject)
-    // Without `exclusive`, the workers of `node:cluster` share even port 0, and so one address. A fixed port stays
-    // shared, because a reload starts the next worker while the previous one still listens.
-    server.listen({ port, host, exclusive: port === 0 }, () => {
+    server.listen(port, host, () => {
       server.off('error', reject)
       server.on('error', () => {})
       resolve({
@@ -137,6 +139,23 @@ function listen(
       })
     })
   })
+}
+
+/** Only a child process can be a worker of `node:cluster`, so other processes need not load that module. */
+async function isClusterWorker(): Promise<boolean> {
+  return process.send !== undefined && (await import('node:cluster')).default.isWorker
+}
+
+/**
+ * Finds a port for a worker of `node:cluster`, because all workers would share port 0, and so one address. The worker
+ * still listens through the primary, which may await its `listening` event in a reload.
+ */
+async function freePort(host: string): Promise<number> {
+  const probe = createServer().listen({ port: 0, host, exclusive: true })
+  await once(probe, 'listening')
+  const { port } = probe.address() as AddressInfo
+  await once(probe.close(), 'close')
+  return port
 }
 
 function serverFor(tls: TlsSettings | undefined): Server {
