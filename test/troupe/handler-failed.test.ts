@@ -424,6 +424,29 @@ describe('a message that a pool cannot route', () => {
     expect(await billed(behavior)).toBe(30)
   })
 
+  it('does not keep the pool from restarting later, if an interceptor has caught its error', async () => {
+    const failsOnce = Behaviors.handle<Bill>({
+      Bill: ({ customer }) => (customer === 'bad' ? fail() : 'billed'),
+    })
+    const caught = Behaviors.intercept(Routers.pool(1, failsOnce, { strategy: byCustomer }), {
+      aroundReceive(message, _context, next) {
+        try {
+          return next(message)
+        } catch {
+          return Behaviors.same
+        }
+      },
+    })
+    const Billing = actor('billing', () => caught)
+    await using t = await start({ actors: [Billing] })
+    const ref = refOf(t.nodes[0], Billing)
+    ref.tell({ type: 'Bill' } as Bill)
+    await codeOf(request(ref, { type: 'Bill', customer: 'bad' }))
+    await t.clock.advance('5s')
+
+    expect(await codeOf(request(ref, { type: 'Bill', customer: 'ann' }))).toBe('billed')
+  })
+
   it.each([
     ['a supervisor that stops', supervised(SupervisorStrategy.stop)],
     ["the app's own strategy", Routers.pool(3, worker, { strategy: ownStrategy })],
