@@ -6,13 +6,14 @@ import {
   mergeState,
   type PNCounterMap,
 } from '@troupe/crdt'
-import { GCounterKey, PNCounterMapKey } from '@troupe/replicator'
+import { BoundedCounterKey, GCounterKey, PNCounterMapKey } from '@troupe/replicator'
 import { MemoryStore } from '@troupe/testkit'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 
 const Views = GCounterKey.create('views')
+const Stock = BoundedCounterKey.create('stock')
 const Likes = PNCounterMapKey.create<string>('likes')
 
 it(
@@ -157,7 +158,7 @@ it(
 )
 
 it.each(['many keys', 'one map'])(
-  'the leader takes over the counts in %s a few thousand at a time, and keeps each exact',
+  'the leader takes over the counts in %s a few thousand at a time, keeps each exact, and delays no rights',
   { tags: 'long' },
   async (shape) => {
     const ids = Array.from({ length: 12_000 }, (_, i) => `post-${i}`)
@@ -168,9 +169,10 @@ it.each(['many keys', 'one map'])(
       void (isMap
         ? dataOf(c).update(Likes, (likes) => likes.increment(id, 3))
         : dataOf(c).update(GCounterKey.create(id), (views) => views.increment(3)))
+    void dataOf(c).update(Stock, (stock) => stock.increment(7))
     await cluster.clock.advance('5s')
     const { uid } = c.cluster.self
-    await c.stop()
+    c.crash()
     const counters = (): Crdt[] =>
       isMap
         ? [dataOf(a).read(Likes) as PNCounterMap<string>]
@@ -179,12 +181,13 @@ it.each(['many keys', 'one map'])(
     const batches: number[] = []
     for (
       let seconds = 0;
-      seconds < 200 && counters().at(-1)!.activeReplicas!().includes(uid);
+      seconds < 300 && counters().at(-1)!.activeReplicas!().includes(uid);
       seconds += 5
     ) {
       const before = changes()
       await cluster.clock.advance('5s')
       if (changes() > before) batches.push(changes() - before)
+      expect(dataOf(a).read(Stock)?.rights).toBe(batches.length > 0 ? 7 : 0)
     }
 
     expect(counters().filter((each) => each.activeReplicas!().includes(uid))).toEqual([])

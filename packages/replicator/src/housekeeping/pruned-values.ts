@@ -42,7 +42,8 @@ export class PrunedValues {
    * Moves departed replicas' counts and rights to this node. If `heirs` maps a replica to a member, passes its rights
    * on to that member. `isCompact` selects the format that keeps a counter's later deltas small.
    *
-   * One call makes about `TAKEOVER_CHANGES_MAX` changes at most, and returns whether it has finished.
+   * One call makes about `TAKEOVER_CHANGES_MAX` changes at most, and returns whether it has finished. Bounded
+   * counters are exempt, because an app cannot spend their rights until then.
    */
   takeOver(
     departed: ActiveReplicas,
@@ -55,6 +56,8 @@ export class PrunedValues {
       const { value } = entry
       const replicas = value && departed.get(value.typeName)
       if (value?.prune === undefined || replicas === undefined) continue
+      const hasRights = value instanceof BoundedCounter
+      if (left <= 0 && !hasRights) continue
       for (const gone of value.activeReplicas?.() ?? replicas) {
         if (!replicas.has(gone)) continue
         const [heir, before, changes] = [heirs.get(gone), rightsIn(entry), entry.changes]
@@ -62,11 +65,10 @@ export class PrunedValues {
           isCompact ? takeOver(value, gone, uid, left) : value.prune?.(gone, uid),
         )
         if (heir !== undefined) this.#transfer(entry, heir, rightsIn(entry) - before)
-        left -= entry.changes - changes
-        if (left <= 0) return false
+        if (!hasRights) left -= entry.changes - changes
       }
     }
-    return true
+    return left > 0
   }
 
   /** Takes over the rights that the store's previous process held in durable bounded counters. */
