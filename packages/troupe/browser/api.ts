@@ -25,12 +25,15 @@ let roundTripMs = Infinity
 const PAUSE_FACTOR = 100
 const PAUSE_MS_MAX = 30_000
 
-/** Requests `path` every `everyMs`, and at once when `version` changes. `isCostly` allows a longer pause. */
+/**
+ * Requests `path` every `everyMs`, and at once when `version` changes. With `isComplete`, which tells
+ * whether all nodes have replied, a costly request gets a longer pause.
+ */
 export function usePolled<T>(
   path: string,
   everyMs: number,
   version?: unknown,
-  isCostly: boolean = false,
+  isComplete?: (value: T) => boolean,
 ): Polled<T> {
   const [state, setState] = useState<Polled<T> & { path?: string }>({})
   const hurry = useRef(() => {})
@@ -39,18 +42,18 @@ export function usePolled<T>(
     const controller = new AbortController()
     const { signal } = controller
     const poll = async (): Promise<void> => {
-      // The fastest request shows the cost. Others may have waited for a busy or unreachable node.
-      let [fastestMs, pauseMs] = [Infinity, everyMs]
+      // The fastest recent request shows the cost. Others may have waited for a busy node.
+      let recentMs = [0]
+      let pauseMs = everyMs
       while (!signal.aborted) {
         const hurried = new Promise<void>((resolve) => (hurry.current = resolve))
         try {
           const startedAt = performance.now()
           const value = await api().request<T>(path, {}, 10_000, signal)
-          const isFirst = fastestMs === Infinity
-          fastestMs = Math.min(fastestMs, performance.now() - startedAt)
-          roundTripMs = Math.min(roundTripMs, fastestMs)
-          const restMs = Math.min(PAUSE_FACTOR * (fastestMs - roundTripMs), PAUSE_MS_MAX)
-          if (isCostly && !isFirst) pauseMs = Math.max(everyMs, restMs)
+          const tookMs = performance.now() - startedAt
+          roundTripMs = Math.min(roundTripMs, tookMs)
+          if (isComplete?.(value)) recentMs = [...recentMs.slice(-2), tookMs - roundTripMs]
+          pauseMs = Math.max(everyMs, Math.min(PAUSE_FACTOR * Math.min(...recentMs), PAUSE_MS_MAX))
           setState({ path, value, pauseMs })
         } catch (error) {
           if (signal.aborted) return
@@ -65,7 +68,7 @@ export function usePolled<T>(
     }
     void poll()
     return () => controller.abort()
-  }, [path, everyMs, isCostly])
+  }, [path, everyMs])
   return state.path === path ? state : {}
 }
 

@@ -12,7 +12,7 @@ export function Keys(): JSX.Element {
     `keys?search=${encodeURIComponent(search)}`,
     2_000,
     undefined,
-    true,
+    (all) => all.every(({ answer }) => answer !== undefined),
   )
   const names = [...new Set(nodes.flatMap(({ answer }) => answer ?? []))].sort()
   return (
@@ -46,7 +46,9 @@ function Replicas({ name }: { name: string }): JSX.Element {
     value: latest,
     error,
     pauseMs = 0,
-  } = usePolled<KeyReport>(`data?key=${encodeURIComponent(name)}`, 1_000, undefined, true)
+  } = usePolled<KeyReport>(`data?key=${encodeURIComponent(name)}`, 1_000, undefined, ({ nodes }) =>
+    nodes.every(({ problem }) => problem === undefined),
+  )
   const report = error ? undefined : latest
   const rows = (report?.nodes ?? []).map(({ node, value, problem }) => [
     node,
