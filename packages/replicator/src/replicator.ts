@@ -930,10 +930,11 @@ export class Replicator {
     housekeeping.values.giveRightsTo(heirs, housekeeping.granters)
     housekeeping.handOver()
     const admittedSince = this.#env.now() - JUST_ADMITTED_MS
+    const hasData = this.members.hasSomeState || this.members.isComplete
     return () =>
       nodes.every((node) => {
         const peer = peerOf(node)
-        if (peer === undefined) return true
+        if (peer === undefined || (peer.isNew && !hasData)) return true
         // A member that was just admitted is about to request the data. That matters unless another one has it.
         if (peer.isNew)
           return peer.addedAt < admittedSince || nodes.some((each) => peerOf(each)?.isUpToDate)
