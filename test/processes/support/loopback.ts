@@ -9,6 +9,8 @@ export function bindOnlyLoopback(): string[] {
     this: Server,
     ...[port, host, ...rest]: unknown[]
   ) {
+    // An object of options would carry its own host past this replacement.
+    if (typeof port !== 'number') throw new Error('bindOnlyLoopback needs listen(port, host)')
     hosts.push(String(host))
     return listen.call(this, port, '127.0.0.1', ...rest)
   })
