@@ -458,7 +458,9 @@ describe('the code in the guides, under injected faults', async () => {
         await t.clock.advance('6m') // the rights of a crashed node pass on
         await sellOnEachNode()
       }
-      t.sometimes('all that can be sold is sold', () => sold === 8)
+      // A sale whose node has crashed takes its items too, but is missing from `sold`.
+      const isSoldOut = (node: Untyped) => node.isRunning && node.data.read(Stock)?.value === 2
+      t.sometimes('all that can be sold is sold', () => sold > 0 && t.nodes.some(isSoldOut))
       expect(sold).toBeLessThanOrEqual(10)
     },
   )
