@@ -310,8 +310,9 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   /** Returns the slot's counts that have not been transferred. */
   #left(slot: Slot): Counts {
-    if (this.#transfers === undefined) return slot
-    const once = this.#transfers.from(slot.replica).reduce(larger, NOTHING)
+    const transfers = this.#transfers?.from(slot.replica)
+    if (transfers === undefined || transfers.length === 0) return slot
+    const once = transfers.reduce(larger, NOTHING)
     return { up: Math.max(0, slot.up - once.up), down: Math.max(0, slot.down - once.down) }
   }
 

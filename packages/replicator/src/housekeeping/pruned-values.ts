@@ -14,6 +14,8 @@ export class PrunedValues {
   readonly #table: ReplicaTable
   readonly #dissemination: Dissemination
   readonly #durable: DurableKeys | undefined
+  /** How many keys an unfinished takeover has passed. If keys are removed meanwhile, the next one finds what it skips. */
+  #takenOver = 0
 
   constructor(
     env: Environment,
@@ -51,13 +53,16 @@ export class PrunedValues {
     isCompact: boolean,
   ): boolean {
     const { uid } = this.#env.self
-    let left = TAKEOVER_CHANGES_MAX
+    const skipped = this.#takenOver
+    let [left, position] = [TAKEOVER_CHANGES_MAX, 0]
     for (const entry of this.#table.entries) {
       const { value } = entry
+      const hasRights = value instanceof BoundedCounter
+      const isInBatch = position++ >= skipped && left > 0
+      if (isInBatch) this.#takenOver = position - 1
+      else if (!hasRights) continue
       const replicas = value && departed.get(value.typeName)
       if (value?.prune === undefined || replicas === undefined) continue
-      const hasRights = value instanceof BoundedCounter
-      if (left <= 0 && !hasRights) continue
       for (const gone of value.activeReplicas?.() ?? replicas) {
         if (!replicas.has(gone)) continue
         const [heir, before, changes] = [heirs.get(gone), rightsIn(entry), entry.changes]
@@ -68,6 +73,7 @@ export class PrunedValues {
         if (!hasRights) left -= entry.changes - changes
       }
     }
+    if (left > 0) this.#takenOver = 0
     return left > 0
   }
 
@@ -137,5 +143,5 @@ export function rightsIn(entry: Entry | undefined): number {
   return entry?.value instanceof BoundedCounter ? entry.value.rights : 0
 }
 
-/** About 5,000 counters. That keeps the turns of the leader, and of the peers that merge its writes, short. */
-const TAKEOVER_CHANGES_MAX = 15_000
+/** About 4,000 counters. That keeps the turns of the leader, and of the peers that merge its writes, short. */
+const TAKEOVER_CHANGES_MAX = 12_000
