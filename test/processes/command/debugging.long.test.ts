@@ -117,6 +117,9 @@ describe.concurrent('troupe dev with a debugger', () => {
     await held
     await first.resume()
     expect(await first.taken).toBe(1)
+    // A cluster's epochs start at the second in which it was founded, and the breakpoint has stopped the clock. A reload
+    // within that same second would reuse them, which the store corrects with a warning.
+    await sleep(1_100)
 
     const second = await stop('b', cluster.nodes)
     appendFileSync(join(folder, 'app.ts'), '// saved\n')
