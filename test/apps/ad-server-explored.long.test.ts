@@ -1,7 +1,8 @@
 /** The ad server under every single fault. */
-import { request } from 'troupe/actor'
+import { refOf, request } from 'troupe'
 import { type ClusterHarness, exploreApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
+import { CatalogActor } from '../../apps/ad-server/src/actors/catalog-actor.ts'
 import app from '../../apps/ad-server/src/app.ts'
 import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
 import type { CatalogData } from '../../apps/ad-server/src/catalog/catalog-data.ts'
@@ -110,21 +111,14 @@ it('a takedown is confirmed only after a majority of nodes stops serving the ad,
     t.sometimes('the takedown is confirmed', () => isConfirmed)
     // The bid of this auction can arrive after the takedown.
     t.client.auctioneer('site-1').tell({ type: 'RunAuction', replyTo: t.createProbe().ref })
-    t.nodes[1].deps.ads.sync
-      .takeDown({
-        op: 'update',
-        kind: 'campaign',
-        parent: '',
-        id: 'shoes',
-        value: { status: 'Paused' },
-      })
-      .then(
-        () => {
-          isConfirmed = true
-          servingAtConfirmation = serve(t).filter(Boolean).length
-        },
-        () => {},
-      )
+    request(refOf(t.nodes[1], CatalogActor), { type: 'Pause', campaignId: 'shoes' }).then(
+      (reply) => {
+        if (reply !== 'Confirmed') return
+        isConfirmed = true
+        servingAtConfirmation = serve(t).filter(Boolean).length
+      },
+      () => {},
+    )
     await t.clock.advance('1s')
     return async () => {
       for (let step = 0; step < 40; step++, await t.clock.advance('250ms'))

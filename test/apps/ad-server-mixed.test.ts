@@ -1,7 +1,8 @@
 import { gzipSync } from 'node:zlib'
-import { type Client, entity } from 'troupe'
+import { type Client, entity, refOf, request } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
+import { CatalogActor } from '../../apps/ad-server/src/actors/catalog-actor.ts'
 import app from '../../apps/ad-server/src/app.ts'
 import { validated } from '../../apps/ad-server/src/catalog/changes.ts'
 import { realTime } from '../../apps/ad-server/src/scenario-clock.ts'
@@ -31,7 +32,8 @@ it('ad server nodes follow takedowns and catalog changes when the catalog entity
   const nodes = t.nodes.map(({ deps }) => deps.ads)
   for (const { sync } of nodes) await t.run(sync.open(fileOf('tea', 'banned'), true))
 
-  await t.run(t.nodes[0].deps.ads.sync.takeDown({ op: 'remove', kind: 'campaign', id: 'banned' }))
+  const removal = { type: 'Delete', target: { kind: 'campaign', id: 'banned' } } as const
+  expect(await request(refOf(t.nodes[0], CatalogActor), removal)).toBe('Confirmed')
   await (t.client as unknown as Client<{ catalog: typeof catalog }>).catalog('main').addNew()
   // The node that makes a change has the new revision first, and announces it.
   await t.run(t.nodes[0].deps.ads.sync.refresh())

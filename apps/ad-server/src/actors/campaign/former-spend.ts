@@ -1,5 +1,13 @@
+import type { ActorContext } from 'troupe'
 import type { Retired } from '../../catalog/retired.ts'
 import type { SpendInfo } from './campaign-protocol.ts'
+
+/** The spend of a campaign's entity under a former advertiser. `info` is absent if the request to it failed. */
+export interface FormerReplied {
+  readonly type: 'FormerReplied'
+  readonly retired: Retired
+  readonly info?: SpendInfo
+}
 
 /**
  * Tracks a campaign's spend under its former advertisers. The campaign has one entity per advertiser, and the current
@@ -32,13 +40,20 @@ export class FormerSpend {
     this.#formers = retired.map((each) => this.#find(each) ?? { retired: each })
   }
 
-  unsettled(): Retired[] {
-    return this.#formers
-      .filter(({ info }) => info?.outstandingMicros !== 0)
-      .map((each) => each.retired)
+  /** Requests the spend of each entity that has not replied yet, or still has open leases. */
+  askUnsettled(
+    context: Pick<ActorContext<FormerReplied>, 'pipeToSelf'>,
+    spendInfoOf: (entityId: string) => Promise<SpendInfo>,
+  ): void {
+    for (const { retired } of this.#formers.filter(({ info }) => info?.outstandingMicros !== 0))
+      context.pipeToSelf(
+        spendInfoOf(retired[0]),
+        (info) => ({ type: 'FormerReplied', retired, info }),
+        () => ({ type: 'FormerReplied', retired }),
+      )
   }
 
-  replied(retired: Retired, info: SpendInfo | undefined): void {
+  onReplied({ retired, info }: FormerReplied): void {
     const former = this.#find(retired)
     if (former !== undefined && info?.status === 'Ended') former.info = info
   }
