@@ -14,7 +14,6 @@ const app: App = defineApp({
     // View counts survive a restart but the set of active ads does not, so republish the ads that are below the view
     // limit.
     const { data } = node
-    await data.whenComplete({ timeoutMs: 30_000 })
     const isActive = (id: string): boolean =>
       (data.read(viewsOf(round, id))?.value ?? 0) < round.limit
     await publish(data, { ...round, adIds: round.adIds.filter(isActive) })
