@@ -14,6 +14,7 @@ it.each([
   ['test/actor/a.long.test.ts', "it('a', { tags: 'long' }, run)", ['long']],
   ['test/actor/a.test.ts', "import { Worker } from 'node:worker_threads'", ['quick', 'host']],
   ['test/processes/server/a.test.ts', "it('a', { tags: 'long' })", ['quick', 'host', 'tagged']],
+  ['examples/auction/app.test.ts', '', ['quick']],
   ['test/simulation/a.test.ts', '', ['background']],
   ['test/simulation/a.long.test.ts', '', ['long']],
   ['test/processes/tools/a.long.test.ts', '', ['tools']],

@@ -21,6 +21,7 @@ export function suitesOf(file: string, text: string): readonly Suite[] {
   if (file.startsWith('test/processes/system/')) return ['system']
   // A whole day of the ad server takes minutes of CPU.
   if (file === 'test/simulation/ad-day.long.test.ts') return ['system']
+  if (file.startsWith('examples/auction/')) return ['quick']
   if (file.endsWith('.long.test.ts') || file.startsWith('examples/')) return ['long']
   if (file.startsWith('test/simulation/')) return ['background']
   const usesHost = /^test\/processes\/|\/crash-guard\//.test(file) || USES_HOST.test(text)
