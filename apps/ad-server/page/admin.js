@@ -53,6 +53,13 @@ onSubmit($('sign-in'), async ({ token }) => {
   return ''
 })
 
+// Beside the simulator, the form stays hidden until this button is pressed.
+$('show-sign-in').addEventListener('click', () => {
+  const isOpen = $('sign-in').classList.toggle('open')
+  $('show-sign-in').ariaExpanded = String(isOpen)
+  if (isOpen) $('sign-in').elements.token.focus()
+})
+
 /** A node has no dashboard unless it was started with `--token`. */
 async function offerDashboard() {
   const response = await fetch('/_troupe/', { signal: AbortSignal.timeout(20_000) }).catch(() => {})

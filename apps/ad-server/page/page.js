@@ -1,8 +1,8 @@
 // The live page: listens to the figures that the launcher sends, and asks for an ad now and then.
 // Text from outside enters as text, never as markup.
 
-import { injectFault } from './api.js'
-import { $, count, dollars, element, say, update } from './dom.js'
+import { showCluster } from './cluster.js'
+import { $, count, dollars, element, update } from './dom.js'
 
 const setText = (id, text) => {
   update($(id), { textContent: text })
@@ -18,16 +18,6 @@ const ms = (value) => {
 }
 const percent = (part, all) => (all > 0 ? `${((100 * part) / all).toFixed(1)} %` : '–')
 const sum = (counts) => Object.values(counts).reduce((total, n) => total + n, 0)
-
-function bytes(value) {
-  const units = ['B', 'kB', 'MB', 'GB']
-  let unit = 0
-  while (value >= 1000 && unit < 3) {
-    value /= 1000
-    unit++
-  }
-  return `${value >= 100 || unit === 0 ? value.toFixed(0) : value.toFixed(1)} ${units[unit]}`
-}
 
 function duration(elapsedMs) {
   const seconds = Math.floor(elapsedMs / 1000)
@@ -79,8 +69,6 @@ function setFigure(id, figure, unit) {
 // ---- the parts of the page ----
 
 let earlier
-/** Every other phase is a fault. */
-const PHASE_TONES = { up: 'good', starting: '' }
 
 function showTraffic(summary, timesOf) {
   const answered = summary.served + sum(summary.noContent)
@@ -119,54 +107,6 @@ function showTraffic(summary, timesOf) {
   draw('decision', summary.decisionMs.p99)
   draw('http', summary.httpMs.p99)
   earlier = summary
-}
-
-/** Rows are updated in place, so that a button keeps the focus. */
-function addNodeRow(name, columns) {
-  const row = $('nodes').insertRow()
-  for (let i = 0; i < columns; i++) row.insertCell()
-  const onclick = ({ target }) => void injectFault(target.textContent, name, $('fault-outcome'))
-  row.insertCell().append(element('button', { onclick }), ' ', element('button', { onclick }))
-  return row
-}
-
-function showNodes(summary) {
-  for (const [index, node] of summary.nodes.entries()) {
-    const cells = [
-      node.name,
-      node.phase,
-      `:${node.httpPort}`,
-      count(node.requestsPerSecond),
-      `${ms(node.decisionMs.p50)} ms`,
-      `${ms(node.decisionMs.p99)} ms`,
-      count(node.indexEntries),
-      count(node.shards),
-      bytes(node.heapBytes),
-      String(node.restarts),
-    ]
-    const row = $('nodes').rows[index] ?? addNodeRow(node.name, cells.length)
-    for (const [i, text] of cells.entries())
-      say(row.cells[i], text, i === 1 ? (PHASE_TONES[node.phase] ?? 'bad') : '')
-    const faults = [
-      node.phase === 'down' ? 'Restart' : 'Kill',
-      node.phase === 'isolated' ? 'Heal' : 'Isolate',
-    ]
-    for (const [i, fault] of faults.entries())
-      update(row.lastChild.children[i], { textContent: fault, ariaLabel: `${fault} ${node.name}` })
-  }
-  while ($('nodes').rows.length > summary.nodes.length) $('nodes').deleteRow(-1)
-  const logged = summary.nodes.flatMap(({ name, errors }) =>
-    errors ? `Errors on ${name}: ${count(errors.count)}. Latest: ${errors.latest}` : [],
-  )
-  setText('node-errors', logged.join('\n'))
-  const behind = `replicas ${summary.replicationLagMs < 1 ? 'less than 1' : Math.round(summary.replicationLagMs)} ms behind`
-  setText('agree', summary.replicasAgree ? 'replicas agree' : behind)
-  $('agree').classList.toggle('good', summary.replicasAgree)
-  const lost = Object.entries(summary.dropped).map(([reason, n]) => `${count(n)} ${reason}`)
-  setText(
-    'links',
-    `gossip ${bytes(summary.gossipBytesPerSecond)}/s, ${lost.length === 0 ? 'no message dropped' : `dropped: ${lost.join(', ')}`}`,
-  )
 }
 
 function showCampaigns(summary) {
@@ -268,7 +208,8 @@ events.addEventListener('error', () => {
   else setState('not connected', 'bad')
 })
 events.addEventListener('summary', ({ data }) => {
-  const { summary, title, elapsedMs, speed, notices, source, phase, timesOf } = JSON.parse(data)
+  const event = JSON.parse(data)
+  const { summary, title, elapsedMs, speed, notices, source, phase, timesOf } = event
   document.body.classList.add('simulating')
   const running = elapsedMs === undefined ? 'starting' : `running ${duration(elapsedMs)}`
   setText(
@@ -277,7 +218,7 @@ events.addEventListener('summary', ({ data }) => {
   )
   setText('source', `Data: ${source}.`)
   showTraffic(summary, timesOf)
-  showNodes(summary)
+  showCluster(event)
   showCampaigns(summary)
   showEvents(notices)
   if (phase === 'running' && summary.requests > 0 && seen++ % AD_EVERY === 0) void askForAds()

@@ -116,18 +116,19 @@ it.skipIf(!chromiumPath)(
     page
       .on('pageerror', (error) => errors.push(error))
       .on('dialog', (dialog) => void dialog.accept())
-    const press = (name: string) => page.getByRole('button', { name }).first().click()
+    const press = (name: string) => page.getByRole('button', { name, exact: true }).first().click()
     const name = '<b>Tea</b> & "cake"'
 
     await page.goto(url)
+    await press('Sign in to manage campaigns')
     await page.getByLabel('Admin token').fill('tö€')
     await page.keyboard.press('Enter')
     await page.getByText('a character that no token can have').waitFor()
     await page.getByLabel('Admin token').fill('wrong')
-    await press('Sign in')
+    await page.keyboard.press('Enter')
     await page.locator('#sign-in').getByText('missing or wrong').waitFor()
     await page.getByLabel('Admin token').fill(token)
-    await press('Sign in')
+    await page.getByRole('button', { name: 'Sign in', exact: true }).click()
     await page.getByLabel('Site id').fill('mine')
     const afterLateRefusal = `import('./api.js').then(async ({ request }) => {
       const { token } = sessionStorage
@@ -203,7 +204,7 @@ it.skipIf(!chromiumPath)(
     const diagram = await browser.newPage()
     await diagram.goto(new URL(takedown ?? '', url).href)
     expect(await diagram.getByRole('figure').textContent()).toMatch(
-      /WriteMajority takedowns.*acknowledged/,
+      /Pause.*WriteMajority takedowns.*acknowledged.*RemoveCampaign/,
     )
     await diagram.close()
     await row.getByText('Paused', { exact: true }).waitFor()
@@ -234,12 +235,12 @@ it.skipIf(!chromiumPath)(
     await using browser = await launchChromium()
     const page = await browser.newPage()
     await page.goto(url)
-    const state = page.locator('#nodes tr:nth-child(3) td:nth-child(2)')
+    const state = page.locator('#nodes li:nth-child(3) .phase')
     // The node is healed while it cannot join, so that the test does not race with downing.
     for (const [faults, shown] of [
-      [['Kill'], 'down bad'],
-      [['Isolate', 'Restart'], 'isolated bad'],
-      [['Heal'], 'up good'],
+      [['Kill'], 'down phase bad'],
+      [['Isolate', 'Restart'], 'isolated phase bad'],
+      [['Heal'], 'up phase good'],
     ] as const) {
       for (const fault of faults)
         await Promise.all([

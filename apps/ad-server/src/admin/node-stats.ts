@@ -24,6 +24,9 @@ export function nodeStats(node: AdNode) {
     decisionMs: served.decisionMs.snapshot(),
     handlingMs: served.handlingMs.snapshot(),
     indexEntries: node.flat.size,
+    indexEntriesByCampaign: Object.fromEntries(node.flat.campaigns),
+    indexWrites: { ...node.replica.writes },
+    latestAuction: node.offers.latest,
     replicaDigest: data.digest(),
     replicationLagMs: Math.max(0, ...replication.peers.map(({ oldestMs }) => oldestMs)),
     campaigns: [...node.directory.records()]

@@ -19,6 +19,7 @@ const ASSETS = [
   'admin.js',
   'api.js',
   'campaigns.js',
+  'cluster.js',
   'dom.js',
   'report.js',
   'sites.js',

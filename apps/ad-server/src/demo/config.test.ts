@@ -25,6 +25,7 @@ describe('the command line of the ad server', () => {
       forMs: undefined,
       json: false,
       kill: false,
+      tour: false,
       seed: 1,
     })
   })
@@ -47,6 +48,7 @@ describe('the command line of the ad server', () => {
       forMs: 20_000,
       json: true,
       kill: true,
+      tour: false,
       seed: 7,
     })
   })
@@ -98,5 +100,18 @@ describe('the command line of the ad server', () => {
       'seed',
     ])
       expect(HELP).toContain(`\n  --${flag} `)
+  })
+})
+
+it.each([
+  ['--nodes 2', 'needs --nodes 3 or more'],
+  ['--catalog ads.yaml', 'only on the built-in scenario'],
+  ['--replay logs', 'only on the built-in scenario'],
+  ['--kill', 'leave out --kill'],
+  ['--for 5s', 'leave out --for'],
+])('--tour is refused together with %s', (flags, reason) => {
+  expect(parseArguments(['--tour', ...flags.split(' ')])).toEqual({
+    type: 'Refused',
+    reason: expect.stringContaining(reason),
   })
 })

@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util'
+import { SOURCE } from './scenario/figures.ts'
 
 export interface Config {
   readonly nodes: number
@@ -27,6 +28,8 @@ export interface Config {
   readonly json: boolean
   /** Whether to kill and restart a random node every few seconds. */
   readonly kill: boolean
+  /** Whether to run the tour's steps, and then stop. */
+  readonly tour: boolean
   readonly seed: number
 }
 
@@ -62,6 +65,7 @@ export function parseArguments(args: readonly string[]): Asked {
     forMs: read('for', undefined, duration),
     json: options.has('json'),
     kill: options.has('kill'),
+    tour: options.has('tour'),
     seed: read('seed', DEFAULTS.seed, whole(0, Number.MAX_SAFE_INTEGER)),
   }
   if (config.basePort !== undefined && config.basePort + 2 * config.nodes - 1 > 65_535)
@@ -70,12 +74,30 @@ export function parseArguments(args: readonly string[]): Asked {
     )
   if (config.kill && config.nodes < 2)
     faults.push('--kill needs --nodes 2 or more, so that another node can serve')
+  const obstacle = config.tour && tourObstacle(config)
+  if (obstacle) faults.push(obstacle)
+  if (config.tour && config.forMs !== undefined)
+    faults.push('--tour stops after its last step, so leave out --for')
   if (config.catalogFile !== undefined && config.replayFolder !== undefined)
     faults.push('--catalog and --replay both define the campaigns; choose one')
   if (config.adminToken !== undefined && !/^[!-~]([ -~]*[!-~])?$/.test(config.adminToken))
     faults.push('--admin-token must be printable ASCII, and not empty')
   const [fault] = faults
   return fault === undefined ? { type: 'Run', config } : refused(fault)
+}
+
+/** Returns why the tour cannot run with these flags, if it cannot. It needs no token, so it pauses no user's campaign. */
+export function tourObstacle({
+  nodes,
+  kill,
+  catalogFile,
+  replayFolder,
+}: Config): string | undefined {
+  if (catalogFile !== undefined || replayFolder !== undefined)
+    return 'the tour pauses a campaign, so it runs only on the built-in scenario; leave out --catalog and --replay'
+  if (nodes < 3)
+    return 'the tour needs --nodes 3 or more, so that a majority remains when a node is cut off'
+  return kill ? 'the tour injects its own faults; leave out --kill' : undefined
 }
 
 const DEFAULTS = { nodes: 3, pagePort: 8080, rate: 100, speed: 60, seed: 1 }
@@ -89,6 +111,7 @@ export const HELP: string = `Starts an ad server on a cluster of real processes,
   troupe-ad-server [flags]        (in a checkout: npm start -- [flags])
   troupe-ad-server node --help    one production node, without simulated traffic
 
+  --tour          show a partition, its healing, an auction and a crash, then stop; exits with 1 if a step fails
   --rate N        page views a second, 0 for none (default ${DEFAULTS.rate})
   --speed N       scenario time runs N times as fast: at 60 a day lasts 24 minutes (default ${DEFAULTS.speed})
   --for TIME      stop after this long, as in 500ms, 20s or 5m (default: until Ctrl-C)
@@ -103,6 +126,9 @@ export const HELP: string = `Starts an ad server on a cluster of real processes,
   --json          print one JSON object with all figures as the last line, and nothing else
   --seed N        the random seed of the visitors (default ${DEFAULTS.seed})
   --help          this text
+
+The built-in scenario's data:
+  ${SOURCE.replaceAll('; ', '\n  ')}
 `
 
 const FLAGS = {
@@ -110,6 +136,7 @@ const FLAGS = {
   speed: { type: 'string' },
   for: { type: 'string' },
   kill: { type: 'boolean' },
+  tour: { type: 'boolean' },
   replay: { type: 'string' },
   catalog: { type: 'string' },
   'admin-token': { type: 'string' },

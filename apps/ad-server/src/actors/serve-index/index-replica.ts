@@ -32,6 +32,8 @@ export type Plan = (current: Buckets, bucket?: number) => readonly BucketEdit[]
 export class IndexReplica {
   readonly flat: FlatIndex = new FlatIndex()
   readonly versions: VersionClock = new VersionClock()
+  /** The number of this node's successful writes at each level. A write changes one bucket. */
+  readonly writes = { local: 0, majority: 0 }
   readonly #data: DistributedData
   readonly #listeners = new Map<string, (slot: string, view: ServeView) => void>()
   readonly #counts = new Map<number, CreativeCounts>()
@@ -86,7 +88,9 @@ export class IndexReplica {
       this.#copy(name, map, [...edit.drops, ...edit.upserts.map((view) => view.creativeId)])
     }
     const key = LWWMapKey.create<string, ServeView>(name)
-    return (await this.#data.update(key, modify, { consistency })).type === 'UpdateSuccess'
+    const { type } = await this.#data.update(key, modify, { consistency })
+    if (type === 'UpdateSuccess') this.writes[consistency === writeLocal ? 'local' : 'majority']++
+    return type === 'UpdateSuccess'
   }
 
   /**

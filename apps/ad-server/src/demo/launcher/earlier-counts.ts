@@ -6,11 +6,12 @@ export interface EarlierCounts {
   readonly decisionMs: HistogramSnapshot
   readonly dropped: Readonly<Record<string, number>>
   readonly gossipBytes: number
+  readonly indexWrites: NodeStats['indexWrites']
 }
 
 export function withEnded(earlier: EarlierCounts | undefined, ended: NodeStats): EarlierCounts {
-  const { decisionMs, dropped, gossipBytes } = ended
-  if (earlier === undefined) return { decisionMs, dropped, gossipBytes }
+  const { decisionMs, dropped, gossipBytes, indexWrites } = ended
+  if (earlier === undefined) return { decisionMs, dropped, gossipBytes, indexWrites }
   const histogram = new LatencyHistogram()
   histogram.merge(earlier.decisionMs)
   histogram.merge(decisionMs)
@@ -21,5 +22,9 @@ export function withEnded(earlier: EarlierCounts | undefined, ended: NodeStats):
     decisionMs: histogram.snapshot(),
     dropped: Object.fromEntries(counts),
     gossipBytes: earlier.gossipBytes + gossipBytes,
+    indexWrites: {
+      local: earlier.indexWrites.local + indexWrites.local,
+      majority: earlier.indexWrites.majority + indexWrites.majority,
+    },
   }
 }

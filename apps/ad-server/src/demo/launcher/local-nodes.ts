@@ -11,7 +11,7 @@ import type { CatalogData } from '../../catalog/catalog-data.ts'
 import type { NodeErrors, ObservedNode } from '../report/summary.ts'
 import { type EarlierCounts, withEnded } from './earlier-counts.ts'
 import type { NodePorts } from './http-ports.ts'
-import { errorIn, type NodeStatus, phaseOf } from './node-health.ts'
+import { errorIn, isEviction, type NodeStatus, phaseOf } from './node-health.ts'
 
 interface Settings {
   readonly ports: readonly NodePorts[]
@@ -27,7 +27,12 @@ interface Seen {
   errors?: NodeErrors
   stats?: NodeStats | undefined
   earlier?: EarlierCounts
+  /** Whether the node's current process has logged its eviction. */
+  isEvicted?: boolean
 }
+
+/** The ids of one type's running sharded actors, by the name of their node. */
+type Placement = ReadonlyMap<string, readonly string[]>
 
 /** Runs the demo's node processes, and monitors and configures them over HTTP. */
 export class LocalNodes {
@@ -36,6 +41,8 @@ export class LocalNodes {
   readonly #seen = new Map<string, Seen>()
   readonly #agent = new Agent({ bodyTimeout: 15_000 })
   #polls = 0
+  #auctioneers: Placement = new Map()
+  #campaigns: Placement = new Map()
 
   constructor(settings: Settings) {
     this.#settings = settings
@@ -49,7 +56,8 @@ export class LocalNodes {
         name,
         pid,
         phase: phaseOf(state, status),
-        shards: status?.answer?.types.flatMap(({ shards }) => shards).length ?? 0,
+        auctioneers: (pid && this.#auctioneers.get(name)) || [],
+        campaigns: (pid && this.#campaigns.get(name)) || [],
         httpPort: this.#settings.ports[i]?.httpPort ?? 0,
       }
     })
@@ -104,7 +112,7 @@ export class LocalNodes {
   /** Replaces the catalog, also for nodes that restart later. */
   async load(scenario: CatalogData): Promise<void> {
     this.#write(scenario)
-    await this.#request(`${this.cluster?.url}/v1/admin/catalog/reload`, 'POST')
+    await this.request(`${this.cluster?.url}/v1/admin/catalog/reload`, 'POST')
   }
 
   async killAndRestart(name: string): Promise<void> {
@@ -125,13 +133,38 @@ export class LocalNodes {
           starts: seen.starts + (pid ? 1 : 0),
         })
       }
-      if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
+      if (state === 'up') seen.stats = (await this.request(`${url}/v1/admin/stats`)) as NodeStats
     })
     // No event reports that a node is no longer fenced, or can use its store again. So while a node has either fault,
     // read the cluster status on every poll.
     const hasFault = this.observed.some(({ phase }) => phase === 'fenced' || phase === 'no store')
+    if (this.#polls % 2 === 0) polls.push(this.#pollPlacement())
     if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)
+  }
+
+  async placementOf(type: string): Promise<Placement> {
+    type Report = { groups: { node: string; ids?: string[] }[] }
+    const { groups } = await this.dashboard<Report>(`actors?name=${type}`)
+    return new Map(groups.map(({ node, ids = [] }) => [node, ids.toSorted()]))
+  }
+
+  /** Reads a route of the cluster's dashboard. */
+  async dashboard<T>(path: string): Promise<T> {
+    return ((await this.request(`${this.cluster?.url}/_troupe/${path}`)) as { result: T }).result
+  }
+
+  /** Sends a request with the admin token. Resolves with the JSON reply, or with undefined for status 204. */
+  async request(url: string, method = 'GET'): Promise<unknown> {
+    const { statusCode, body } = await request(url, {
+      dispatcher: this.#agent,
+      headers: { authorization: `Bearer ${this.#settings.adminToken}` },
+      method,
+      headersTimeout: method === 'GET' ? 2_000 : 15_000,
+    })
+    const text = await body.text()
+    if (statusCode >= 300) throw Object.assign(new Error(text), { statusCode })
+    return text === '' ? undefined : JSON.parse(text)
   }
 
   async stop(): Promise<void> {
@@ -145,21 +178,15 @@ export class LocalNodes {
   }
 
   async #pollStatus(): Promise<void> {
-    const { result } = (await this.#request(`${this.cluster?.url}/_troupe/status`)) as {
-      result: { nodes: NodeStatus[] }
-    }
-    for (const status of result.nodes) this.#seenOf(status.name).status = status
+    const { nodes } = await this.dashboard<{ nodes: NodeStatus[] }>('status')
+    for (const status of nodes) this.#seenOf(status.name).status = status
   }
 
-  async #request(url: string, method = 'GET'): Promise<unknown> {
-    const { statusCode, body } = await request(url, {
-      dispatcher: this.#agent,
-      headers: { authorization: `Bearer ${this.#settings.adminToken}` },
-      method,
-      headersTimeout: method === 'GET' ? 2_000 : 15_000,
-    })
-    if (statusCode !== 200) throw new Error(await body.text())
-    return body.json()
+  async #pollPlacement(): Promise<void> {
+    ;[this.#auctioneers, this.#campaigns] = await Promise.all([
+      this.placementOf('auctioneer'),
+      this.placementOf('campaign'),
+    ])
   }
 
   #write(scenario: CatalogData): string {
@@ -173,14 +200,19 @@ export class LocalNodes {
     if (event.event === 'log') {
       appendFile(join(this.#settings.folder, `${event.node}.log`), `${event.line}\n`, () => {})
       const [seen, latest] = [this.#seenOf(event.node), errorIn(event.line)]
+      if (isEviction(event.line)) seen.isEvicted = true
       if (latest !== undefined)
         seen.errors = { count: (seen.errors?.count ?? 0) + 1, latest, atMs: performance.now() }
     }
     if (event.event !== 'node') return
     // Reset the counter so that the next poll reads the cluster status.
     this.#polls = 0
-    if (event.message !== 'restart')
-      this.#settings.onNotice(`${event.node} ${NOTICES[event.message] ?? event.message}`)
+    const { node, message } = event
+    const seen = this.#seenOf(node)
+    const isExit = message.startsWith('exited')
+    const text = isExit && seen.isEvicted ? EVICTED : (NOTICES[message] ?? message)
+    if (isExit || message === 'kill') seen.isEvicted = false
+    if (message !== 'restart') this.#settings.onNotice(`${node} ${text}`)
   }
 }
 
@@ -190,5 +222,7 @@ const NOTICES: Readonly<Record<string, string>> = {
   heal: 'healed',
   'is up': 'is back',
 }
+
+const EVICTED = 'was evicted by the majority; it restarts to rejoin'
 
 export const IMPORTED_FILE = 'last-import.json'

@@ -1,5 +1,5 @@
 import { HELP, parseArguments } from '../config.ts'
-import { consoleDisplay, jsonDisplay } from '../report/console-display.ts'
+import { consoleDisplay, jsonDisplay, tourDisplay } from '../report/console-display.ts'
 import { SHOW_CURSOR } from '../report/terminal.ts'
 import { runAdServer } from './run-process.ts'
 
@@ -20,9 +20,10 @@ export async function runMain(): Promise<number> {
   if (process.stdout.isTTY) process.on('exit', () => process.stdout.write(SHOW_CURSOR))
   const display = config.json
     ? jsonDisplay(printLine(process.stdout), printLine(process.stderr))
-    : consoleDisplay(outputOf(process.stdout))
-  await runAdServer(config, display, signalled())
-  return 0
+    : config.tour
+      ? tourDisplay(printLine(process.stdout))
+      : consoleDisplay(outputOf(process.stdout))
+  return (await runAdServer(config, display, signalled())) ? 0 : 1
 }
 
 /**

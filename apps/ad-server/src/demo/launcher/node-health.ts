@@ -3,7 +3,6 @@ export interface NodeStatus {
   readonly name: string
   readonly isIsolated: boolean
   readonly answer?: {
-    readonly types: readonly { readonly shards: readonly number[] }[]
     readonly isFenced?: boolean
     readonly storeProblem?: string
   }
@@ -35,4 +34,9 @@ export function errorIn(line: string): string | undefined {
   } catch {
     return undefined
   }
+}
+
+/** Returns whether a log line says that the node was downed, after which its process exits with code 1. */
+export function isEviction(line: string): boolean {
+  return line.includes('"reason":"downed","msg":"this node is no longer a cluster member')
 }

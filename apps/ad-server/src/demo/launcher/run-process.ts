@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { AdServerError } from '../../errors.ts'
 import { DAY_MS, ScenarioClock, type ScenarioOrigin } from '../../scenario-clock.ts'
 import { SeededRandom } from '../../serving/sampling/random.ts'
 import type { CatalogData } from '../../catalog/catalog-data.ts'
@@ -10,13 +11,17 @@ import { withLandingPages } from '../scenario/campaigns.ts'
 import { readRecordings } from '../scenario/replay-file.ts'
 import { replayDrive } from '../scenario/replay.ts'
 import type { Drive } from '../scenario/traffic.ts'
-import type { Config } from '../config.ts'
+import { type Config, tourObstacle } from '../config.ts'
 import { HttpLoad } from '../load/http-load.ts'
 import { HttpPage } from '../page/http-page.ts'
 import type { PageEvent, RunPhase } from '../page/page-event.ts'
+import { actorRows, INDEX_LINES } from '../report/actor-rows.ts'
 import { durationText } from '../report/figure-text.ts'
 import { finalReport } from '../report/final-report.ts'
 import { type Observation, Summaries, type Summary } from '../report/summary.ts'
+import { replicaText } from '../report/summary-lines.ts'
+import { TourCluster } from '../tour/tour-cluster.ts'
+import { Tour } from '../tour/tour.ts'
 import { takeDataFolder } from './data-file.ts'
 import { type NodePorts, nodePorts } from './http-ports.ts'
 import { IndexWatch } from './index-watch.ts'
@@ -30,7 +35,7 @@ export interface Display {
    * API. `links` holds shorter lines with the same URLs, for an 80-column terminal.
    */
   prepared(drive: Drive, pageUrl: string, access: string, links: readonly string[]): void
-  /** Called about twice a second with the current figures. */
+  /** Called about twice a second with the current figures, and when a step of the tour starts or ends. */
   summary(event: PageEvent): void
   /** Called for each notice. `at` is the time since the load began. */
   notice(text: string, at: string): void
@@ -39,19 +44,21 @@ export interface Display {
 }
 
 /**
- * Runs the nodes, the demo page and the simulated traffic until the time is up or `stop` aborts. Throws
- * `AdServerError`.
+ * Runs the nodes, the demo page and the simulated traffic until the time is up, the tour has ended, or `stop` aborts.
+ * Resolves with false if a step of `--tour` has not passed. Throws `AdServerError`.
  */
 export async function runAdServer(
   config: Config,
   display: Display,
   stop: AbortSignal,
-): Promise<void> {
+): Promise<boolean> {
   const drive = await driveOf(config)
+  if (config.tour && drive.scenario.name !== 'built-in')
+    throw new AdServerError('INVALID_SCENARIO', OWN_CATALOG)
   const ports = await nodePorts(config.nodes, '127.0.0.1', config.basePort)
   const folder = await takeDataFolder(config.dataFolder)
   try {
-    await new Run({ config, display, stop, drive, ports, folder: folder.path }).run()
+    return await new Run({ config, display, stop, drive, ports, folder: folder.path }).run()
   } finally {
     await folder.release()
   }
@@ -96,8 +103,10 @@ class Run {
   readonly #nodes: LocalNodes
   readonly #load: HttpLoad
   readonly #page: HttpPage
+  readonly #tour: Tour
   readonly #recent = new Summaries()
   readonly #overall = new Summaries('whole run')
+  #event: PageEvent | undefined
   #notices: readonly string[] = []
   #loadStartedAt: number | undefined
   #loadEndedAt: number | undefined
@@ -128,10 +137,18 @@ class Run {
       scenarioNow: () => this.#scenarioNow(),
       targets: () => this.#nodes.urls,
     })
-    this.#page = new HttpPage(this.#load, () => this.#nodes.cluster?.url)
+    this.#tour = new Tour({
+      cluster: new TourCluster(this.#nodes, folder, () => this.#load.nextPath()),
+      unavailable:
+        tourObstacle(config) ?? (drive.scenario.name === 'built-in' ? undefined : OWN_CATALOG),
+      isAutomatic: config.tour,
+      onChange: () => this.#event && this.#publish({ ...this.#event, tour: this.#tour.view() }),
+      onNotice: (text) => this.#notice(text),
+    })
+    this.#page = new HttpPage(this.#load, () => this.#nodes.cluster?.url, this.#tour)
   }
 
-  async run(): Promise<void> {
+  async run(): Promise<boolean> {
     const { config, display, drive, stop } = this.#settings
     const { pagePort, rate, speed } = config
     const page = this.#page
@@ -149,6 +166,8 @@ class Run {
         this.#notice(`port ${pagePort} is in use, so the page is at ${page.url}`)
       this.#show('starting')
       await this.#nodes.start(this.#withLandingPages(drive.scenario), this.#origin, stop)
+      // An earlier run on this data folder may have been killed during its tour.
+      if (!stop.aborted) await this.#tour.undoFaults()
       const index = new IndexWatch()
       await this.#until('starting', 30_000, ({ nodes }) =>
         index.isFilled(
@@ -157,14 +176,16 @@ class Run {
         ),
       )
       const kills = stop.aborted ? 0 : await this.#drive()
+      await this.#tour.stop()
+      const hasFailed = config.tour && !this.#tour.hasPassed
       await this.#load.stop()
       // Unless interrupted, wait a second, so that the last ads are charged.
       await this.#until('ending', 1_000, () => false)
-      await this.#until('ending', 30_000, ({ replicasAgree }) => replicasAgree)
+      await this.#until('ending', 30_000, ({ replicasAgree }) => replicasAgree || hasFailed)
       const summary = this.#show('over')
       await this.#nodes.stop()
-      display.finished(
-        finalReport(summary, {
+      display.finished({
+        ...finalReport(summary, {
           scenario: drive.scenario.name,
           elapsedMs: this.#elapsedMs(),
           rate,
@@ -172,7 +193,9 @@ class Run {
           kills,
           rows: drive.rows,
         }),
-      )
+        ...(config.tour && { tour: { passed: !hasFailed, steps: this.#tour.view().steps } }),
+      })
+      return !hasFailed
     } finally {
       await Promise.all([this.#load.stop(), this.#nodes.stop()])
       page.close()
@@ -191,6 +214,7 @@ class Run {
     const plan = new KillPlan(new SeededRandom(config.seed + 1), this.#loadStartedAt)
     let day = Math.floor(drive.traffic.startMs / DAY_MS)
     this.#load.start()
+    this.#tour.open()
     await this.#until('running', config.forMs ?? Infinity, ({ nodes, nodesUp, scenarioNowMs }) => {
       const victim =
         config.kill &&
@@ -209,7 +233,7 @@ class Run {
             this.#notice(`the bids of the new day were not loaded: ${error.message}`),
           )
       }
-      return false
+      return this.#tour.hasEnded
     })
     this.#loadEndedAt = performance.now()
     return plan.kills
@@ -273,26 +297,32 @@ class Run {
   }
 
   #show(phase: RunPhase): Summary {
-    const { config, display, drive } = this.#settings
+    const { config, drive } = this.#settings
     this.#time.keep(this.#scenarioNow())
     const summary =
       phase === 'over'
         ? this.#overall.observe(this.#observation(this.#loadEndedAt))
         : this.#recent.observe(this.#observation())
     const recent = this.#elapsedMs() < COLD_TIMES_MS ? 'warming up' : 'last 10 s'
-    const event: PageEvent = {
+    this.#publish({
       title: `${drive.scenario.name}, ${config.nodes} nodes`,
       source: drive.scenario.source,
       summary,
+      texts: { actors: actorRows(summary), index: INDEX_LINES, replicas: replicaText(summary) },
+      tour: this.#tour.view(),
       ...(this.#loadStartedAt !== undefined && { elapsedMs: this.#elapsedMs() }),
       speed: config.speed,
       notices: this.#notices,
       phase,
       timesOf: phase === 'over' ? 'whole run' : recent,
-    }
-    this.#page.show(event)
-    display.summary(event)
+    })
     return summary
+  }
+
+  #publish(event: PageEvent): void {
+    this.#event = event
+    this.#page.show(event)
+    this.#settings.display.summary(event)
   }
 
   #notice(text: string): void {
@@ -307,6 +337,8 @@ class Run {
   }
 }
 
+const OWN_CATALOG =
+  'the tour pauses a campaign, so it does not run on the catalog that the folder of --data holds; choose another folder'
 const COLD_RATE_MAX = 300
 const WARM_UP_MS = 6_000
 /**

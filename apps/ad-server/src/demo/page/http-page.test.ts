@@ -3,7 +3,7 @@ import type { HttpLoad } from '../load/http-load.ts'
 import { HttpPage } from './http-page.ts'
 
 it('HttpPage responds with 503 while the nodes are starting', async () => {
-  const page = new HttpPage({} as HttpLoad, () => undefined)
+  const page = new HttpPage({} as HttpLoad, () => undefined, { request: () => undefined })
   await page.listen(0, 0)
   onTestFinished(() => page.close())
 

@@ -11,6 +11,7 @@ import { tagRoute } from '../../serving/routes/public-routes.ts'
 import { PAGE_HEADERS } from '../../static-files.ts'
 import { portError } from '../../errors.ts'
 import type { HttpLoad } from '../load/http-load.ts'
+import type { Tour } from '../tour/tour.ts'
 import { landingPage } from './landing-page.ts'
 import { encodePageEvent, type PageEvent } from './page-event.ts'
 
@@ -23,7 +24,7 @@ export class HttpPage {
   readonly #viewers = new Set<ServerResponse>()
   #latest = ''
 
-  constructor(load: HttpLoad, clusterUrl: () => string | undefined) {
+  constructor(load: HttpLoad, clusterUrl: () => string | undefined, tour: Pick<Tour, 'request'>) {
     const proxy = createProxyServer({ proxyTimeout: 70_000 })
     const routes = new Hono<{ Bindings: HttpBindings }>()
       // Reject non-loopback host names, to prevent DNS rebinding.
@@ -44,6 +45,14 @@ export class HttpPage {
         outgoing.write(`retry: 1000\n\n${this.#latest}`)
         this.#viewers.add(outgoing.on('close', () => this.#viewers.delete(outgoing)))
         return RESPONSE_ALREADY_SENT
+      })
+      .post('/tour/:step', (c) => {
+        // Like the dashboard's faults, the steps need no token. So refuse a request that another site's page has sent.
+        const { origin = `http://${c.req.header('host')}`, host } = c.req.header()
+        if (origin !== `http://${host}`)
+          return c.json({ error: 'the tour refuses a foreign Origin' }, 403)
+        const error = tour.request(Number(c.req.param('step')) - 1)
+        return error === undefined ? c.body(null, 204) : c.json({ error }, 409)
       })
       .get('/auction', (c) => c.redirect(RECENT_AUCTION))
       .get('/landing/:campaignId', (c) =>

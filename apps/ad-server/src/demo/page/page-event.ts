@@ -1,4 +1,6 @@
+import type { ActorRow } from '../report/actor-rows.ts'
 import type { Summary } from '../report/summary.ts'
+import type { TourView } from '../tour/tour.ts'
 
 /**
  * A run's phase. During `ending`, the run waits for the last ads to be charged and for replication to finish. `over`
@@ -11,6 +13,13 @@ export interface PageEvent {
   readonly title: string
   readonly source: string
   readonly summary: Summary
+  /** The texts that the page shares with the terminal. */
+  readonly texts: {
+    readonly actors: readonly ActorRow[]
+    readonly index: readonly string[]
+    readonly replicas: string
+  }
+  readonly tour: TourView
   /** How long the measured traffic has run; absent before it begins. */
   readonly elapsedMs?: number
   readonly speed: number

@@ -2,8 +2,10 @@ import type { Display } from '../launcher/run-process.ts'
 import type { Drive } from '../scenario/traffic.ts'
 import type { PageEvent } from '../page/page-event.ts'
 import { rowLines } from './final-report.ts'
-import { type Frame, summaryLine, summaryLines } from './summary-lines.ts'
+import { INDEX_LINES } from './actor-rows.ts'
+import { actorLines, type Frame, summaryLine, summaryLines } from './summary-lines.ts'
 import { colours, InPlace, noColours, type Screen } from './terminal.ts'
+import { tourPrinter } from './tour-text.ts'
 
 export interface Output extends Screen {
   readonly isTerminal: boolean
@@ -15,10 +17,20 @@ export function consoleDisplay(output: Output): Display {
   return output.isTerminal ? inPlaceDisplay(output) : plainDisplay(output)
 }
 
+/** Creates a display that prints the tour's steps as they run, and none of the traffic's figures. */
+export function tourDisplay(print: (line: string) => void): Display {
+  return {
+    prepared: (_, url) => print(`Troupe ad server: a tour in four steps. Live page: ${url}`),
+    summary: tourPrinter(print),
+    notice: () => undefined,
+    finished: () => undefined,
+  }
+}
+
 export function jsonDisplay(print: (line: string) => void, warn: (line: string) => void): Display {
   return {
     prepared: ({ remarks }, _, access) => [...remarks, access].forEach((line) => warn(line)),
-    summary: () => undefined,
+    summary: tourPrinter(warn),
     notice: (text, at) => warn(`${at}  ${text}`),
     finished: (report) => print(JSON.stringify(report)),
   }
@@ -32,16 +44,16 @@ function inPlaceDisplay(output: Output): Display {
   return {
     prepared: (drive, url, access, shortLinks) => {
       pageUrl = url
-      links = shortLinks
+      // The redrawn area truncates long lines. So on a narrow terminal, print the links above it, where they wrap.
+      const areShort = shortLinks.every(({ length }) => length < output.columns)
+      links = areShort ? shortLinks : []
       for (const line of linesAbout(drive)) output.write(`${paint('quiet', line)}\n`)
-      // Print the admin API details outside the redrawn area, so that they wrap instead of being truncated.
-      output.write(`${paint('quiet', access)}\n`)
+      if (!areShort) output.write(`${access}\n`)
     },
     summary: (event) => {
       const room = output.rows - 1
-      screen.show(
-        linesOf(event, pageUrl, paint, event.phase === 'over' ? { room } : { room, links }),
-      )
+      const closing = event.phase === 'over' ? [] : [...links, ...tourHint(event)]
+      screen.show(linesOf(event, pageUrl, paint, { room, links: closing }))
       if (event.phase !== 'over') return
       screen.end()
       output.write('Stopping the nodes...\n')
@@ -53,11 +65,9 @@ function inPlaceDisplay(output: Output): Display {
 
 function plainDisplay(output: Output): Display {
   const print = (line: string): void => output.write(`${line}\n`)
-  let pageUrl = ''
   let nextAt = FIRST_LINE_MS
   return {
     prepared: (drive, url, access) => {
-      pageUrl = url
       print(`Troupe ad server, ${drive.scenario.name}; live page at ${url}`)
       linesAbout(drive).forEach(print)
       print(access)
@@ -66,8 +76,12 @@ function plainDisplay(output: Output): Display {
       const { summary, elapsedMs, phase, timesOf } = event
       if (phase === 'over') {
         print('')
-        linesOf(event, pageUrl, noColours).forEach(print)
+        linesOf(event, '', noColours).forEach(print)
       } else if (phase === 'running' && elapsedMs !== undefined && elapsedMs >= nextAt) {
+        if (nextAt === FIRST_LINE_MS)
+          ['', ...actorLines(summary, noColours), ...INDEX_LINES, ...tourHint(event), ''].forEach(
+            print,
+          )
         nextAt = (Math.floor(elapsedMs / LINE_EVERY_MS) + 1) * LINE_EVERY_MS
         print(summaryLine(summary, elapsedMs) + (timesOf === 'warming up' ? `  (${timesOf})` : ''))
       }
@@ -78,7 +92,15 @@ function plainDisplay(output: Output): Display {
 }
 
 function linesAbout({ scenario, rows, remarks }: Drive): string[] {
-  return [`Data: ${scenario.source}.`, ...rowLines(rows), ...remarks]
+  // `--help` and the page credit the built-in scenario's data.
+  const source = scenario.name === 'built-in' ? [] : [`Data: ${scenario.source}.`]
+  return [...source, ...rowLines(rows), ...remarks]
+}
+
+function tourHint({ tour }: PageEvent): string[] {
+  return tour.unavailable
+    ? []
+    : ['To see a partition and a crash, take the tour on the page, or run with --tour']
 }
 
 function linesOf(
@@ -92,7 +114,7 @@ function linesOf(
   return summaryLines(
     summary,
     {
-      title: `Troupe ad server   ${title}   ${pageUrl}`,
+      title: `Troupe ad server   ${title}   ${pageUrl}`.trimEnd(),
       elapsedMs,
       speed,
       notices,

@@ -6,6 +6,14 @@ export function countText(count: number): string {
     .replace(/\B(?=(\d{3})+$)/g, ',')
 }
 
+export function pluralText(count: number, noun: string): string {
+  return `${countText(count)} ${noun}${count === 1 ? '' : 's'}`
+}
+
+export function secondsText(ms: number): string {
+  return `${(ms / 1_000).toFixed(1)} s`
+}
+
 /** Formats milliseconds with about three digits: `0.042`, `1.25`, `118`. */
 export function msText(ms: number): string {
   if (ms === 0) return '-'

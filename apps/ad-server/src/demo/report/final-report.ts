@@ -44,6 +44,7 @@ export function finalReport(summary: Summary, facts: RunFacts): Readonly<Record<
     indexEntriesByNode: Object.fromEntries(
       summary.nodes.map(({ name, indexEntries }) => [name, indexEntries]),
     ),
+    indexWrites: summary.indexWrites,
     spendMicros: summary.spendMicros,
     budgetMicros: summary.budgetMicros,
     campaigns: summary.campaigns,

@@ -1,3 +1,4 @@
+import { actorRows, INDEX_LINES } from './actor-rows.ts'
 import {
   bytesText,
   countText,
@@ -6,6 +7,7 @@ import {
   momentText,
   msText,
   percentText,
+  pluralText,
 } from './figure-text.ts'
 import { type Counts, type NodeSummary, type Quantiles, type Summary, totalOf } from './summary.ts'
 import { barText, type Cell, type Paint, tableLines, type Tone } from './text-table.ts'
@@ -22,34 +24,56 @@ export interface Frame {
   readonly hint: string
   readonly links?: readonly string[]
   /**
-   * The maximum number of non-empty lines on the screen. If the output is longer, campaigns are omitted first, and then
-   * older notices.
+   * The maximum number of non-empty lines on the screen. If the output is longer, campaigns are omitted first, then
+   * older notices, the legend, and the last figures of the traffic.
    */
   readonly room?: number
 }
 
 export function summaryLines(summary: Summary, frame: Frame, paint: Paint): string[] {
-  const figures = [
-    paint('strong', frame.title),
-    ...(frame.links ?? []),
-    paint('quiet', clockText(summary, frame)),
-    '',
-    ...nodeLines(summary, paint),
-    paint('quiet', replicaText(summary)),
-    '',
+  const { room = Infinity, links = [], hint } = frame
+  const actors = [paint('strong', frame.title), '', ...actorLines(summary, paint)]
+  const nodes = [...nodeLines(summary, paint), paint('quiet', replicaText(summary))]
+  const closing = [...links, ...(hint === '' ? [] : [paint('quiet', hint)])]
+  // The actors, the nodes, the closing lines and the latest notice always get their lines. The other parts share the rest.
+  let left =
+    room -
+    actors.filter(Boolean).length -
+    nodes.length -
+    closing.length -
+    Math.min(1, frame.notices.length)
+  const take = (lines: readonly string[]): string[] => {
+    const taken = lines.slice(0, Math.max(0, left))
+    left -= taken.length
+    return taken
+  }
+  const traffic = take([
     ...trafficLines(summary, frame, paint),
-    '',
-  ]
-  // Reserve three lines: the campaign table's heading, its total, and the hint.
-  const room = (frame.room ?? Infinity) - figures.filter(Boolean).length - 3
-  const notices = frame.notices.slice(-Math.max(1, room))
+    paint('quiet', clockText(summary, frame)),
+  ])
+  const legend = left >= INDEX_LINES.length ? take(INDEX_LINES) : []
+  const older = take(frame.notices.slice(0, -1).toReversed()).toReversed()
   return [
-    ...figures,
-    ...campaignLines(summary, Math.max(0, room - notices.length), paint),
+    ...actors,
+    ...legend.map((line) => paint('quiet', line)),
     '',
-    ...notices.map((text) => paint('quiet', text)),
-    ...(frame.hint === '' ? [] : [paint('quiet', frame.hint)]),
+    ...nodes,
+    '',
+    ...traffic,
+    '',
+    // The table's heading and its total take two lines.
+    ...(left > 2 ? campaignLines(summary, left - 2, paint) : []),
+    '',
+    ...[...older, ...frame.notices.slice(-1)].map((text) => paint('quiet', text)),
+    ...closing,
   ]
+}
+
+export function actorLines(summary: Summary, paint: Paint): string[] {
+  return actorRows(summary).flatMap(({ name, where, job, activity }) => [
+    `${paint('strong', name.padEnd(NAME_WIDTH))}${where.padEnd(14)} ${paint('quiet', job)}`,
+    `${' '.repeat(NAME_WIDTH)}${activity}`,
+  ])
 }
 
 export function summaryLine(summary: Summary, elapsedMs: number): string {
@@ -64,8 +88,8 @@ export function summaryLine(summary: Summary, elapsedMs: number): string {
     `${countText(summary.requestsPerSecond)} req/s`,
     `served ${percentText(summary.served, answered)}`,
     `no ad${reasons || ' 0 %'}`,
-    `decision p50 ${msText(decisionMs.p50)} p99 ${msText(decisionMs.p99)} ms`,
-    `http p50 ${msText(httpMs.p50)} p99 ${msText(httpMs.p99)} ms`,
+    `choosing ads p50 ${msText(decisionMs.p50)} p99 ${msText(decisionMs.p99)} ms`,
+    `over HTTP p50 ${msText(httpMs.p50)} p99 ${msText(httpMs.p99)} ms`,
     `errors ${countText(totalOf(summary.httpErrors) + summary.nodeErrors)}`,
     `spent ${dollarText(summary.spendMicros)} of ${dollarText(summary.budgetMicros)}`,
     replicasText(summary),
@@ -86,12 +110,11 @@ function nodeLines(summary: Summary, paint: Paint): string[] {
     { title: 'node', align: 'left' },
     { title: 'state', align: 'left' },
     { title: 'pid', align: 'right' },
-    { title: 'http', align: 'right' },
+    { title: 'port', align: 'right' },
     { title: 'req/s', align: 'right' },
-    { title: 'p50 / p99 ms', align: 'right' },
-    { title: 'index', align: 'right' },
-    { title: 'shards', align: 'right' },
-    { title: 'restarts', align: 'right' },
+    { title: 'auctioneers', align: 'right' },
+    { title: 'campaigns', align: 'right' },
+    { title: 'entries', align: 'right' },
   ] as const
   return tableLines(columns, summary.nodes.map(nodeCells), paint)
 }
@@ -101,12 +124,11 @@ function nodeCells(node: NodeSummary): Cell[] {
     { text: node.name },
     { text: node.phase, tone: toneOf(node.phase) },
     { text: node.pid === undefined ? '-' : String(node.pid), tone: 'quiet' },
-    { text: `:${node.httpPort}`, tone: 'quiet' },
+    { text: String(node.httpPort), tone: 'quiet' },
     { text: countText(node.requestsPerSecond) },
-    { text: `${msText(node.decisionMs.p50)} / ${msText(node.decisionMs.p99)}` },
+    { text: countText(node.auctioneers.length) },
+    { text: countText(node.campaigns.length) },
     { text: countText(node.indexEntries) },
-    { text: countText(node.shards) },
-    { text: String(node.restarts), tone: node.restarts > 0 ? 'strong' : 'quiet' },
   ]
 }
 
@@ -115,10 +137,11 @@ function toneOf(phase: string): Tone {
   return phase === 'starting' ? 'plain' : 'bad'
 }
 
-function replicaText(summary: Summary): string {
+/** Describes the replication, and counts the messages that did not arrive, as in a partition. */
+export function replicaText(summary: Summary): string {
   const lost = totalOf(summary.dropped)
-  const dropped = lost === 0 ? 'no message dropped' : `dropped ${reasonsText(summary.dropped)}`
-  return `${replicasText(summary)}   gossip ${bytesText(summary.gossipBytesPerSecond)}/s   ${dropped}`
+  const undelivered = lost === 0 ? '' : `; ${pluralText(lost, 'message')} not delivered`
+  return `${replicasText(summary)}; replication ${bytesText(summary.gossipBytesPerSecond)}/s${undelivered}`
 }
 
 /** Returns "replicas agree", or else the replication lag, since replicas rarely agree exactly while writes continue. */
@@ -131,22 +154,24 @@ function trafficLines(summary: Summary, { timesOf }: Frame, paint: Paint): strin
   const { requests, served, noContent, httpErrors, retries } = summary
   const answered = served + totalOf(noContent)
   const errors = [reasonsText(httpErrors), ...nodeErrorTexts(summary)].filter(Boolean)
-  const line = (label: string, text: string) => `${paint('quiet', label.padEnd(12))}${text}`
+  const line = (label: string, text: string) => `${paint('quiet', label.padEnd(14))}${text}`
   const times = (quantiles: Quantiles) =>
     `${quantilesText(quantiles)}   ${paint('quiet', `(${timesOf})`)}`
   const lines = [
-    line('requests', `${countText(summary.requestsPerSecond)} /s   ${countText(requests)} total`),
+    ...errors.map((text, i) => line(i === 0 ? 'errors' : '', paint('bad', text))),
+    line(
+      'requests',
+      `${countText(summary.requestsPerSecond)} /s   ${countText(requests)} total${errors.length === 0 ? `   ${paint('good', 'no errors')}` : ''}`,
+    ),
     line(
       'served',
       `${percentText(served, answered)}   ${countText(summary.ads)} ads, ` +
         `${countText(summary.impressions)} impressions, ${countText(summary.clicks)} clicks`,
     ),
-    line('no ad', sharesText(noContent, answered)),
-    line('decision', times(summary.decisionMs)),
-    line('http', times(summary.httpMs)),
-    ...errors.map((text, i) => line(i === 0 ? 'errors' : '', paint('bad', text))),
+    line('choosing ads', times(summary.decisionMs)),
+    line('over HTTP', times(summary.httpMs)),
   ]
-  if (errors.length === 0) lines.push(line('errors', paint('good', 'none')))
+  if (totalOf(noContent) > 0) lines.push(line('no ad', sharesText(noContent, answered)))
   if (totalOf(retries) > 0)
     lines.push(line('retries', `${reasonsText(retries)}; retried on another node`))
   if (summary.unanswered > 0)
@@ -200,7 +225,7 @@ function quantilesText({ p50, p99, p999 }: Quantiles): string {
 
 function sharesText(counts: Counts, whole: number): string {
   const shares = Object.entries(counts).map(([name, n]) => `${name} ${percentText(n, whole)}`)
-  return shares.length === 0 ? 'none' : shares.join('   ')
+  return shares.join('   ')
 }
 
 function reasonsText(counts: Counts): string {
@@ -209,5 +234,6 @@ function reasonsText(counts: Counts): string {
     .join(', ')
 }
 
+const NAME_WIDTH = 18
 const BAR_WIDTH = 24
 const CAMPAIGNS_SHOWN = 12

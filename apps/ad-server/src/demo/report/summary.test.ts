@@ -3,6 +3,7 @@ import { LatencyHistogram } from '../../latency-histogram.ts'
 import { LoadTally } from '../load/load-tally.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
 import { builtInDrive } from '../scenario/built-in.ts'
+import { INDEX_LINES } from './actor-rows.ts'
 import { consoleDisplay } from './console-display.ts'
 import { finalReport, rowLines } from './final-report.ts'
 import { type ObservedNode, Summaries } from './summary.ts'
@@ -38,6 +39,9 @@ const stats = (changes: Partial<NodeStats> = {}): NodeStats => ({
   decisionMs: [],
   handlingMs: [],
   indexEntries: 360,
+  indexEntriesByCampaign: {},
+  indexWrites: { local: 200, majority: 3 },
+  latestAuction: { site: 'news', bids: 6, highest: 'adv|tea', wallMs: 0 },
   replicaDigest: 'a',
   replicationLagMs: 0,
   campaigns: [],
@@ -51,10 +55,19 @@ const node = (name: string, changes: Partial<ObservedNode> = {}): ObservedNode =
   phase: 'up',
   starts: 1,
   httpPort: 8001,
-  shards: 50,
+  auctioneers: ['news', 'blog'],
+  campaigns: ['adv|tea'],
   stats: stats({ name }),
   ...changes,
 })
+const NO_STEP = {
+  unavailable: undefined,
+  isAutomatic: false,
+  campaign: undefined,
+  next: 0,
+  startsInMs: undefined,
+  steps: [],
+}
 const summaryOf = (...nodes: ObservedNode[]) =>
   new Summaries().observe({ nowMs: 0, scenarioNowMs: 0, nodes })
 
@@ -209,20 +222,28 @@ describe('the text of a summary', () => {
 
     expect(summaryLines(summary, frame, noColours).join('\n')).toBe(
       `Troupe ad server
+
+AuctioneerEntity  4 on 2 nodes   one per site: collects bids, picks winners
+                  latest: news on node-1, 6 bids, highest tea
+CampaignEntity    2 on 2 nodes   one per campaign: bids, and owns its budget
+                  $2.50 of $10.00 spent today
+ServeIndex        on every node  copies the winning ads to each node's memory
+                  400 WriteLocal, 6 WriteMajority; 360 entries on each
+${INDEX_LINES.join('\n')}
+
+node    state      pid  port  req/s  auctioneers  campaigns  entries
+node-1  up        4711  8001      0            2          1      360
+node-2  starting     -  8001      0            2          1      360
+replicas 4.00 ms behind; replication 0 B/s
+
+errors        1 no node answered
+requests      0 /s   10 total
+served        66.7 %   18 ads, 0 impressions, 0 clicks
+choosing ads  p50 -   p99 -   p99.9 - ms   (last 10 s)
+over HTTP     p50 0.987   p99 0.987   p99.9 0.987 ms   (last 10 s)
+no ad         paced 33.3 %
+retries       1 refused; retried on another node
 running 1:05   scenario time Mon 2 Mar 2015 08:00 (300 x real time)
-
-node    state      pid   http  req/s  p50 / p99 ms  index  shards  restarts
-node-1  up        4711  :8001      0         - / -    360      50         0
-node-2  starting     -  :8001      0         - / -    360      50         1
-replicas 4.00 ms behind   gossip 0 B/s   no message dropped
-
-requests    0 /s   10 total
-served      66.7 %   18 ads, 0 impressions, 0 clicks
-no ad       paced 33.3 %
-decision    p50 -   p99 -   p99.9 - ms   (last 10 s)
-http        p50 0.987   p99 0.987   p99.9 0.987 ms   (last 10 s)
-errors      1 no node answered
-retries     1 refused; retried on another node
 
 campaign   advertiser  spent today  budget
 desk-lamp  exchange-2        $2.50  $10.00  25.0 %  ██████░░░░░░░░░░░░░░░░░░
@@ -235,8 +256,8 @@ Ctrl-C ends the run in order`,
 
   it('summaryLine() renders the main figures as one log line', () => {
     expect(summaryLine(summary, 65_000)).toBe(
-      ' 1:05  1/2 nodes up  0 req/s  served 66.7 %  no ad paced 33.3 %  decision p50 - p99 - ms  ' +
-        'http p50 0.987 p99 0.987 ms  errors 1  spent $2.50 of $10.00  replicas 4.00 ms behind',
+      ' 1:05  1/2 nodes up  0 req/s  served 66.7 %  no ad paced 33.3 %  choosing ads p50 - p99 - ms  ' +
+        'over HTTP p50 0.987 p99 0.987 ms  errors 1  spent $2.50 of $10.00  replicas 4.00 ms behind',
     )
   })
 })
@@ -265,7 +286,7 @@ describe("node errors in the demo's summary", () => {
     expect([later.nodes[1]?.phase, later.nodeErrors]).toEqual(['up', 4])
   })
 
-  it('fit on an 80x24 terminal together with the sign-in link, the latest notice and the Ctrl-C hint', () => {
+  it('fit on an 80x24 terminal together with the actors, the nodes, the sign-in link, the latest notice and the Ctrl-C hint', () => {
     let screen = ''
     const link = `Sign in: http://127.0.0.1:65535/#token=${'a'.repeat(32)}`
     const display = consoleDisplay({
@@ -280,6 +301,8 @@ describe("node errors in the demo's summary", () => {
       title: '',
       source: '',
       summary: summaryOf(...nodes),
+      texts: { actors: [], index: [], replicas: '' },
+      tour: NO_STEP,
       speed: 1,
       notices: ['a', 'b', 'c', 'd', 'node-3 was isolated'],
       phase: 'running',
@@ -291,7 +314,10 @@ describe("node errors in the demo's summary", () => {
       link,
       'node-3  isolated',
       errors.latest,
-      '(warming up)',
+      'AuctioneerEntity',
+      'CampaignEntity',
+      '600 WriteLocal, 9 WriteMajority; 360 entries on each',
+      '--tour',
       'was isolated',
       'Ctrl-C',
     ])

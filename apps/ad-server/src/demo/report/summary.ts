@@ -1,3 +1,4 @@
+import type { AuctionRecord } from '../../actors/auctioneer/campaign-offers.ts'
 import type { LoadFigures } from '../load/load-tally.ts'
 import { type HistogramSnapshot, LatencyHistogram } from '../../latency-histogram.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
@@ -15,7 +16,9 @@ export interface ObservedNode {
   readonly phase: string
   readonly starts: number
   readonly pid?: number | undefined
-  readonly shards?: number
+  /** The ids of the sharded actors that run on the node. */
+  readonly auctioneers: readonly string[]
+  readonly campaigns: readonly string[]
   readonly httpPort: number
   readonly stats?: NodeStats | undefined
   readonly earlier?: Counted
@@ -30,7 +33,7 @@ export interface NodeErrors {
   readonly atMs: number
 }
 
-type Counted = Pick<NodeStats, 'decisionMs' | 'dropped' | 'gossipBytes'>
+type Counted = Pick<NodeStats, 'decisionMs' | 'dropped' | 'gossipBytes' | 'indexWrites'>
 
 /** The figures of a run, as plain data for the dashboard and reports. */
 export interface Summary {
@@ -56,6 +59,8 @@ export interface Summary {
   readonly campaigns: readonly CampaignSummary[]
   readonly spendMicros: number
   readonly budgetMicros: number
+  readonly latestAuction: (AuctionRecord & { readonly node: string }) | undefined
+  readonly indexWrites: NodeStats['indexWrites']
   /** Whether all nodes are up and hold the same replicated data. */
   readonly replicasAgree: boolean
   /** The age of the oldest replicated change that some node has not acknowledged. */
@@ -76,8 +81,9 @@ export interface NodeSummary {
   readonly requestsPerSecond: number
   readonly decisionMs: Quantiles
   readonly indexEntries: number
-  readonly shards: number
-  readonly heapBytes: number
+  readonly indexEntriesByCampaign: Counts
+  readonly auctioneers: readonly string[]
+  readonly campaigns: readonly string[]
   readonly errors: NodeErrors | undefined
 }
 
@@ -160,6 +166,15 @@ function summaryOf(
     campaigns,
     spendMicros: sumOf(campaigns, ({ spentMicros }) => spentMicros),
     budgetMicros: sumOf(campaigns, ({ budgetMicros }) => budgetMicros),
+    latestAuction: now.nodes
+      .flatMap(({ name, stats }) =>
+        stats?.latestAuction ? { ...stats.latestAuction, node: name } : [],
+      )
+      .toSorted((a, b) => b.wallMs - a.wallMs)[0],
+    indexWrites: {
+      local: sumOf(all, ({ indexWrites }) => indexWrites.local),
+      majority: sumOf(all, ({ indexWrites }) => indexWrites.majority),
+    },
     replicasAgree: doReplicasAgree(now.nodes),
     replicationLagMs: Math.max(0, ...now.nodes.map(({ stats }) => stats?.replicationLagMs ?? 0)),
     dropped: addedUp(all.map((stats) => stats.dropped)),
@@ -188,8 +203,9 @@ function nodeSummaryOf(
     requestsPerSecond: ((stats?.requests ?? 0) - requestsBefore) / seconds,
     decisionMs: quantilesOf([stats?.decisionMs ?? []], [timesBefore]),
     indexEntries: stats?.indexEntries ?? 0,
-    shards: node.shards ?? 0,
-    heapBytes: stats?.heapBytes ?? 0,
+    indexEntriesByCampaign: stats?.indexEntriesByCampaign ?? {},
+    auctioneers: node.auctioneers,
+    campaigns: node.campaigns,
     errors,
   }
 }
