@@ -10,9 +10,10 @@ import {
   timerText,
 } from '../src/client/actor-reports.ts'
 import { usePolled } from './api.ts'
+import { MessageForm } from './message-form.tsx'
 import { Card, Choices, Problem, Table } from './parts.tsx'
 
-export function Actors(): JSX.Element {
+export function Actors({ isDev }: { isDev: boolean }): JSX.Element {
   const [chosen, setChosen] = useState<string>()
   const { value, error } = usePolled<ActorsReport>('actors', 1_000)
   const groups = value?.groups.filter(({ kind }) => kind !== 'entity') ?? []
@@ -25,7 +26,7 @@ export function Actors(): JSX.Element {
       .map(({ node, count }) => (kind === 'sharded' ? `${node} (${count})` : node))
       .join(', ') || 'no node',
   ])
-  const Details = kinds.get(chosen ?? '') === 'sharded' ? Ids : Instances
+  const Details = kinds.get(chosen ?? '') === 'sharded' ? ShardedType : Actor
   return (
     <>
       <Card title="Running actors">
@@ -43,28 +44,69 @@ export function Actors(): JSX.Element {
             Choose a name to see mailboxes, timers, children and stored state. That starts no actor.
           </p>
         ) : (
-          <Details key={chosen} path={`actors?name=${encodeURIComponent(chosen)}`} />
+          <Details key={chosen} name={chosen} isDev={isDev} />
         )}
       </Card>
     </>
   )
 }
 
-function Ids({ path }: { path: string }): JSX.Element {
+function ShardedType({ name, isDev }: { name: string; isDev: boolean }): JSX.Element {
   const [id, setId] = useState('')
-  const { value } = usePolled<ActorsReport>(path, 2_000)
-  const all = value?.groups.flatMap(({ ids = [] }) => ids).sort() ?? []
   return (
     <>
       <label>
         Id
         <input value={id} onInput={(event) => setId(event.currentTarget.value)} />
       </label>
-      {id && <Instances path={`${path}&id=${encodeURIComponent(id)}`} />}
+      {id && <Actor name={name} id={id} isDev={isDev} />}
+      <RunningIds name={name} chosen={id} onChoose={setId} />
+    </>
+  )
+}
+
+export function RunningIds({
+  name,
+  ...choice
+}: {
+  name: string
+  chosen: string | undefined
+  onChoose: (id: string) => void
+}): JSX.Element {
+  const { value } = usePolled<ActorsReport>(`actors?name=${encodeURIComponent(name)}`, 2_000)
+  const all = value?.groups.flatMap(({ ids = [] }) => ids).sort() ?? []
+  return (
+    <>
       <p class="muted">
         {all.length > 50 ? 'The first 50 running ids' : `Running ids: ${all.length}`}
       </p>
-      <Choices names={all.slice(0, 50)} chosen={id} onChoose={setId} />
+      <Choices names={all.slice(0, 50)} {...choice} />
+    </>
+  )
+}
+
+/** Shows an actor, and a form for a message to it. Only a sharded actor has an `id`. */
+export function Actor({
+  name,
+  id,
+  isDev,
+}: {
+  name: string
+  id?: string
+  isDev: boolean
+}): JSX.Element {
+  return (
+    <>
+      <Instances path={`actors?${new URLSearchParams({ name, ...(id && { id }) }).toString()}`} />
+      <h3>Send a message</h3>
+      {isDev ? (
+        <MessageForm target={id ? `${name}/${id}` : name} />
+      ) : (
+        <p class="muted">
+          Actors do not validate messages, so you can send one only under <code>troupe dev</code>,
+          at its App URL.
+        </p>
+      )}
     </>
   )
 }

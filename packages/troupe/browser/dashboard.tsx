@@ -36,9 +36,9 @@ function Dashboard(): JSX.Element {
     [cluster],
   )
   const [name = '', search = ''] = hash.split('?')
-  const pages = Object.entries(PAGES).filter(([href]) => href !== '#timeline' || cluster?.isDev)
+  const isDev = cluster?.isDev === true
+  const pages = Object.entries(PAGES).filter(([href]) => href !== '#timeline' || isDev)
   const page = pages.some(([href]) => href === name) ? name : '#cluster'
-  const types = report?.types.filter(({ methods }) => methods) ?? []
   const held = cluster?.nodes.filter(({ isHeld }) => isHeld).map((node) => node.name) ?? []
   const logIn = withFields(({ token = '' }) => {
     sessionStorage.setItem(TOKEN, token.trim())
@@ -89,7 +89,7 @@ function Dashboard(): JSX.Element {
                 {warning}
               </p>
             ))}
-          {page === '#actors' && <Actors />}
+          {page === '#actors' && <Actors isDev={isDev} />}
           {cluster && page === '#cluster' && (
             <>
               <Nodes cluster={cluster} />
@@ -98,11 +98,7 @@ function Dashboard(): JSX.Element {
             </>
           )}
           {report && page === '#entities' && (
-            <Entities
-              types={types}
-              hasTimeline={cluster?.isDev === true}
-              indexes={report.indexes ?? []}
-            />
+            <Entities types={report.types} isDev={isDev} indexes={report.indexes ?? []} />
           )}
           {page === '#timeline' && (
             <Timeline search={search} kinds={cluster ? [...countsOf(cluster).values()] : []} />

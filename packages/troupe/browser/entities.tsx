@@ -4,6 +4,7 @@ import type { Inspection, PendingTask, PendingWork } from '../src/entity/inspect
 import { entityPath } from '../src/client/http-client.ts'
 import type { IndexReport, TypeReport } from '../src/client/node-reports.ts'
 import { decode } from '../src/values.ts'
+import { Actor, RunningIds } from './actors.tsx'
 import { api, type ApiError, asJson, errorText, timeText, usePolled, useWrites } from './api.ts'
 import { EntityData } from './entity-data.tsx'
 import { Card, Choices, Problem, Table, withFields } from './parts.tsx'
@@ -14,21 +15,21 @@ const PAGE = 15
 export function Entities({
   types,
   indexes,
-  hasTimeline,
+  isDev,
 }: {
-  hasTimeline: boolean
+  isDev: boolean
   types: readonly TypeReport[]
   indexes: readonly IndexReport[]
 }): JSX.Element {
   const [name, setName] = useState<string>()
   const [tag, setTag] = useState('')
   const [id, setId] = useState<string>()
-  const type = types.find((each) => each.name === name) ?? types[0]
+  const type = types.find((each) => each.name === name) ?? types.find(isStored) ?? types[0]
   if (type === undefined)
     return (
       <Card title="Entities">
         <p class="muted">
-          This app has no entity() types. See <a href="#actors">its actors</a>.
+          This app has no stored entities or sharded actors. See <a href="#actors">its actors</a>.
         </p>
       </Card>
     )
@@ -46,14 +47,19 @@ export function Entities({
               }}
             >
               {types.map((each) => (
-                <option>{each.name}</option>
+                <option value={each.name}>
+                  {each.name}
+                  {isStored(each) && ' (stored)'}
+                </option>
               ))}
             </select>
           </label>
-          <label>
-            Tag
-            <input value={tag} onInput={(event) => setTag(event.currentTarget.value)} />
-          </label>
+          {isStored(type) && (
+            <label>
+              Tag
+              <input value={tag} onInput={(event) => setTag(event.currentTarget.value)} />
+            </label>
+          )}
         </div>
         <form onSubmit={withFields((fields) => setId(fields['entity']))}>
           <label>
@@ -69,16 +75,49 @@ export function Entities({
               Index {index.name} is incomplete{index.problem && `: ${index.problem}`}
             </p>
           ))}
-        <Ids key={`${type.name} ${tag}`} type={type.name} tag={tag} chosen={id} onChoose={setId} />
+        {isStored(type) ? (
+          <Ids
+            key={`${type.name} ${tag}`}
+            type={type.name}
+            tag={tag}
+            chosen={id}
+            onChoose={setId}
+          />
+        ) : (
+          <RunningIds name={type.name} chosen={id} onChoose={setId} />
+        )}
       </Card>
       {id === undefined ? (
-        <Card title="Entity">
-          <p class="muted">Choose an entity, or open any id to call its methods.</p>
+        <Card title={isStored(type) ? 'Stored entity' : 'Sharded actor'}>
+          <p class="muted">
+            {isStored(type)
+              ? 'Choose an entity, or open any id to call its methods.'
+              : 'Choose a running actor, or open any id. That starts no actor.'}
+          </p>
         </Card>
+      ) : isStored(type) ? (
+        <Entity key={id} type={type} id={id} hasTimeline={isDev} />
       ) : (
-        <Entity key={id} type={type} id={id} hasTimeline={hasTimeline} />
+        <ShardedActor key={id} name={type.name} id={id} isDev={isDev} />
       )}
     </>
+  )
+}
+
+function isStored({ methods }: TypeReport): boolean {
+  return methods !== undefined
+}
+
+function ShardedActor(actor: { name: string; id: string; isDev: boolean }): JSX.Element {
+  // Take the focus, so that keyboard users need not tab through the list of ids.
+  const details = useRef<HTMLDivElement>(null)
+  useEffect(() => details.current?.focus(), [])
+  return (
+    <Card title={`${actor.name} / ${actor.id}`}>
+      <div tabIndex={-1} role="group" aria-label="Sharded actor" ref={details}>
+        <Actor {...actor} />
+      </div>
+    </Card>
   )
 }
 

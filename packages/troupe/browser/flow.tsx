@@ -72,7 +72,9 @@ export function FlowDiagram({
             style={{
               gridArea: `${row + 3} / ${2 * Math.min(start, end) + 2} / auto / span ${span}`,
             }}
-            onClick={() => document.getElementById(`entry-${entry.seq}`)?.scrollIntoView()}
+            onClick={() =>
+              document.querySelector(`[data-entries~="${entry.seq}"]`)?.scrollIntoView()
+            }
           >
             <span>{label}</span>
           </button>
@@ -130,7 +132,10 @@ function folded(arrows: readonly Arrow[]): readonly Arrow[] {
   const groups = new Map<string, Arrow[]>()
   for (const arrow of arrows) {
     const [from, to] = [fold(arrow.from), fold(arrow.to)]
-    const key = [keyOf(from), keyOf(to), arrow.entry.name, arrow.entry.errorText].join('\0')
+    const { name, status, errorText } = arrow.entry
+    // The writer's type keeps acknowledgements below the writes that they belong to.
+    const writer = arrow.isReply && arrow.entry.from?.name.split('/')[0]
+    const key = [keyOf(from), keyOf(to), writer, name, status, errorText].join('\0')
     groups.set(key, [...(groups.get(key) ?? []), { ...arrow, from, to }])
   }
   return Array.from(groups.values(), (group) => {

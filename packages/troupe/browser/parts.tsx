@@ -82,14 +82,10 @@ export function Choices({
 
 export function withFields(
   handle: (fields: Partial<Record<string, string>>) => unknown,
-): (event: Event) => void {
+): (event: SubmitEvent) => void {
   return (event) => {
     event.preventDefault()
-    handle(
-      Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Record<
-        string,
-        string
-      >,
-    )
+    const data = new FormData(event.currentTarget as HTMLFormElement, event.submitter)
+    handle(Object.fromEntries(data) as Record<string, string>)
   }
 }

@@ -161,13 +161,91 @@ export function Entries({
               </tr>
             </thead>
             <tbody>
-              {[...entries].reverse().map((entry) => (
-                <Row key={entry.seq} entry={entry} isChosen={entry.seq === chosen} />
+              {Array.from(grouped(entries, chosen !== undefined), ([key, group]) => (
+                <Rows key={key} group={group} chosen={chosen} />
               ))}
             </tbody>
           </table>
         </div>
       )}
+    </>
+  )
+}
+
+/**
+ * Groups entries for the table, newest first. In a flow, many writes with the same cause, level, node and outcome form
+ * one group. Each other entry is a group of its own.
+ */
+function grouped(entries: readonly ShownEntry[], isFlow: boolean): Map<unknown, ShownEntry[]> {
+  const keyOf = ({ seq, kind, causedBy, name, node, status, errorText }: ShownEntry): unknown =>
+    isFlow && kind === 'write' ? [causedBy, name, node, status, errorText].join('\0') : seq
+  const sizes = new Map<unknown, number>()
+  for (const key of entries.map(keyOf)) sizes.set(key, (sizes.get(key) ?? 0) + 1)
+  const groups = new Map<unknown, ShownEntry[]>()
+  for (const entry of entries.toReversed()) {
+    const key = (sizes.get(keyOf(entry)) ?? 0) > UNFOLDED_WRITES_MAX ? keyOf(entry) : entry.seq
+    groups.set(key, [...(groups.get(key) ?? []), entry])
+  }
+  return groups
+}
+
+/** Shows a single entry as its row, and a group of writes as a summary row that expands. */
+function Rows({
+  group,
+  chosen,
+}: {
+  group: readonly ShownEntry[]
+  chosen: number | undefined
+}): JSX.Element {
+  const [isOpen, setOpen] = useState(false)
+  const rows = group.map((each) => (
+    <Row key={each.seq} entry={each} isChosen={each.seq === chosen} />
+  ))
+  if (group.length === 1) return <>{rows}</>
+  const oldest = group.at(-1) as ShownEntry
+  const hidden = isOpen ? [] : group.map(({ seq }) => seq)
+  const peers = group.flatMap(({ acknowledgements = [] }) => [
+    ...new Set(acknowledgements.map(({ node }) => node)),
+  ])
+  const durations = group.flatMap(({ durationMs }) => durationMs ?? [])
+  return (
+    <>
+      <tr data-entries={hidden.join(' ')} aria-current={hidden.some((seq) => seq === chosen)}>
+        <td>
+          <button aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+            {isOpen ? 'Collapse' : 'Expand'}
+          </button>
+        </td>
+        <td>{timeText(oldest.at)}</td>
+        <td>{oldest.type}</td>
+        <td>
+          <span class="kind">write</span>{' '}
+          <code>
+            <b>
+              {group.length} × {oldest.name}
+            </b>
+          </code>
+          {oldest.from && <div class="muted">from {oldest.from.name}</div>}
+          <Outcome entry={oldest} />
+          {oldest.causedBy !== undefined && (
+            <div class="muted">
+              caused by <Flow seq={oldest.causedBy} />
+            </div>
+          )}
+        </td>
+        <td>
+          {[...new Set(peers)].sort().map((peer) => (
+            <div class="muted">
+              {peers.filter((each) => each === peer).length} acknowledged by {peer}
+            </div>
+          ))}
+        </td>
+        <td>
+          {oldest.node}
+          {durations.length > 0 && <div class="muted">up to {Math.max(...durations)} ms</div>}
+        </td>
+      </tr>
+      {isOpen && rows}
     </>
   )
 }
@@ -186,7 +264,7 @@ function Row({ entry, isChosen }: { entry: ShownEntry; isChosen: boolean }): JSX
       </tr>
     )
   return (
-    <tr id={`entry-${seq}`} aria-current={isChosen}>
+    <tr data-entries={seq} aria-current={isChosen}>
       <td>
         <Flow seq={seq} />
       </td>
@@ -303,6 +381,7 @@ function Outcome({
   )
 }
 
+const UNFOLDED_WRITES_MAX = 5
 const REMINDER_TIME = /(?<=^remind .* at )\S+Z$/
 const STATUS = {
   running: 'Running',

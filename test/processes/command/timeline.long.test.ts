@@ -82,6 +82,26 @@ const basket = EntityType.create('basket', () =>
 export default defineApp({ name: 'shop', entities: { basket, price } })
 `
 
+const WRITING = `
+import { defineApp } from 'troupe'
+import { Behaviors } from 'troupe/actor'
+import { DistributedData, ORSetKey, writeMajority } from 'troupe/replicator'
+import { EntityType } from 'troupe/sharding'
+
+const sweeper = EntityType.create('sweeper', () =>
+  Behaviors.receive(async ({ timeouts, replyTo }, { system }) => {
+    const write = (timeoutMs, i) =>
+      DistributedData.get(system).update(ORSetKey.create('key-' + i), (set) => set.add('x'), {
+        consistency: writeMajority({ timeoutMs }),
+      })
+    await Promise.allSettled(timeouts.map(write))
+    replyTo.tell('done')
+    return Behaviors.same
+  }),
+)
+export default defineApp({ name: 'sweep', entities: { sweeper } })
+`
+
 function projectOf(app: string) {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-timeline-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -175,6 +195,47 @@ describe.skipIf(chromiumPath === undefined)('the dashboard timeline of troupe de
 
     const byDefault = await (await fetch(`${dev.url}/_troupe/timeline`)).text()
     expect([byDefault.includes('door'), byDefault.includes('relay')]).toEqual([true, false])
+  })
+
+  it('folds many writes of a flow into a row that expands, and keeps unconfirmed writes out of it', async () => {
+    await using dev = await troupeDev(projectOf(WRITING), '--nodes', '2')
+    await using browser = await launchChromium()
+    const page = await browser.newPage({ viewport: { width: 1280, height: 300 } })
+    const rows = page.locator('.entries tbody tr')
+    const rowCount = () => expect.poll(() => rows.count(), { timeout: 60_000 })
+    await page.goto(`${dev.url}/_troupe/#timeline?type=sweeper&effects=true`)
+    await page.getByRole('button', { name: 'Stop updates' }).waitFor()
+    // The two writes with a timeout of 1 ms cannot be acknowledged in time over the slow link.
+    await dev.run('node', 'slow', '2', '50')
+    const timeouts = [...Array(15).fill(20_000), 1, 1, ...Array(15).fill(20_000)]
+    await dev.run('ask', 'sweeper/1', JSON.stringify({ type: 'Sweep', timeouts }))
+    await rowCount().toBe(33)
+
+    await rows.filter({ hasText: 'key-3' }).first().getByRole('link').first().click()
+    const unconfirmed = expect.stringMatching(/key-1[56][^]*The write is unconfirmed/)
+    await expect
+      .poll(() => rows.allInnerTexts(), { timeout: 60_000 })
+      .toEqual([
+        expect.stringMatching(
+          /30 × WriteMajority[^]*30 acknowledged by node-\d[^]*up to [\d.]+ ms/,
+        ),
+        unconfirmed,
+        unconfirmed,
+        expect.stringContaining('Sweep'),
+      ])
+    expect(await rows.first().getAttribute('aria-current')).toBe('true')
+
+    const clickArrow = () => page.locator('.arrow', { hasText: '30 × WriteMajority' }).click()
+    const topOf = async (text: string) =>
+      Math.abs((await rows.filter({ hasText: text }).boundingBox())?.y ?? Infinity)
+    await clickArrow()
+    expect(await topOf('30 × WriteMajority')).toBeLessThan(100)
+    await page.getByRole('button', { name: 'Expand' }).press('Enter')
+    await rowCount().toBe(34)
+    await clickArrow()
+    expect(await topOf('key-0')).toBeLessThan(100)
+    await page.getByRole('button', { name: 'Collapse' }).click()
+    await rowCount().toBe(4)
   })
 
   it('shows a reply that is a plain number with the label "(reply)" and its value', async () => {

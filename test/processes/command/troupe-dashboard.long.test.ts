@@ -1,9 +1,38 @@
-import { rmSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { IS_SHORT_RUN } from '../../simulation/seeds.ts'
 import { chromiumPath, launchChromium } from '../support/chromium.ts'
 import { sampleFolder, troupeDev, troupeStart } from '../support/troupe-command.ts'
+
+const appWith = (entities: string) => `
+import { actor, defineApp, entity } from 'troupe'
+import { Behaviors } from 'troupe/actor'
+import { EntityType } from 'troupe/sharding'
+
+const memo = (text) =>
+  Behaviors.receive((message) => {
+    if (message.type === 'Set') return memo(message.text)
+    if (message.type !== 'Get') throw new Error('no such message')
+    message.replyTo.tell(text)
+    return Behaviors.same
+  })
+const note = EntityType.create('note', () => memo(''))
+const door = entity('door', { state: 0, methods: { ring: (self) => ++self.state } })
+export default defineApp({
+  name: 'notes',
+  entities: { ${entities} },
+  actors: [actor('board', () => memo('welcome'))],
+})
+`
+
+function projectOf(app: string) {
+  const folder = sampleFolder()
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'app.ts'), app)
+  return folder
+}
 
 describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
   const problems: string[] = []
@@ -108,5 +137,61 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     expect(await page.getByRole('link', { name: 'Timeline' }).count()).toBe(0)
     const headers = { authorization: 'Bearer right' }
     expect((await fetch(`${node.url}/_troupe/timeline`, { headers })).status).toBe(404)
+  })
+
+  it('lists sharded actors beside stored entities, and sends a message to an actor from both pages', async () => {
+    await using notes = await troupeDev(projectOf(appWith('note, door')), '--nodes', '1')
+    const html = '<img src=x onerror=alert(1)>'
+    const id = `a/b &${html}`
+    const send = async (verb: string, message: string) => {
+      await page.getByLabel('Message (JSON)').fill(message)
+      await button(verb).click()
+    }
+    await page.setViewportSize({ width: 360, height: 700 })
+    onTestFinished(() => page.setViewportSize({ width: 1280, height: 720 }))
+    await page.goto(`${notes.url}/_troupe/#entities`)
+    const type = page.getByLabel('Type')
+    expect(await type.inputValue()).toBe('door')
+    expect(await type.locator('option').allInnerTexts()).toEqual(['note', 'door (stored)'])
+
+    await type.selectOption({ value: 'note' })
+    await page.getByLabel('Id', { exact: true }).fill(id)
+    await page.keyboard.press('Enter')
+    await shows('Not running.')
+    await page.keyboard.press('Tab')
+    await page.keyboard.type('{"type":"Get"}\n')
+    await shows(`Reply from note/${id}: ""`)
+    await shows(/Running ids: 1[^]*node-1\s+idle/)
+    await send('Tell', JSON.stringify({ type: 'Set', text: html }))
+    await shows(`Sent to note/${id}.`)
+    await send('Tell', '{type: Get}')
+    await shows('the message is not valid JSON')
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360)
+
+    await page.getByRole('link', { name: 'Actors' }).click()
+    await button('note').click()
+    await button(id).click()
+    await send('Ask', '{"type":"Get"}')
+    await shows(`Reply from note/${id}: "${html}"`)
+    expect(await page.locator('img').count()).toBe(0)
+    await button('board').click()
+    await send('Ask', '{"type":"Get"}')
+    await shows('Reply from board: "welcome"')
+    await send('Ask', '{"type":"Other"}')
+    await shows('no such message')
+  })
+
+  it('under troupe start, lists the types of an app with only sharded actors, and explains why it has no message form', async () => {
+    await using node = await troupeStart(projectOf(appWith('note')), {
+      TROUPE_STORE: 'production',
+      TROUPE_TOKEN: 'right',
+    })
+    await page.goto(`${node.url}/_troupe/#entities`)
+    await page.getByLabel('Token').fill('right')
+    await page.keyboard.press('Enter')
+    await page.getByLabel('Id', { exact: true }).fill('7')
+    await page.keyboard.press('Enter')
+    await shows(/note \/ 7[^]*Not running[^]*only under troupe dev/)
+    expect(await page.getByLabel('Message (JSON)').count()).toBe(0)
   })
 })
