@@ -212,7 +212,7 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'a parent does not hear why a child failed',
     file: lifecycle,
-    search: 'beginStop(cell, new Failure(error, messageIn(message), layer !== undefined))',
+    search: 'beginStop(cell, new Failure(error, deliveredMessageOf(message), layer !== undefined))',
     replacement: 'beginStop(cell, undefined)',
     tests: supervision,
   },

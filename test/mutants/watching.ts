@@ -102,7 +102,7 @@ export const watchingMutants: readonly Mutant[] = [
   {
     name: 'a cleared stash reports nothing',
     file: stash,
-    search: "for (const entry of this.drain()) this.#drop(untold(entry), 'StashCleared')",
+    search: "for (const entry of this.drain()) this.#drop(messageOf(entry), 'StashCleared')",
     replacement: 'this.drain()',
     tests: stashing,
   },

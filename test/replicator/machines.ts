@@ -1,5 +1,5 @@
 import type { Logger, TimerService, TimerTask } from '@troupe/actor'
-import { SparingLog } from '@troupe/actor/spi'
+import { RateLimitedLog } from '@troupe/actor/spi'
 import type { Member, MemberStatus, UniqueAddress } from '@troupe/cluster'
 import { type Crdt, HybridClock } from '@troupe/crdt'
 import {
@@ -67,7 +67,7 @@ export class Node implements TimerService {
       settings: replicatorSettings(settings),
       counters: new Counters(),
       log,
-      limitedLog: new SparingLog(log, { monotonicMs: () => this.now }),
+      limitedLog: new RateLimitedLog(log, { monotonicMs: () => this.now }),
     })
   }
 

@@ -2,7 +2,7 @@ import type { ActorRef } from './actor-ref.ts'
 import { ActorError, reasonOf } from './errors.ts'
 import type { Logger } from './logger.ts'
 import { type Platform, timerTask, type TimerTask } from './platform.ts'
-import { SystemMessage, watchable } from './refs/internal-ref.ts'
+import { SystemMessage, asWatchable } from './refs/internal-ref.ts'
 import { TerminationListener } from './refs/temp-ref.ts'
 
 /** The shutdown phases, in order. */
@@ -179,7 +179,7 @@ export class CoordinatedShutdown {
       name,
       () =>
         new Promise<void>((resolve) => {
-          const target = watchable(ref as ActorRef<never>)
+          const target = asWatchable(ref as ActorRef<never>)
           target.tellSystem(
             new SystemMessage('Watch', new TerminationListener(resolve, 'coordinated-shutdown')),
           )

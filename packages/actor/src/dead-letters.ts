@@ -1,6 +1,6 @@
 import type { ActorRef } from './actor-ref.ts'
 import { type EventKind, eventKind, type EventStream } from './event-stream.ts'
-import { tellAsker, Undelivered } from './refs/undelivered.ts'
+import { notifyAskerOfLoss, Undelivered } from './refs/undelivered.ts'
 import type { Logger } from './logger.ts'
 import type { Clock } from './platform.ts'
 
@@ -139,7 +139,7 @@ export class DeadLetters {
     this.onDrop?.(message, recipient, reason)
     this.#publish(DeadLetterEvents, message, recipient, reason)
     this.#logSparingly(message, recipient, reason)
-    tellAsker(message, recipient, reason)
+    notifyAskerOfLoss(message, recipient, reason)
   }
 
   /** Records a harmless loss, which is counted separately and never logged. */

@@ -1,5 +1,5 @@
 import type { Logger, TimerService } from '@troupe/actor'
-import type { MessageTracer, MistakeLog, SparingLog, ValueAudit } from '@troupe/actor/spi'
+import type { MessageTracer, MistakeLog, RateLimitedLog, ValueAudit } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import type { Replica } from '@troupe/crdt'
 import type { ReplicatorMessage } from './protocol.ts'
@@ -13,7 +13,7 @@ export interface Environment {
   readonly timers: TimerService
   readonly log: Logger
   /** A rate-limited log for recurring failures. */
-  readonly limitedLog: SparingLog
+  readonly limitedLog: RateLimitedLog
   /** A rate-limited log for exceptions from the application's callbacks. Tests also print these. */
   readonly callbackLog?: MistakeLog
   /** Like `callbackLog`, but its lines do not fail a test. */

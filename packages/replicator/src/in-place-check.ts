@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/actor'
-import { mistakeLog, SparingLog } from '@troupe/actor/spi'
+import { mistakeLog, RateLimitedLog } from '@troupe/actor/spi'
 import type { Crdt } from '@troupe/crdt'
 import { entryName, examine, type HeldValue, heldValues } from '@troupe/crdt/spi'
 import type { Counters } from './environment.ts'
@@ -33,7 +33,7 @@ export class InPlaceCheck {
   readonly #system: ActorSystem
   readonly #table: ReplicaTable
   readonly #counters: Counters
-  readonly #log: SparingLog
+  readonly #log: RateLimitedLog
   /** Mutated objects sampled in the last minute, which may still be written back. */
   readonly #suspects = new Map<HeldValue, Suspect>()
   readonly #reported = new WeakSet<object>()
@@ -43,7 +43,7 @@ export class InPlaceCheck {
     this.#system = system
     this.#table = table
     this.#counters = counters
-    this.#log = new SparingLog(system.log, system.platform.clock)
+    this.#log = new RateLimitedLog(system.log, system.platform.clock)
     table.onOutsideChange = (entry) => this.#reportOutsideChange(entry)
   }
 

@@ -15,7 +15,7 @@ import {
   mistakeLog,
   predecessorsOf,
   ReceptionistCore,
-  SparingLog,
+  RateLimitedLog,
   tracerOf,
   ValueAudit,
 } from '@troupe/actor/spi'
@@ -105,7 +105,7 @@ export class ReplicatorActor {
     this.#cluster = cluster
     this.#settings = settings
     this.self = cluster.self.uid
-    const limitedLog = new SparingLog(log, platform.clock)
+    const limitedLog = new RateLimitedLog(log, platform.clock)
     const replicator: Replicator = new Replicator({
       self: cluster.self,
       replica: new HybridClock(this.self, {
@@ -191,7 +191,7 @@ export class ReplicatorActor {
   /** Loads durable keys, retrying indefinitely: the store may be repaired, and peers need this node. */
   async #load(): Promise<void> {
     const { log, platform } = this.#system
-    const limitedLog = new SparingLog(log, platform.clock)
+    const limitedLog = new RateLimitedLog(log, platform.clock)
     const node = this.#cluster.self.address
     let attempt = (this.#firstLoad = this.replicator.load())
     for (let count = 1, isLoaded = false; !isLoaded; count++) {

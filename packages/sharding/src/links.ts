@@ -1,4 +1,4 @@
-import { failAsk, SparingLog, type SystemCore, withCarried } from '@troupe/actor/spi'
+import { failAsk, RateLimitedLog, type SystemCore, withCarried } from '@troupe/actor/spi'
 import type { Cluster, UniqueAddress } from '@troupe/cluster'
 import { DeadRef, PacedSender, type Protocol } from '@troupe/cluster/spi'
 import { entityPath } from './entity-ref.ts'
@@ -21,7 +21,7 @@ type Handler<T> = (from: UniqueAddress, message: T) => void
  */
 export class ShardingLinks {
   readonly #cluster: Cluster
-  readonly #log: SparingLog
+  readonly #log: RateLimitedLog
   readonly #typeName: string
   readonly #protocols: ShardingProtocols
   /** The stats actor's protocol, which also carries the replies to `askIfReady`. */
@@ -39,7 +39,7 @@ export class ShardingLinks {
 
   constructor(cluster: Cluster, typeName: string, protocols: ShardingProtocols) {
     this.#cluster = cluster
-    this.#log = new SparingLog(cluster.system.log, cluster.system.platform.clock)
+    this.#log = new RateLimitedLog(cluster.system.log, cluster.system.platform.clock)
     this.#typeName = typeName
     this.stats = statsProtocol(typeName)
     const lostAs: Protocol<RegionTraffic>['lostAs'] = (traffic) => {

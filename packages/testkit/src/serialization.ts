@@ -1,5 +1,5 @@
 import type { ActorRef } from '@troupe/actor'
-import { lossIn } from '@troupe/actor/spi'
+import { describeEncodingLoss } from '@troupe/actor/spi'
 import { isWireValue, payloadRoundTrip } from '@troupe/cluster/spi'
 import { isDeepStrictEqual } from 'node:util'
 import { TestKitError } from './errors.ts'
@@ -23,7 +23,7 @@ export function checkSerialization<M>(message: M): M {
   }
   const problems = [...changes(message, arrived, '')]
   if (problems.length > 0) throw notSerializable(message, problems)
-  const loss = lossIn(message, (value) => isRef(value) || isWireValue(value))
+  const loss = describeEncodingLoss(message, (value) => isRef(value) || isWireValue(value))
   if (loss !== undefined) throw notSerializable(message, [`value${loss}`])
   return arrived as M
 }

@@ -1,5 +1,5 @@
 import { type ActorRef, type ActorSystem, Behaviors, reasonOf } from '@troupe/actor'
-import { takeUndefined, tracerOf, typeOf, watchable } from '@troupe/actor/spi'
+import { refsAcceptingUndefined, tracerOf, typeOf, asWatchable } from '@troupe/actor/spi'
 import { types } from 'node:util'
 import { type Duration, durationMs } from './duration.ts'
 import { type EmptyCheckListener, warnOfEmptyCheck } from './empty-checks.ts'
@@ -123,7 +123,7 @@ export class TestProbe<in out M> {
       ),
       name,
     )
-    takeUndefined.add(this.ref)
+    refsAcceptingUndefined.add(this.ref)
   }
 
   #take(message: unknown, check: (message: unknown) => unknown): void {
@@ -285,7 +285,7 @@ export class TestProbe<in out M> {
 
   /** Starts watching `ref`. `expectTerminated` does this automatically. */
   watch(ref: ActorRef<never>): void {
-    ;(this.ref as unknown as ActorRef<WatchRequest>).tell(new WatchRequest(watchable(ref)))
+    ;(this.ref as unknown as ActorRef<WatchRequest>).tell(new WatchRequest(asWatchable(ref)))
   }
 
   /**

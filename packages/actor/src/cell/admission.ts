@@ -13,7 +13,12 @@ type Place = 'Mailbox' | 'Fence' | 'App'
  * Returns true if the actor must skip `message`. Otherwise marks the request as begun, unless the runtime may still
  * delay it. `carried` is the observer's context.
  */
-export function skips(cell: ActorCell, message: unknown, place: Place, carried?: unknown): boolean {
+export function skipsMessage(
+  cell: ActorCell,
+  message: unknown,
+  place: Place,
+  carried?: unknown,
+): boolean {
   const { attempts, tap } = cell.dispatcher
   const attempt = attempts.of(message)
   if (attempt === undefined) return false

@@ -2,7 +2,7 @@ import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
 import type { Interceptor } from '../interceptor.ts'
 import type { ActorCell } from './actor-cell.ts'
-import { skips } from './admission.ts'
+import { skipsMessage } from './admission.ts'
 import type { Gatekeeper, Handler, InterceptedKind, SignalHandler } from './behavior-kind.ts'
 import { type Bare, type CellExtras, type InterceptorLayer, isIntercepted } from './cell-extras.ts'
 import { NOT_STARTED } from './cell-status.ts'
@@ -146,7 +146,8 @@ const pastGatekeeper: Handler = (message, context) => {
 }
 
 function admit(cell: ActorCell, message: unknown): unknown {
-  if (cell.dispatcher.attempts.waiting !== 0 && skips(cell, message, 'Fence')) return Behaviors.same
+  if (cell.dispatcher.attempts.waiting !== 0 && skipsMessage(cell, message, 'Fence'))
+    return Behaviors.same
   return (cell.extras as GatedExtras).gated(message, cell)
 }
 

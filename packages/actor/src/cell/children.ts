@@ -10,7 +10,7 @@ import { ChildTable } from './child-table.ts'
 import { dropFull } from '../mailbox/mailbox.ts'
 import { PriorityQueue } from '../mailbox/priority-queue.ts'
 import { Ring } from '../mailbox/ring.ts'
-import { Special, untold } from '../mailbox/special.ts'
+import { RuntimeEntry, messageOf } from '../mailbox/runtime-entry.ts'
 import { SystemMessage } from '../refs/internal-ref.ts'
 import { checkNames } from '../system/unknown-name.ts'
 import type { SpawnOptions } from '../behavior.ts'
@@ -74,9 +74,9 @@ function prioritiesBy(
 ): (entry: unknown) => number {
   return (entry) => {
     // A graceful stop must follow all queued messages.
-    if (entry instanceof Special && entry.type === 'Stop') return Infinity
-    if (entry instanceof Special && entry.type !== 'Observed') return 0
-    const message = untold(entry)
+    if (entry instanceof RuntimeEntry && entry.type === 'Stop') return Infinity
+    if (entry instanceof RuntimeEntry && entry.type !== 'Observed') return 0
+    const message = messageOf(entry)
     try {
       const priority = onRejection(priorityOf(message), () => {})
       if (Number.isNaN(Number(priority))) throw wrongType(`not a number: ${String(priority)}`)

@@ -1,7 +1,7 @@
 import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import { boundMailbox } from '../mailbox/mailbox.ts'
-import { type Gate, Special } from '../mailbox/special.ts'
+import { type Gate, RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { internal, type SystemMessage } from '../refs/internal-ref.ts'
 import type { ActorCell } from './actor-cell.ts'
 import type { Persistent } from './cell-extras.ts'
@@ -49,7 +49,7 @@ export function renewHandlerLimit(context: ActorContext<never>): void {
  * `transformMessages` could turn it into a command.
  */
 export function signalSelf(context: ActorContext<never>, signal: { readonly type: string }): void {
-  ;(context as unknown as ActorCell).tellSpecial(new Special('Signal', undefined, signal))
+  ;(context as unknown as ActorCell).tellSpecial(new RuntimeEntry('Signal', undefined, signal))
 }
 
 /** Registers the actor's persistent behavior, in place of an earlier one. */
@@ -59,12 +59,12 @@ export function setPersistent(context: ActorContext<never>, persistent: Persiste
 
 /** Stops a local actor after its queued messages, which `stop` would drop. `gate` can defer the stop. */
 export function stopAfterMailbox(ref: ActorRef<never>, gate?: Gate): void {
-  ;(internal(ref) as ActorCell).tellSpecial(new Special('Stop', gate))
+  ;(internal(ref) as ActorCell).tellSpecial(new RuntimeEntry('Stop', gate))
 }
 
 /** Queues a message, such as a custom stop message, for a local actor even if its mailbox is full. */
-export function tellLast(ref: ActorRef<never>, message: unknown): Special {
-  const last = new Special('Last', undefined, message)
+export function tellIgnoringCapacity(ref: ActorRef<never>, message: unknown): RuntimeEntry {
+  const last = new RuntimeEntry('Last', undefined, message)
   ;(internal(ref) as ActorCell).tellSpecial(last)
   return last
 }

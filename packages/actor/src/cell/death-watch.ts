@@ -1,6 +1,6 @@
 import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
-import { Special } from '../mailbox/special.ts'
+import { RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { Failure, type InternalRef, SystemMessage } from '../refs/internal-ref.ts'
 import type { ChildFailed, Terminated } from '../signal.ts'
 import { actorName } from '../telemetry/actor-names.ts'
@@ -70,7 +70,7 @@ export function onDeathNotice(cell: ActorCell, ref: InternalRef, detail: unknown
   const signal: Terminated | ChildFailed = failedChild
     ? { type: 'ChildFailed', ref, cause: detail.cause }
     : { type: 'Terminated', ref }
-  const special = new Special('Terminated', watched, signal)
+  const special = new RuntimeEntry('Terminated', watched, signal)
   const listener = cell.dispatcher.tap?.tracer?.listener
   const isHeld = listener?.holdsNotice?.(actorName(ref), actorName(cell), () =>
     cell.tellSpecial(special),
@@ -81,7 +81,7 @@ export function onDeathNotice(cell: ActorCell, ref: InternalRef, detail: unknown
 /** Delivers a dequeued termination as a signal, or passes its `watchWith` message to `deliver`. */
 export function deliverTermination(
   cell: ActorCell,
-  special: Special,
+  special: RuntimeEntry,
   deliver: (message: unknown) => unknown,
 ): unknown {
   const watched = special.subject as Watched

@@ -5,10 +5,10 @@ import { reportedOf } from '../fault-tolerance/reported-error.ts'
 import { RestartDecision } from '../fault-tolerance/restart-decision.ts'
 import { RestartPace } from '../fault-tolerance/restart-pace.ts'
 import { drainMailbox, dropEntry, mailboxSize, nextEntry } from '../mailbox/mailbox.ts'
-import { messageIn, type Special } from '../mailbox/special.ts'
+import { deliveredMessageOf, type RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { timerTask } from '../platform.ts'
 import { Failure, SystemMessage } from '../refs/internal-ref.ts'
-import { tellAsker } from '../refs/undelivered.ts'
+import { notifyAskerOfLoss } from '../refs/undelivered.ts'
 import { ActorFailedEvents } from '../telemetry/actor-failed.ts'
 import { mistakeLog } from '../telemetry/mistakes.ts'
 import { endTimers } from '../timers/actor-timers.ts'
@@ -204,9 +204,9 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
     return
   }
   const extras = cell.extra()
-  const isAsk = failCaller(cell, messageIn(message), error)
+  const isAsk = failCaller(cell, deliveredMessageOf(message), error)
   const { layer, decision } = decide(cell, error, message, isAsk)
-  report(cell, error, messageIn(message), { layer, decision })
+  report(cell, error, deliveredMessageOf(message), { layer, decision })
   if (layer?.decision.isChosen(decision) !== true && reportedOf(error) === undefined) {
     const parent = cell.parent as ActorCell | undefined
     system.tap?.tracer?.failed(
@@ -220,12 +220,15 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
       return
     case 'Stop':
       reportIfLost(cell)
-      beginStop(cell, new Failure(error, messageIn(message), layer !== undefined))
+      beginStop(cell, new Failure(error, deliveredMessageOf(message), layer !== undefined))
       return
     case 'Restart': {
       const index = extras.layers?.indexOf(layer as SupervisionLayer) ?? 0
       extras.layers = extras.layers?.filter((each, at) => at <= index || each.type === 'Resource')
-      system.failedOnByActor.set(cell, message === undefined ? 'Start' : typeOf(messageIn(message)))
+      system.failedOnByActor.set(
+        cell,
+        message === undefined ? 'Start' : typeOf(deliveredMessageOf(message)),
+      )
       if (layer?.decision.isPatient === true && decision.delayMs > 0)
         system.failedOnByActor.delete(cell)
       beginRestart(cell, layer as SupervisionLayer, decision)
@@ -270,9 +273,9 @@ function report(
 }
 
 /** Signals that a message adapter threw. Rethrows the error if the behavior leaves the signal unhandled. */
-export function adaptionFailed(cell: ActorCell, adapted: Special, error: unknown): unknown {
+export function adaptionFailed(cell: ActorCell, adapted: RuntimeEntry, error: unknown): unknown {
   const signal = { type: 'MessageAdaptionFailure', cause: error } as const
-  adapted.opened = signal
+  adapted.delivered = signal
   const next = cell.extras?.onSignal?.(signal, cell)
   if (next === undefined || next === Behaviors.unhandled) throw error
   const isSuspicion = !cell.system.switches.printsAdaptionFailures
@@ -388,7 +391,7 @@ function end(cell: ActorCell, failure: Failure | undefined): void {
   cell.system.abandonedWork.drained(cell, drainMailbox(cell))
   // Unless `failCaller` has failed the ask, do so only now, because the `PostStop` handler may have replied.
   if (failure !== undefined && !cell.system.switches.reportsThrows)
-    tellAsker(failure.message, cell, 'ActorFailed')
+    notifyAskerOfLoss(failure.message, cell, 'ActorFailed')
   cell.parent?.tellSystem(new SystemMessage('ChildTerminated', cell, failure))
   cell.system.actorsStopped++
   const { observer } = cell.system

@@ -1,7 +1,7 @@
 import { Behaviors } from '../behaviors.ts'
 import { BACKLOG_MIN } from '../mailbox/backlogs.ts'
 import { mailboxSize } from '../mailbox/mailbox.ts'
-import { messageIn, Special } from '../mailbox/special.ts'
+import { deliveredMessageOf, RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { oldestFirst, type SystemMessage } from '../refs/internal-ref.ts'
 import type { ActorCell } from './actor-cell.ts'
 import { isUnknownMessage, kindOf } from './behavior-kind.ts'
@@ -32,7 +32,7 @@ export function runTurn(cell: ActorCell, throughput: number): void {
         if (message === undefined) break
       }
       const next =
-        cell.specials !== 0 && message instanceof Special
+        cell.specials !== 0 && message instanceof RuntimeEntry
           ? openSpecial(cell, message)
           : cell.handler(message, cell)
       if (next !== SAME && !cell.become(next, message)) {
@@ -80,7 +80,7 @@ function runSignals(cell: ActorCell): boolean {
   return cell.status === READY
 }
 
-function openSpecial(cell: ActorCell, special: Special): unknown {
+function openSpecial(cell: ActorCell, special: RuntimeEntry): unknown {
   cell.specials--
   if (special.type !== 'Observed') cell.dispatcher.processed--
   return open(cell, special)
@@ -89,13 +89,13 @@ function openSpecial(cell: ActorCell, special: Special): unknown {
 /** Applies a handler's result. Returns false if the turn must end, because the actor is waiting or stopping. */
 export function become(cell: ActorCell, next: unknown, message: unknown): boolean {
   if (next === SAME) return true
-  if (next === UNHANDLED || isUnknownMessage(next, messageIn(message))) {
-    reportUnhandled(cell, messageIn(message))
+  if (next === UNHANDLED || isUnknownMessage(next, deliveredMessageOf(message))) {
+    reportUnhandled(cell, deliveredMessageOf(message))
     return true
   }
   if (next instanceof Promise) {
     noteAwaited(cell, message)
-    hold(cell, next, messageIn(message))
+    hold(cell, next, deliveredMessageOf(message))
     return false
   }
   install(cell, kindOf(next))

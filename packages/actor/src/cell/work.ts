@@ -1,6 +1,6 @@
 /** Finds the unfinished work of an actor and its descendants, for graceful stops. */
 import { mailboxSize, nextEntry } from '../mailbox/mailbox.ts'
-import { isTold } from '../mailbox/special.ts'
+import { isUserMessage } from '../mailbox/runtime-entry.ts'
 import { surplusTicks } from '../timers/actor-timers.ts'
 import type { ActorCell } from './actor-cell.ts'
 
@@ -77,7 +77,7 @@ function backlogOf(cell: ActorCell): number {
 /** Estimates the size of the mailbox without the ticks of timers. */
 function queuedMessages(cell: ActorCell): number {
   const timers = cell.extras?.timers
-  const ticks = isTold(nextEntry(cell)) ? 0 : timers instanceof Map ? timers.size : 1
+  const ticks = isUserMessage(nextEntry(cell)) ? 0 : timers instanceof Map ? timers.size : 1
   return Math.max(0, mailboxSize(cell) - ticks - surplusTicks(cell))
 }
 

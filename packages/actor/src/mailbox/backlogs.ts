@@ -2,7 +2,7 @@ import type { ActorCell } from '../cell/actor-cell.ts'
 import { READY } from '../cell/cell-status.ts'
 import type { Logger } from '../logger.ts'
 import type { Clock } from '../platform.ts'
-import { SparingLog } from '../telemetry/log-limit.ts'
+import { RateLimitedLog } from '../telemetry/log-limit.ts'
 
 /** Shorter mailboxes are not tracked. */
 export const BACKLOG_MIN = 100
@@ -15,11 +15,11 @@ export const BACKLOG_MIN = 100
  */
 export class Backlogs {
   readonly #windows = new Map<ActorCell, Window>()
-  readonly #log: SparingLog
+  readonly #log: RateLimitedLog
   readonly #clock: Clock
 
   constructor(log: Logger, clock: Clock) {
-    this.#log = new SparingLog(log, clock)
+    this.#log = new RateLimitedLog(log, clock)
     this.#clock = clock
   }
 

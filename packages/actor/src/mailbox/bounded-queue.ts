@@ -1,4 +1,4 @@
-import { isTold, OwnResult } from './special.ts'
+import { isUserMessage, OwnResult } from './runtime-entry.ts'
 import type { SpawnOptions } from '../behavior.ts'
 import type { MailboxQueue } from './ring.ts'
 
@@ -38,7 +38,7 @@ export class BoundedQueue implements MailboxQueue {
     if (
       this.size < this.#capacity ||
       entry instanceof OwnResult ||
-      !isTold(entry) ||
+      !isUserMessage(entry) ||
       this.#makeRoom()
     )
       this.#queue.push(entry)
@@ -62,11 +62,11 @@ export class BoundedQueue implements MailboxQueue {
     let oldest = this.#queue.take()
     for (; oldest instanceof OwnResult; oldest = this.#queue.take()) kept.push(oldest)
     // Runtime entries are never dropped or reordered.
-    if (!isTold(oldest)) kept.push(oldest)
+    if (!isUserMessage(oldest)) kept.push(oldest)
     while (kept.length > 0) this.#queue.pushFront(kept.pop())
     // If only `OwnResult` entries are queued, the new message is accepted, and is the next to be dropped.
-    if (oldest !== undefined && isTold(oldest)) this.#drop(oldest)
-    return isTold(oldest)
+    if (oldest !== undefined && isUserMessage(oldest)) this.#drop(oldest)
+    return isUserMessage(oldest)
   }
 
   pushFront(entry: unknown): void {

@@ -1,7 +1,14 @@
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { BoundedQueue } from './bounded-queue.ts'
 import { Ring } from './ring.ts'
-import { type Gate, isTold, observedAmong, OwnResult, Special, untold } from './special.ts'
+import {
+  type Gate,
+  isUserMessage,
+  countObserved,
+  OwnResult,
+  RuntimeEntry,
+  messageOf,
+} from './runtime-entry.ts'
 
 /**
  * Infrequent mailbox operations. The per-message code and the storage are in `ActorCell`, which saves one object per
@@ -30,14 +37,14 @@ export function boundMailbox(cell: ActorCell, capacity: number): void {
   cell.queue = new BoundedQueue(queue, capacity, 'DropNew', (entry) => dropFull(cell, entry))
   let inherited = cell.extras?.inherited ?? 0
   for (const entry of entries) {
-    if (isTold(entry) && inherited-- > 0) queue.push(entry)
+    if (isUserMessage(entry) && inherited-- > 0) queue.push(entry)
     else cell.queue.push(entry)
   }
 }
 
 /** Drops an entry that does not fit in the mailbox. */
 export function dropFull(cell: ActorCell, entry: unknown): void {
-  if (entry instanceof Special) cell.specials--
+  if (entry instanceof RuntimeEntry) cell.specials--
   cell.overflowed(entry)
   dropEntry(cell, entry, 'MailboxFull')
 }
@@ -45,8 +52,8 @@ export function dropFull(cell: ActorCell, entry: unknown): void {
 /** Makes a dead letter of an entry of the cell's mailbox or stash. */
 export function dropEntry(cell: ActorCell, entry: unknown, reason: string): void {
   const { tap } = cell.dispatcher
-  if (tap !== null && entry instanceof Special) tap.drop(cell, entry, reason)
-  else cell.system.deadLetters.drop(untold(entry), cell, reason)
+  if (tap !== null && entry instanceof RuntimeEntry) tap.drop(cell, entry, reason)
+  else cell.system.deadLetters.drop(messageOf(entry), cell, reason)
 }
 
 /** Puts messages at the front of the mailbox. */
@@ -56,7 +63,7 @@ export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
   if (cell.first !== undefined) queue.pushFront(cell.first)
   cell.first = undefined
   for (let i = messages.length - 1; i >= 0; i--) queue.pushFront(messages[i])
-  cell.specials += observedAmong(messages)
+  cell.specials += countObserved(messages)
 }
 
 /** How many entries a handler has unstashed so far, keyed by the first of them. */
@@ -71,7 +78,7 @@ export function unstash(cell: ActorCell, entries: readonly unknown[]): void {
   cell.putBack(entries)
   while (earlier.length > 0) cell.queue?.pushFront(earlier.pop())
   const first = count > 0 ? next : entries[0]
-  if (first instanceof Special && cell.extras?.stash?.isEmpty === false)
+  if (first instanceof RuntimeEntry && cell.extras?.stash?.isEmpty === false)
     unstashed.set(first, count + entries.length)
   else unstashed.delete(first as object)
 }
@@ -80,13 +87,13 @@ export function unstash(cell: ActorCell, entries: readonly unknown[]): void {
  * Removes and returns the messages with this `gate` from a stopping cell's mailbox, and optionally its stash, oldest
  * first.
  */
-export function takeGated(cell: ActorCell, gate: Gate, withStash: boolean): Special[] {
+export function takeGated(cell: ActorCell, gate: Gate, withStash: boolean): RuntimeEntry[] {
   const entries = withStash ? [...(cell.extras?.stash?.drainUnvisited() ?? [])] : []
   if (cell.first !== undefined) entries.push(cell.first)
   cell.first = undefined
   while ((cell.queue?.size ?? 0) > 0) entries.push(cell.queue?.take())
-  const isGated = (each: unknown): each is Special =>
-    each instanceof Special && each.subject === gate
+  const isGated = (each: unknown): each is RuntimeEntry =>
+    each instanceof RuntimeEntry && each.subject === gate
   cell.putBack(entries.filter((each) => !isGated(each)))
   return entries.filter(isGated)
 }
@@ -99,8 +106,8 @@ export function drainMailbox(cell: ActorCell): number {
     const message = cell.first !== undefined ? cell.first : cell.queue?.take()
     cell.first = undefined
     if (message === undefined) break
-    if (isTold(message)) dropEntry(cell, message, 'ActorStopped')
-    if (isTold(message) && !(message instanceof OwnResult)) dropped++
+    if (isUserMessage(message)) dropEntry(cell, message, 'ActorStopped')
+    if (isUserMessage(message) && !(message instanceof OwnResult)) dropped++
   }
   cell.queue = null
   cell.specials = 0

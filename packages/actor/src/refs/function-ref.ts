@@ -1,6 +1,6 @@
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
-import { Special } from '../mailbox/special.ts'
+import { RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { type InternalRef, type LocalRef, SystemMessage } from './internal-ref.ts'
 import { PromiseRef } from './promise-ref.ts'
 import { TempRef } from './temp-ref.ts'
@@ -40,7 +40,7 @@ export class FunctionRef extends TempRef implements LocalRef {
     if (owner.isTerminated) owner.system.deadLetters.drop(message, this, 'ActorStopped')
     else if (owner.dispatcher.tap?.tracer?.holds(this, message) !== true) {
       const carried = owner.dispatcher.tap?.toldAdapter(this, message)
-      owner.tellSpecial(new Special('Adapted', this.#adapt, message, carried))
+      owner.tellSpecial(new RuntimeEntry('Adapted', this.#adapt, message, carried))
     }
   }
 

@@ -1,6 +1,6 @@
 import type { ActorRef } from '../actor-ref.ts'
 import { ActorError } from '../errors.ts'
-import type { Gate } from '../mailbox/special.ts'
+import type { Gate } from '../mailbox/runtime-entry.ts'
 
 /** The internal interface shared by all kinds of refs: cells, reply refs, message adapters and remote refs. */
 export interface InternalRef extends ActorRef<unknown> {
@@ -52,7 +52,7 @@ export function isSharded(ref: ActorRef<never>): boolean {
 }
 
 /** Returns a ref's internal interface, or throws NOT_WATCHABLE if it cannot be watched. */
-export function watchable(ref: ActorRef<never>): InternalRef {
+export function asWatchable(ref: ActorRef<never>): InternalRef {
   if (typeof internal(ref).tellSystem === 'function') return internal(ref)
   throw new ActorError(
     'NOT_WATCHABLE',

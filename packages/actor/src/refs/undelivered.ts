@@ -47,7 +47,11 @@ export function failAsk(request: unknown, failure: AskFailure): boolean {
 }
 
 /** Notifies the ask that sent `message`, if the drop or failure means that `recipient` will never reply. */
-export function tellAsker(message: unknown, recipient: ActorRef<never>, reason: string): void {
+export function notifyAskerOfLoss(
+  message: unknown,
+  recipient: ActorRef<never>,
+  reason: string,
+): void {
   const isFinal = GONE.has(reason) && internal(recipient).isTerminated
   if (!isFinal && !REFUSED.has(reason)) return
   try {

@@ -64,14 +64,14 @@ function facts(cell: ActorCell, children: number): string[] {
   const waiting = mailboxSize(cell)
   const stashed = extras?.stash?.size ?? 0
   return [
-    doing(cell),
+    describeActivity(cell),
     ...(waiting > 0 ? [`${waiting} waiting`] : []),
     ...(stashed > 0 ? [`${stashed} stashed`] : []),
     ...(children > 0 ? [children === 1 ? '1 child' : `${children} children`] : []),
   ]
 }
 
-export function doing({ status, extras, handler }: ActorCell): string {
+export function describeActivity({ status, extras, handler }: ActorCell): string {
   const held = extras?.held
   if (status === DEAD) return 'stopped'
   switch (held) {

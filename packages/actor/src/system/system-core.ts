@@ -19,7 +19,7 @@ import { type LocalRef, printAsText, SystemMessage } from '../refs/internal-ref.
 import { type NodeName, PromiseRef, type Whereabouts } from '../refs/promise-ref.ts'
 import type { ActorSettings } from '../settings.ts'
 import { FailingAsks } from '../telemetry/failing-asks.ts'
-import { SparingLog } from '../telemetry/log-limit.ts'
+import { RateLimitedLog } from '../telemetry/log-limit.ts'
 import type { Observer } from '../telemetry/observer.ts'
 import { endSystemTimers } from '../timers/system-timer.ts'
 import { Dispatcher } from './dispatcher.ts'
@@ -50,7 +50,7 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly switches: Switches
   readonly log: Logger
   /** A rate-limited log, for warnings that each actor or message could repeat. */
-  readonly sparingLog: SparingLog
+  readonly sparingLog: RateLimitedLog
   readonly deadLetters: DeadLetters
   readonly eventStream: EventStream
   readonly coordinatedShutdown: CoordinatedShutdown
@@ -105,7 +105,7 @@ export class SystemCore implements ActorSystem<unknown> {
     this.settings = settings
     this.switches = parts.switches
     this.log = logger
-    this.sparingLog = new SparingLog(logger, platform.clock)
+    this.sparingLog = new RateLimitedLog(logger, platform.clock)
     this.backlogs = new Backlogs(logger, platform.clock)
     this.failingAsks = new FailingAsks(logger, platform.clock)
     this.eventStream = new EventStream(logger)

@@ -10,7 +10,7 @@ import { type Sender, Traced, type TraceListener, untraced } from '../telemetry/
 import type { Observer } from '../telemetry/observer.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD } from '../cell/cell-status.ts'
-import { Special } from '../mailbox/special.ts'
+import { RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { attached } from '../node/detached.ts'
 import type { SystemCore } from './system-core.ts'
 import { wrongType, onRejection } from '../errors.ts'
@@ -156,13 +156,13 @@ export class Tap {
   /** Builds the stash entry for `message`, with the observer's context if needed. */
   entryOf(cell: ActorCell, message: unknown): unknown {
     if (!this.#isWrapped(cell, undefined)) return message
-    return new Special('Observed', undefined, message, this.stashed(cell, message))
+    return new RuntimeEntry('Observed', undefined, message, this.stashed(cell, message))
   }
 
   /**
    * Reports a mailbox or stash entry as a dead letter, attributed to its original sender instead of the running actor.
    */
-  drop(cell: ActorCell, { value, carried }: Special, reason: string): void {
+  drop(cell: ActorCell, { value, carried }: RuntimeEntry, reason: string): void {
     const drop = (): void => this.#system.deadLetters.drop(value, cell, reason)
     if (this.tracer === undefined) drop()
     else withCarried(this.#system, carried, drop)
@@ -174,7 +174,7 @@ export class Tap {
   }
 
   /** Runs the cell's handler inside the observer and tracer. */
-  handle(cell: ActorCell, message: unknown, { type, carried }: Special): unknown {
+  handle(cell: ActorCell, message: unknown, { type, carried }: RuntimeEntry): unknown {
     if (this.tracer === undefined) return this.#observe(cell, message, carried)
     const run = (): unknown => this.#observe(cell, message, untraced(carried))
     return this.tracer.handle(cell, message, carried, type === 'Timer' || type === 'Silence', run)

@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest'
 import type { Logger } from '../logger.ts'
-import { SparingLog } from './log-limit.ts'
+import { RateLimitedLog } from './log-limit.ts'
 
 function sparingLog() {
   const time = { now: 0 }
   const lines: object[] = []
   const write = (fields: object): void => void lines.push(fields)
   const log = { warn: write, info: write } as unknown as Logger
-  return { time, lines, log: new SparingLog(log, { monotonicMs: () => time.now }) }
+  return { time, lines, log: new RateLimitedLog(log, { monotonicMs: () => time.now }) }
 }
 
-it('SparingLog writes a log message at most ten times per minute, and then reports the number of suppressed lines', () => {
+it('RateLimitedLog writes a log message at most ten times per minute, and then reports the number of suppressed lines', () => {
   const { time, lines, log } = sparingLog()
   const fields = { remote: '1.2.3.4:5', reason: 'no handshake' }
 
@@ -26,7 +26,7 @@ it('SparingLog writes a log message at most ten times per minute, and then repor
   expect(lines[11]).not.toHaveProperty('unwritten')
 })
 
-it('SparingLog limits each log message separately, so that a frequent message does not suppress another', () => {
+it('RateLimitedLog limits each log message separately, so that a frequent message does not suppress another', () => {
   const { lines, log } = sparingLog()
 
   for (let i = 0; i < 25; i++) log.warn({ i }, 'link refused')
@@ -35,7 +35,7 @@ it('SparingLog limits each log message separately, so that a frequent message do
   expect(lines.at(-1)).toEqual({ other: true })
 })
 
-it('SparingLog truncates a string field to 256 characters', () => {
+it('RateLimitedLog truncates a string field to 256 characters', () => {
   const { lines, log } = sparingLog()
 
   log.info(
@@ -47,11 +47,11 @@ it('SparingLog truncates a string field to 256 characters', () => {
 })
 
 it.each(['error', 'warn', 'info'] as const)(
-  'SparingLog limits the repetitions of a log message at level %s',
+  'RateLimitedLog limits the repetitions of a log message at level %s',
   (level) => {
     const lines: object[] = []
     const logger = { [level]: (fields: object) => void lines.push(fields) } as unknown as Logger
-    const log = new SparingLog(logger, { monotonicMs: () => 0 })
+    const log = new RateLimitedLog(logger, { monotonicMs: () => 0 })
     const err = new Error('disk is full')
 
     for (let count = 1; count <= 25; count++) log[level]({ err, count }, 'not stored')

@@ -6,7 +6,7 @@ import type { Clock } from '../platform.ts'
  * the next line written reports the skipped ones as `unwritten`. String fields are cut after 256
  * characters, because peers supply some of them. Phrases must be constants.
  */
-export class SparingLog {
+export class RateLimitedLog {
   readonly #log: Logger
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #phrases = new Map<string, Written>()

@@ -132,7 +132,7 @@ export function untraced(carried: unknown): unknown {
 }
 
 /** Whether a message has a `type` field that names it. Never throws. */
-export function isTagged(message: unknown): boolean {
+export function hasTypeField(message: unknown): boolean {
   try {
     return typeof (message as { readonly type?: unknown } | null)?.type === 'string'
   } catch {
@@ -144,7 +144,7 @@ export function isTagged(message: unknown): boolean {
 export function messageText(message: unknown, lengthMax: number): string {
   if (typeof message === 'string' && message.length <= TYPE_LENGTH_MAX) return ''
   try {
-    const hasType = isTagged(message)
+    const hasType = hasTypeField(message)
     const { type: _type, ...fields } = hasType ? (message as Record<string, unknown>) : {}
     const text = inspect(hasType ? fields : message, {
       depth: 4,

@@ -3,7 +3,7 @@ import type { ActorSystem } from '../actor-system.ts'
 import { typeOf } from '../dead-letters.ts'
 import { MetricSources } from '../metrics.ts'
 import { observeJson } from '../storage/json-check.ts'
-import { SparingLog } from './log-limit.ts'
+import { RateLimitedLog } from './log-limit.ts'
 import { mistakeListeners, mistakeLog } from './mistakes.ts'
 
 type Channel = 'message' | 'replicated' | 'stored' | 'queue'
@@ -14,7 +14,7 @@ interface Account {
   credit: number
   refilledAt: number
   skipped: number
-  readonly log: SparingLog
+  readonly log: RateLimitedLog
 }
 
 /**
@@ -124,7 +124,7 @@ export class ValueAudit {
     if (known !== undefined) return known
     if (this.#accounts.size >= ACCOUNTS_MAX && subject !== '') return this.#accountOf('')
     const { clock } = this.#system.platform
-    const log = new SparingLog(this.#system.log, clock)
+    const log = new RateLimitedLog(this.#system.log, clock)
     const account = { credit: CREDIT_MAX, refilledAt: clock.monotonicMs(), skipped: -1, log }
     this.#accounts.set(subject, account)
     return account
@@ -141,7 +141,10 @@ interface Walk {
 }
 
 /** Describes the first part of `value` that encoding would lose, with its path and a remedy. */
-export function lossIn(value: unknown, isCarried?: Walk['isCarried']): string | undefined {
+export function describeEncodingLoss(
+  value: unknown,
+  isCarried?: Walk['isCarried'],
+): string | undefined {
   return firstLoss(value, { steps: 0, seen: new Set(), isCarried })
 }
 

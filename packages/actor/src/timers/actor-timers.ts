@@ -1,7 +1,7 @@
 import type { ActorRef } from '../actor-ref.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { outOfRange } from '../errors.ts'
-import { Special } from '../mailbox/special.ts'
+import { RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import type { TimerTask } from '../platform.ts'
 import type { ActorSystem } from '../actor-system.ts'
 import type { TimerScheduler } from '../timers.ts'
@@ -98,7 +98,7 @@ export class ActorTimer implements TimerTask {
   }
 
   protected deliver(): void {
-    this.cell.tellSpecial(new Special('Timer', this))
+    this.cell.tellSpecial(new RuntimeEntry('Timer', this))
   }
 
   /** Called when the timer is dequeued from the mailbox. */

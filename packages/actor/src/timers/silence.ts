@@ -1,6 +1,6 @@
 import type { TimerTask } from '../platform.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
-import { Special } from '../mailbox/special.ts'
+import { RuntimeEntry } from '../mailbox/runtime-entry.ts'
 
 /**
  * One actor's receive timeout, which sends it a message after each idle period until canceled. A queued timeout is
@@ -59,7 +59,7 @@ export class Silence implements TimerTask {
   }
 
   fire(): void {
-    this.#cell.tellSpecial(new Special('Silence', this, this.#heard))
+    this.#cell.tellSpecial(new RuntimeEntry('Silence', this, this.#heard))
   }
 
   /** Returns whether the reset count still equals `heard`. */

@@ -1,4 +1,4 @@
-import { type ActorCell, Special } from '@troupe/actor/spi'
+import { type ActorCell, RuntimeEntry } from '@troupe/actor/spi'
 import { describe, expect, it } from 'vitest'
 import { Fence } from './fence.ts'
 
@@ -28,11 +28,11 @@ function actor(): {
 } {
   const given: unknown[] = []
   const rounds = { rounds: 1 }
-  const cell = { dispatcher: rounds, giveBack: ({ value }: Special) => given.push(value) }
+  const cell = { dispatcher: rounds, giveBack: ({ value }: RuntimeEntry) => given.push(value) }
   return { cell: cell as unknown as ActorCell, rounds, given }
 }
 
-const message = (value: string): Special => new Special('Observed', undefined, value)
+const message = (value: string): RuntimeEntry => new RuntimeEntry('Observed', undefined, value)
 
 describe('Fence', () => {
   it('closes at the next turn() call once its guard reports that the node is fenced', () => {
@@ -82,12 +82,12 @@ describe('Fence', () => {
   it("withholds an actor's mailbox messages while closed, and returns them ahead of newer messages when it opens", () => {
     const { fence: each, close } = fence()
     const { cell, rounds, given } = actor()
-    expect(each.keeps(message('free'), cell)).toBe(false)
+    expect(each.withholds(message('free'), cell)).toBe(false)
 
     close(true)
     rounds.rounds++
-    expect(each.keeps(message('first'), cell)).toBe(true)
-    expect(each.keeps(message('second'), cell)).toBe(true)
+    expect(each.withholds(message('first'), cell)).toBe(true)
+    expect(each.withholds(message('second'), cell)).toBe(true)
     each.hold(
       () => given.push('arrived later'),
       () => {},
@@ -139,10 +139,10 @@ describe('Fence', () => {
     const { fence: each, close, dropped } = fence()
     const { cell } = actor()
     close(true)
-    each.keeps(message('kept'), cell)
+    each.withholds(message('kept'), cell)
 
     each.discard()
-    each.keeps(message('late'), cell)
+    each.withholds(message('late'), cell)
 
     expect(dropped).toEqual(['kept', 'late'])
   })

@@ -1,4 +1,4 @@
-import { type ActorCell, type Gate, isTold, type Special } from '@troupe/actor/spi'
+import { type ActorCell, type Gate, isUserMessage, type RuntimeEntry } from '@troupe/actor/spi'
 
 /** Decides whether this node is fenced. */
 export interface FenceGuard {
@@ -19,7 +19,7 @@ export class Fence implements Gate {
   #isClosed = false
   #isOver = false
   #held: { readonly handOver: () => void; readonly drop: () => void }[] = []
-  #kept: { readonly message: Special; readonly cell: ActorCell }[] = []
+  #kept: { readonly message: RuntimeEntry; readonly cell: ActorCell }[] = []
   /** The clock is read again when the dispatcher leaves this round, or after `#looksIn` messages. */
   #round = -1
   #looksIn = 0
@@ -81,7 +81,7 @@ export class Fence implements Gate {
     else this.#held.push({ handOver, drop })
   }
 
-  keeps(message: Special, cell: ActorCell): boolean {
+  withholds(message: RuntimeEntry, cell: ActorCell): boolean {
     if (!this.isClosedIn(cell.dispatcher)) return false
     if (this.#isOver) this.#lose(message, cell)
     else this.#kept.push({ message, cell })
@@ -104,8 +104,8 @@ export class Fence implements Gate {
   }
 
   /** Reports a lost message. Death notices are skipped, because they do not matter at shutdown. */
-  #lose(message: Special, cell: ActorCell): void {
-    if (isTold(message)) this.#drop(message.value, cell)
+  #lose(message: RuntimeEntry, cell: ActorCell): void {
+    if (isUserMessage(message)) this.#drop(message.value, cell)
   }
 }
 

@@ -1,5 +1,5 @@
 import type { ActorRef, Logger, Network, Platform } from '@troupe/actor'
-import type { SparingLog } from '@troupe/actor/spi'
+import type { RateLimitedLog } from '@troupe/actor/spi'
 import type { UniqueAddress } from '../node-address.ts'
 import type { Identity } from '../security/handshake.ts'
 import type { RefTranslator } from '../serialization/payload-codec.ts'
@@ -18,7 +18,7 @@ export interface LinkEnvironment {
   readonly reportsDroppedReplies?: boolean
   readonly log: Logger
   /** A rate-limited log, for lines that each message or connection could repeat. */
-  readonly sparingLog: SparingLog
+  readonly sparingLog: RateLimitedLog
   readonly counters: LinkCounters
   readonly quarantine: Quarantine
   translator(peer: UniqueAddress): RefTranslator

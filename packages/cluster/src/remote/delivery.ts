@@ -4,9 +4,9 @@ import {
   livenessMs,
   type LocalRef,
   PromiseRef,
-  type SparingLog,
+  type RateLimitedLog,
   type SystemCore,
-  tellAsker,
+  notifyAskerOfLoss,
   Traced,
   tracerOf,
   Undelivered,
@@ -35,11 +35,11 @@ export class Delivery {
   readonly #counters: LinkCounters
   readonly #services = new Map<string, Service>()
 
-  readonly #log: SparingLog
+  readonly #log: RateLimitedLog
   /** Closed while this node does not know whether it is still a member. */
   readonly fence: Fence
 
-  constructor(system: ActorSystem, counters: LinkCounters, log: SparingLog) {
+  constructor(system: ActorSystem, counters: LinkCounters, log: RateLimitedLog) {
     this.#system = system
     this.#counters = counters
     this.#log = log
@@ -209,7 +209,7 @@ export class Delivery {
     if (error instanceof MessageRefused) {
       const { reason, messageType, message, cause, refused } = error
       this.#counters.drop(reason, 1)
-      tellAsker(refused, new DeadRef(this.#system, target, 0), reason)
+      notifyAskerOfLoss(refused, new DeadRef(this.#system, target, 0), reason)
       const fields = { from: peer.address, target, messageType, reason, detail: message }
       this.#log.warn(cause === undefined ? fields : { ...fields, err: cause }, 'message refused')
       return

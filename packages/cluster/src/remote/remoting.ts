@@ -2,7 +2,7 @@ import type { ActorSystem, Link, Listener, Network, TimerTask } from '@troupe/ac
 import {
   detached,
   type LocalRef,
-  SparingLog,
+  RateLimitedLog,
   type SystemCore,
   type SystemMessage,
   timerTask,
@@ -85,7 +85,7 @@ export class Remoting implements RefTransport {
     this.self = self
     this.#listener = listener
     this.#messageTypes = new MessageTypes(options.settings.messageTypes)
-    const sparingLog = new SparingLog(system.log, system.platform.clock)
+    const sparingLog = new RateLimitedLog(system.log, system.platform.clock)
     this.#env = {
       platform: system.platform,
       network,

@@ -3,8 +3,8 @@ import {
   captureCarried,
   type Gate,
   type InternalRef,
-  SparingLog,
-  Special,
+  RateLimitedLog,
+  RuntimeEntry,
   type SystemCore,
   takeGated,
   withCarried,
@@ -39,7 +39,7 @@ export class Backlog implements Gate, InletOwner {
   readonly #name: string
   readonly #waitMs: number
   readonly #changed: () => void
-  readonly #log: SparingLog
+  readonly #log: RateLimitedLog
   /**
    * `Cut`: the instance still runs, but gets no further messages. `Growing`: messages in flight are being collected.
    * `Sealed`: further messages become dead letters. `Ended`: the instance has stopped, and its messages are discarded.
@@ -67,7 +67,7 @@ export class Backlog implements Gate, InletOwner {
     this.#name = name
     this.#waitMs = waitMs
     this.#changed = changed
-    this.#log = new SparingLog(cluster.system.log, cluster.system.platform.clock)
+    this.#log = new RateLimitedLog(cluster.system.log, cluster.system.platform.clock)
     this.senders = new Senders(waitMs)
   }
 
@@ -114,7 +114,7 @@ export class Backlog implements Gate, InletOwner {
     if (this.#stage === 'Growing') this.#changed()
   }
 
-  keeps(entry: Special): boolean {
+  withholds(entry: RuntimeEntry): boolean {
     if (this.#stage === 'Cut' && this.#cutsStash) {
       const cell = this.#cell as ActorCell
       // The unstashed messages are older than the rest of the stash.
@@ -143,7 +143,7 @@ export class Backlog implements Gate, InletOwner {
    */
   cut(withStash: boolean): void {
     const cell = this.#cell as ActorCell
-    const keeps = (): boolean => {
+    const withholds = (): boolean => {
       if (this.#stage !== 'Open') return true
       this.#kept = takeGated(cell, this, false)
       // A pipelining actor may yet stash commands that are newer than its stash.
@@ -151,7 +151,7 @@ export class Backlog implements Gate, InletOwner {
       this.#stage = 'Cut'
       return true
     }
-    cell.giveBack(new Special('Stop', { keeps }))
+    cell.giveBack(new RuntimeEntry('Stop', { withholds }))
   }
 
   /** Takes the messages from an instance that begins to stop, and collects those in flight. */

@@ -455,7 +455,7 @@ class Driver<M> {
     }
     this.#announceGone()
     let isFirst = true
-    const keeps = (): boolean => {
+    const withholds = (): boolean => {
       // Messages that were in flight may be queued behind the stop, so requeue it. Do so only once, because timers can
       // refill a mailbox endlessly.
       const requeues = isFirst && mailboxSize(cell) > 0
@@ -463,13 +463,13 @@ class Driver<M> {
       const leftMs = this.#resultsDeadline - this.#now()
       const hasWork = cell.extra().pendingPipes > 0 || hasWorkingDescendant(cell, leftMs)
       const awaitsResults = hasWork && leftMs > 0
-      if (requeues) stopAfterMailbox(cell, { keeps })
+      if (requeues) stopAfterMailbox(cell, { withholds })
       else
         this.#isStopPostponed = awaitsResults || (isBusy(cell) && cell.extras?.stash !== undefined)
       return requeues || this.#isStopPostponed
     }
     this.#isStopPostponed = false
-    stopAfterMailbox(cell, { keeps })
+    stopAfterMailbox(cell, { withholds })
   }
 
   #stopNow(cause: 'TimedOut' | 'Killed' = 'Killed'): void {

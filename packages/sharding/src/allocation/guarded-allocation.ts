@@ -1,4 +1,4 @@
-import { SparingLog } from '@troupe/actor/spi'
+import { RateLimitedLog } from '@troupe/actor/spi'
 import { leastLoaded, leastShards } from './least-shards.ts'
 import type { AllocationContext, AllocationStrategy, ShardAllocation } from './shard-allocation.ts'
 
@@ -10,7 +10,7 @@ export function guardedAllocation(
   strategy: AllocationStrategy,
   context: AllocationContext,
 ): ShardAllocation {
-  const log = new SparingLog(context.system.log, context.system.platform.clock)
+  const log = new RateLimitedLog(context.system.log, context.system.platform.clock)
   let count = 0
   function attempt<T>(what: string, call: () => T, fallback: () => T): T {
     try {

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '@troupe/actor'
-import { type ActorTimer, singleTimers, Special, stopAfterMailbox } from '@troupe/actor/spi'
+import { type ActorTimer, singleTimers, RuntimeEntry, stopAfterMailbox } from '@troupe/actor/spi'
 import { registerWireValue } from '@troupe/cluster/spi'
 import type { EntityCell } from './entity-cell.ts'
 
@@ -36,7 +36,7 @@ export function resumeTimers(
   loadMs: number,
 ): void {
   // To run in the entity's turn, this poses as a stop marker's callback. Returning true cancels the stop.
-  const keeps = (): boolean => {
+  const withholds = (): boolean => {
     const own = singleTimers(cell)
     const delayMinMs = (cell.extras?.pendingPipes ?? 0) > 0 ? loadMs : 0
     for (const { key, message, remainingMs } of timers) {
@@ -56,15 +56,15 @@ export function resumeTimers(
   const afterSetup = (): boolean => {
     const entries = cell.takeMailbox()
     cell.putBack(entries.filter((entry) => !isSignal(entry)))
-    cell.giveBack(new Special('Stop', { keeps }))
+    cell.giveBack(new RuntimeEntry('Stop', { withholds }))
     cell.putBack(entries.filter(isSignal))
     return true
   }
-  stopAfterMailbox(cell, { keeps: afterSetup })
+  stopAfterMailbox(cell, { withholds: afterSetup })
 }
 
 function isSignal(entry: unknown): boolean {
-  return entry instanceof Special && entry.type === 'Signal'
+  return entry instanceof RuntimeEntry && entry.type === 'Signal'
 }
 
 // The remaining time is sent, so clock skew has no effect.

@@ -1,4 +1,10 @@
-import { ActorCell, type Gate, mailboxSize, Special, stopAfterMailbox } from '@troupe/actor/spi'
+import {
+  ActorCell,
+  type Gate,
+  mailboxSize,
+  RuntimeEntry,
+  stopAfterMailbox,
+} from '@troupe/actor/spi'
 
 /**
  * An entity's actor cell. It distinguishes *routed* messages, sent to the entity's id, from *direct* ones, sent to this
@@ -64,7 +70,7 @@ export class EntityCell extends ActorCell {
       this.enqueueObserved(this.dispatcher.tap?.told(this, message), message, DIRECT)
   }
 
-  override tellSpecial(special: Special): void {
+  override tellSpecial(special: RuntimeEntry): void {
     if (special.type === 'Adapted') {
       const adapt = special.subject as (reply: unknown) => unknown
       special.subject = (reply: unknown): unknown => (this.direct = adapt(reply))
@@ -76,7 +82,12 @@ export class EntityCell extends ActorCell {
     const isDirect = message === this.direct
     this.direct = undefined
     if (!isDirect) return super.stashEntry(message)
-    return new Special('Observed', DIRECT, message, this.dispatcher.tap?.stashed(this, message))
+    return new RuntimeEntry(
+      'Observed',
+      DIRECT,
+      message,
+      this.dispatcher.tap?.stashed(this, message),
+    )
   }
 
   /** Whether routed messages are still unhandled. Queues a marker to find out, so callers must poll. */
@@ -85,13 +96,13 @@ export class EntityCell extends ActorCell {
     if (last.routed === this.routed) return last.isQueued
     const marker = { routed: this.routed, isQueued: true }
     markers.set(this, marker)
-    const keeps = (): boolean => {
+    const withholds = (): boolean => {
       marker.isQueued = false
       // Stashed messages are not handled yet, so the next poll queues another marker.
       if ((this.extras?.stash?.size ?? 0) > 0) marker.routed = -1
       return true
     }
-    stopAfterMailbox(this, { keeps })
+    stopAfterMailbox(this, { withholds })
     return true
   }
 
@@ -102,7 +113,7 @@ export class EntityCell extends ActorCell {
     return Array.from({ length: mailboxSize(this) }, () => {
       const entry = this.first !== undefined ? this.first : this.queue?.take()
       this.first = undefined
-      if (entry instanceof Special && entry.type === 'Observed') this.specials--
+      if (entry instanceof RuntimeEntry && entry.type === 'Observed') this.specials--
       return entry
     })
   }
@@ -113,7 +124,9 @@ export class EntityCell extends ActorCell {
  * `subject`.
  */
 export function isRouted(entry: unknown): boolean {
-  return !(entry instanceof Special) || (entry.type === 'Observed' && entry.subject === undefined)
+  return (
+    !(entry instanceof RuntimeEntry) || (entry.type === 'Observed' && entry.subject === undefined)
+  )
 }
 
 /** The last marker that `hasRouted` has queued in a cell, and the count of routed messages ahead of it. */
@@ -122,7 +135,7 @@ const markers = new WeakMap<EntityCell, { routed: number; isQueued: boolean }>()
 const sentInSetup = new WeakMap<EntityCell, Set<number>>()
 
 const DIRECT: Gate = {
-  keeps: ({ value }, cell) => {
+  withholds: ({ value }, cell) => {
     ;(cell as EntityCell).direct = value
     return false
   },

@@ -7,7 +7,7 @@ import {
   type Logger,
   type Signal,
 } from '@troupe/actor'
-import { type EpochRefused, EpochRefusedEvents, SparingLog } from '@troupe/actor/spi'
+import { type EpochRefused, EpochRefusedEvents, RateLimitedLog } from '@troupe/actor/spi'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
 import {
   type Isolated,
@@ -151,7 +151,7 @@ class RegionDriver<M> implements LeaveFacts {
   readonly #context: ActorContext<RegionActorMessage>
   readonly #env: Environment<M>
   readonly #log: Logger
-  readonly #limitedLog: SparingLog
+  readonly #limitedLog: RateLimitedLog
   readonly #region: Region
   readonly #router: EnvelopeRouter
   readonly #coordinator: CoordinatorTalk
@@ -187,7 +187,7 @@ class RegionDriver<M> implements LeaveFacts {
     this.#context = context
     this.#env = env
     this.#log = context.log.child({ entityType: type.name })
-    this.#limitedLog = new SparingLog(this.#log, context.system.platform.clock)
+    this.#limitedLog = new RateLimitedLog(this.#log, context.system.platform.clock)
     this.#region = region
     this.#router = router
     this.#coordinator = coordinator

@@ -1,5 +1,5 @@
 import type { ActorContext } from '@troupe/actor'
-import { SparingLog } from '@troupe/actor/spi'
+import { RateLimitedLog } from '@troupe/actor/spi'
 import { readMajority, writeMajority } from '@troupe/replicator'
 import type { Environment } from '../environment.ts'
 import { type ShardId, tryShardOf } from '../shard-id.ts'
@@ -71,7 +71,7 @@ interface OpenShard {
  * differ, missing entities are started, and missing ids are added.
  */
 export class Remembering {
-  readonly #log: SparingLog
+  readonly #log: RateLimitedLog
   readonly #context: ActorContext<ToRemembering>
   readonly #env: Environment
   readonly #host: Rememberer
@@ -87,7 +87,7 @@ export class Remembering {
 
   constructor(context: ActorContext<ToRemembering>, env: Environment, host: Rememberer) {
     const { type, settings, data } = env
-    this.#log = new SparingLog(context.log, context.system.platform.clock)
+    this.#log = new RateLimitedLog(context.log, context.system.platform.clock)
     this.#context = context
     this.#env = env
     this.#host = host

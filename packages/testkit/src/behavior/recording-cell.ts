@@ -16,9 +16,9 @@ import {
   asBehavior,
   isUnknownMessage,
   type Kind,
-  type Special,
+  type RuntimeEntry,
   SystemMessage,
-  untold,
+  messageOf,
   typeOf,
 } from '@troupe/actor/spi'
 import { TestKitError } from '../errors.ts'
@@ -168,7 +168,7 @@ export class RecordingCell extends ActorCell {
   }
 
   override putBack(messages: readonly unknown[]): void {
-    if (messages.length > 0) this.#note({ type: 'Unstashed', messages: messages.map(untold) })
+    if (messages.length > 0) this.#note({ type: 'Unstashed', messages: messages.map(messageOf) })
     super.putBack(messages)
   }
 
@@ -257,7 +257,7 @@ export class RecordingCell extends ActorCell {
   }
 
   /** Queues the signal that loads a stored behavior's state, because `BehaviorTestKit.create` cannot await the load. */
-  override giveBack(kept: Special): void {
+  override giveBack(kept: RuntimeEntry): void {
     if (kept.type === 'Signal') this.tellSpecial(kept)
     else super.giveBack(kept)
   }

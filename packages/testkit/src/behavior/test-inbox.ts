@@ -1,5 +1,5 @@
 import type { ActorRef } from '@troupe/actor'
-import { Special } from '@troupe/actor/spi'
+import { RuntimeEntry } from '@troupe/actor/spi'
 import { TestKitError } from '../errors.ts'
 import { expectationText } from '../expectation-text.ts'
 import { differences, matches, show } from '../matching.ts'
@@ -109,7 +109,7 @@ export class TestInbox<in out M> {
 
 /** Unwraps a mailbox entry into the message that the actor would receive. Signals yield none. */
 function messagesIn(entry: unknown): readonly unknown[] {
-  if (!(entry instanceof Special)) return [entry]
+  if (!(entry instanceof RuntimeEntry)) return [entry]
   switch (entry.type) {
     case 'Adapted':
       return [(entry.subject as (value: unknown) => unknown)(entry.value)]

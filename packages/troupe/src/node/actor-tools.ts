@@ -6,7 +6,7 @@ import { ActorError, type ActorRef, reasonOf } from '@troupe/actor'
 import {
   type ActorCell,
   ActorTimer,
-  doing,
+  describeActivity,
   isRuntimeName,
   mailboxSize,
   nameFor,
@@ -172,7 +172,7 @@ function inspect(cell: ActorCell, node: string): ActorInspection {
 
 function summaryOf(cell: ActorCell): Omit<InspectedChild, 'name' | 'children'> {
   return {
-    activity: shortened(doing(cell)),
+    activity: shortened(describeActivity(cell)),
     mailboxSize: mailboxSize(cell),
     stashSize: cell.extras?.stash?.size ?? 0,
     childCount: cell.extras?.children?.size ?? 0,

@@ -1,5 +1,5 @@
 import { type ActorRef, Behaviors, reasonOf, Receptionist, ServiceKey } from '@troupe/actor'
-import { detached, type Figure, MetricSources, nameFor, SparingLog } from '@troupe/actor/spi'
+import { detached, type Figure, MetricSources, nameFor, RateLimitedLog } from '@troupe/actor/spi'
 import type { IndexRound, IndexStore } from '@troupe/persistence'
 import type { Definition } from '../../api/entity.ts'
 import type { Environment } from '../environment.ts'
@@ -29,13 +29,13 @@ export interface IndexState {
  */
 export class IndexFiller {
   readonly #environment: Environment
-  readonly #log: SparingLog
+  readonly #log: RateLimitedLog
   readonly indexes: Map<string, IndexState> = new Map()
 
   constructor(environment: Environment, definitions: Iterable<Definition>) {
     const { system } = environment
     this.#environment = environment
-    this.#log = new SparingLog(system.log, system.platform.clock)
+    this.#log = new RateLimitedLog(system.log, system.platform.clock)
     for (const definition of definitions) {
       for (const name of definition.indexes.keys()) {
         const [type, index] = [definition.name, storedName(definition, name)]

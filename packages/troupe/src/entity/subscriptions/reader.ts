@@ -1,4 +1,4 @@
-import { mistakeLog, SparingLog } from '@troupe/actor/spi'
+import { mistakeLog, RateLimitedLog } from '@troupe/actor/spi'
 import type { Execution } from '../../crash-guard/guard.ts'
 import type { Definition, Handler } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
@@ -152,16 +152,16 @@ export class Reader implements Holder {
     this.#log.error({ entity: definition.name, id, method: name, err }, phrase)
   }
 
-  get #log(): SparingLog {
+  get #log(): RateLimitedLog {
     const { system } = this.#owner.environment
-    const log = logs.get(system) ?? new SparingLog(system.log, system.platform.clock)
+    const log = logs.get(system) ?? new RateLimitedLog(system.log, system.platform.clock)
     logs.set(system, log)
     return log
   }
 }
 
 /** One rate-limited log per node, because a faulty rule or query fails for every subscriber. */
-const logs = new WeakMap<object, SparingLog>()
+const logs = new WeakMap<object, RateLimitedLog>()
 
 class SharedSelf implements View<unknown> {
   readsCaller = false

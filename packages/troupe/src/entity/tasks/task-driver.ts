@@ -1,5 +1,5 @@
 import { reasonOf } from '@troupe/actor'
-import { detached, tellLast } from '@troupe/actor/spi'
+import { detached, tellIgnoringCapacity } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
 import { type Failure, toError, toFailure, withCause } from '../../record/failure.ts'
 import { NOTHING, type Reply, SKEW_MS } from '../../record/protocol.ts'
@@ -435,7 +435,7 @@ export class TaskDriver implements Supervisor {
   #askForTurn(): void {
     if (this.#hasTurn || this.#commits.length === 0) return
     this.#hasTurn = true
-    detached(() => tellLast(this.#actor.self, COMMIT))
+    detached(() => tellIgnoringCapacity(this.#actor.self, COMMIT))
   }
 
   /** Waits until the commit can run. Its task attempt may end meanwhile. */

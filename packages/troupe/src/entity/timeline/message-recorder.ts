@@ -1,7 +1,7 @@
 import { type ActorSystem, type Clock, reasonOf } from '@troupe/actor'
 import {
   familyOf,
-  isTagged,
+  hasTypeField,
   messageBytes,
   messageText,
   type Sender,
@@ -254,7 +254,7 @@ function withKeyName(message: unknown): unknown {
  * a method.
  */
 function nameOf({ type, message, isReply }: TracedMessage): string {
-  if (isTagged(message) || (message === type && WORD.test(type))) return type
+  if (hasTypeField(message) || (message === type && WORD.test(type))) return type
   if (isReply) return '(reply)'
   if (typeof message === 'string') return '(string)'
   return NAMELESS.test(type) ? `(${type})` : type

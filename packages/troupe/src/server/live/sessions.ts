@@ -1,4 +1,4 @@
-import { detached, MetricSources, SparingLog } from '@troupe/actor/spi'
+import { detached, MetricSources, RateLimitedLog } from '@troupe/actor/spi'
 import type { User } from '../../api/live-types.ts'
 import type { RunningNode } from '../../node/running-node.ts'
 import { Close } from '../../sockets/platform.ts'
@@ -27,7 +27,7 @@ export interface Usage {
 
 export class Sessions {
   readonly node: RunningNode
-  readonly log: SparingLog
+  readonly log: RateLimitedLog
   readonly all: Set<Member> = new Set()
   /** Unauthenticated sessions, oldest first. */
   readonly anonymous: Set<Member> = new Set()
@@ -57,7 +57,7 @@ export class Sessions {
     const { system } = node
     this.node = node
     this.#bytesMax = Math.max(node.budget.waitingBytesMax, BYTES_MIN)
-    this.log = new SparingLog(system.log, system.platform.clock)
+    this.log = new RateLimitedLog(system.log, system.platform.clock)
     MetricSources.get(system).add<Sessions>({
       counts: () => this,
       figures: [
