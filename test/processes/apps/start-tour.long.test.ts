@@ -97,7 +97,7 @@ describe('npm start -- --tour', () => {
 
   it('fails at step 2 if the heal does nothing', { timeout: 180_000 }, async () => {
     const { code, stdout } = await tourOfMutant(
-      'demo/tour/tour-cluster.js',
+      'demo/launcher/tour/tour-cluster.js',
       "this.#fault = { node, cure: 'heal' }",
       '',
     )

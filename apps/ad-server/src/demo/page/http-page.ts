@@ -11,7 +11,7 @@ import { tagRoute } from '../../serving/routes/public-routes.ts'
 import { PAGE_HEADERS } from '../../static-files.ts'
 import { portError } from '../../errors.ts'
 import type { HttpLoad } from '../load/http-load.ts'
-import type { Tour } from '../tour/tour.ts'
+import type { Tour } from '../launcher/tour/tour.ts'
 import { landingPage } from './landing-page.ts'
 import { encodePageEvent, type PageEvent } from './page-event.ts'
 

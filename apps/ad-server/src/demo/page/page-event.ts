@@ -1,6 +1,6 @@
 import type { ActorRow } from '../report/actor-rows.ts'
 import type { Summary } from '../report/summary.ts'
-import type { TourView } from '../tour/tour.ts'
+import type { TourView } from '../launcher/tour/tour.ts'
 
 /**
  * A run's phase. During `ending`, the run waits for the last ads to be charged and for replication to finish. `over`

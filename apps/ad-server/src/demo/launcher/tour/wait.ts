@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { secondsText } from '../report/figure-text.ts'
+import { secondsText } from '../../report/figure-text.ts'
 
 export interface Condition<T> {
   /** Completes "waited for". */

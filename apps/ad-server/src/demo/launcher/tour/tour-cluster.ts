@@ -1,9 +1,9 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NodeStats } from '../../admin/node-stats.ts'
-import type { ServeAnswer } from '../../serving/routes/ad-answer.ts'
-import { campaignIdOf } from '../../shared/campaign-record.ts'
-import type { LocalNodes } from '../launcher/local-nodes.ts'
+import type { NodeStats } from '../../../admin/node-stats.ts'
+import type { ServeAnswer } from '../../../serving/routes/ad-answer.ts'
+import { campaignIdOf } from '../../../shared/campaign-record.ts'
+import type { LocalNodes } from '../local-nodes.ts'
 
 /** The fields of a timeline entry that the tour reads. */
 export interface Entry {

@@ -1,6 +1,6 @@
-import { parseMapKey } from '../../actors/serve-index/serve-index.ts'
-import { campaignIdOf } from '../../shared/campaign-record.ts'
-import { countText, dollarText, pluralText, secondsText } from '../report/figure-text.ts'
+import { parseMapKey } from '../../../actors/serve-index/serve-index.ts'
+import { campaignIdOf } from '../../../shared/campaign-record.ts'
+import { countText, dollarText, pluralText, secondsText } from '../../report/figure-text.ts'
 import type { Entry, Spend, TourCluster } from './tour-cluster.ts'
 import type { Wait } from './wait.ts'
 

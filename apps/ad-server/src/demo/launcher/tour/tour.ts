@@ -1,5 +1,5 @@
 import { clearTimeout, setTimeout } from 'node:timers'
-import { campaignIdOf } from '../../shared/campaign-record.ts'
+import { campaignIdOf } from '../../../shared/campaign-record.ts'
 import { type Outcome, type Step, STEPS } from './steps.ts'
 import type { TourCluster } from './tour-cluster.ts'
 import { waitWithin } from './wait.ts'
