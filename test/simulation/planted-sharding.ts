@@ -53,16 +53,16 @@ function answersTooEarly(
 /** Planted bug: every node that was removed counts as stopped, also one on the other side of a split. */
 export function trustsRemoval(node: SimulatedNode): void {
   const cluster = Cluster.get(node.system)
+  const subscribe = cluster.subscribe.bind(cluster)
   let count = 0
-  disguise(node, {
-    subscribe: (subscriber: ActorRef<ClusterEvent>): void => {
-      const credulous = Behaviors.receive<ClusterEvent>((event) => {
-        subscriber.tell(event.type === 'MemberRemoved' ? { ...event, isReplaced: true } : event)
-        return Behaviors.same
-      })
-      cluster.subscribe(node.system.systemActorOf(credulous, `credulous-${++count}`))
-    },
-  })
+  // A coordinator that takes over reads private fields of the cluster, so a proxy would make it fail.
+  cluster.subscribe = (subscriber: ActorRef<ClusterEvent>, ...options): void => {
+    const credulous = Behaviors.receive<ClusterEvent>((event) => {
+      subscriber.tell(event.type === 'MemberRemoved' ? { ...event, isReplaced: true } : event)
+      return Behaviors.same
+    })
+    subscribe(node.system.systemActorOf(credulous, `credulous-${++count}`), ...options)
+  }
 }
 
 type Handle = (from: UniqueAddress, message: unknown) => void
