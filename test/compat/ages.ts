@@ -1,13 +1,13 @@
 // The values of the `replica-ages` fixture.
 import type { Header } from '../../packages/replicator/src/durable/durable-record.ts'
-import type { Age } from '../../packages/replicator/src/housekeeping/ages.ts'
-import type { Copy } from '../../packages/replicator/src/housekeeping/copy.ts'
-import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.ts'
+import type { EncodedFact } from '../../packages/replicator/src/wire/facts.ts'
+import type { CopyInfo } from '../../packages/replicator/src/wire/copy-info.ts'
+import type { ReplicatorMessage } from '../../packages/replicator/src/wire/protocol.ts'
 
-const copy: Copy = { writer: 'uid-1', survivors: ['uid-2'], departed: ['uid-1'], active: [] }
+const copy: CopyInfo = { writer: 'uid-1', survivors: ['uid-2'], departed: ['uid-1'], active: [] }
 
 /** An age of each kind that 0.5.0 has. A later kind needs a list of its own. */
-const AGES: readonly Age[] = [
+const AGES: readonly EncodedFact[] = [
   { kind: 'Running', name: '', ageMs: 2 ** 35 },
   { kind: 'Used', name: 'vues/é', ageMs: 0 },
   { kind: 'Deleted', name: 'two words', ageMs: 1 },

@@ -3,7 +3,7 @@ import { decode, encode, string } from '@troupe/crdt/wire'
 import { expect, it } from 'vitest'
 import { backlogProtocol } from '../../packages/cluster/src/singleton/messages.ts'
 import { decodeHeader } from '../../packages/replicator/src/durable/durable-record.ts'
-import { factOf } from '../../packages/replicator/src/housekeeping/ages.ts'
+import { decodeFact } from '../../packages/replicator/src/wire/facts.ts'
 import { BACKLOG, COPY } from './handover.ts'
 
 const { frames, header } = JSON.parse(
@@ -18,5 +18,5 @@ it('the singleton handover protocol encodes and decodes the same frames as relea
 
 it('the replicator decodes the `ages` field of a durable record header written by release 0.6.1', () => {
   const ages = decodeHeader(Buffer.from(header, 'hex'))?.ages ?? []
-  expect(ages.map((age) => factOf(age, 5))).toEqual([COPY])
+  expect(ages.map((age) => decodeFact(age, 5))).toEqual([COPY])
 })

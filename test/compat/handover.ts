@@ -1,6 +1,6 @@
 // The values of `fixtures/handover-0.6.1.json`, which the build of 0.6.1 has encoded.
 import type { BacklogMessage } from '../../packages/cluster/src/singleton/messages.ts'
-import type { Fact } from '../../packages/replicator/src/housekeeping/ages.ts'
+import type { Fact } from '../../packages/replicator/src/wire/facts.ts'
 
 /** Each message of the protocol `singleton-backlog`. Its values are strings here, in place of the cluster's codec. */
 export const BACKLOG: readonly { name: string; message: BacklogMessage }[] = (

@@ -26,7 +26,7 @@ import {
 import { addSender } from '../../packages/cluster/src/links/message-context.ts'
 import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 import { encodeHeader } from '../../packages/replicator/src/durable/durable-record.ts'
-import { replicatorProtocol } from '../../packages/replicator/src/protocol.ts'
+import { replicatorProtocol } from '../../packages/replicator/src/wire/protocol.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
 import {
   frameOf,

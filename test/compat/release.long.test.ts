@@ -10,8 +10,8 @@ import { Ledger } from '../../apps/ad-server/src/shared/ledger.ts'
 import { decodeContext, takeSender } from '../../packages/cluster/src/links/message-context.ts'
 import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 import { decodeHeader } from '../../packages/replicator/src/durable/durable-record.ts'
-import { factOf } from '../../packages/replicator/src/housekeeping/ages.ts'
-import { replicatorProtocol } from '../../packages/replicator/src/protocol.ts'
+import { decodeFact } from '../../packages/replicator/src/wire/facts.ts'
+import { replicatorProtocol } from '../../packages/replicator/src/wire/protocol.ts'
 import { keepsCrashing } from '../../packages/troupe/src/record/work/stored-task.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
 import { parseRequest } from '../../packages/troupe/src/server/live/parse-request.ts'
@@ -258,7 +258,7 @@ describe.each(setsOf('spent-ids'))(
       const codec = replicatorProtocol.codec(undefined as never)
       expectFrames(codec, ID_MESSAGES, frames)
       const first = decode(codec, Buffer.from(frames[0], 'hex'))
-      expect(first.type === 'Ages' && first.ages.map((age) => factOf(age, 5))).toEqual(ID_FACTS)
+      expect(first.type === 'Ages' && first.ages.map((age) => decodeFact(age, 5))).toEqual(ID_FACTS)
     })
 
     it("pruning a node's replica id from a stored counter also prunes that node's secondary replica id", () => {

@@ -1,8 +1,8 @@
 // The values of the `spent-ids` fixture: what nodes with the feature `SpentIds` send and store.
 import { GCounter, HybridClock } from '@troupe/crdt'
 import { takeOver } from '@troupe/crdt/spi'
-import { ageOf, type Fact } from '../../packages/replicator/src/housekeeping/ages.ts'
-import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.ts'
+import { encodeFact, type Fact } from '../../packages/replicator/src/wire/facts.ts'
+import type { ReplicatorMessage } from '../../packages/replicator/src/wire/protocol.ts'
 
 export const ID_FACTS: readonly Fact[] = ['stores 00ff', 'merged', 'other left'].map((name) => ({
   kind: 'Ids',
@@ -11,7 +11,7 @@ export const ID_FACTS: readonly Fact[] = ['stores 00ff', 'merged', 'other left']
 }))
 
 export const ID_MESSAGES: readonly ReplicatorMessage[] = [
-  { type: 'Ages', number: 1, ages: ID_FACTS.map((fact) => ageOf(fact, 5)) },
+  { type: 'Ages', number: 1, ages: ID_FACTS.map((fact) => encodeFact(fact, 5)) },
   { type: 'Step', round: 2, step: 'Spent', names: ['"uid-1"\nvues/é'] },
   { type: 'Step', round: 3, step: 'Drop', names: ['"uid-1"\nvues/é'] },
 ]

@@ -46,8 +46,8 @@ export const arbiterMutants: readonly Mutant[] = [
   {
     name: 'arbiter: a held majority counts the replies of evicted members',
     file: 'packages/replicator/src/quorum/quorum.ts',
-    search: '    this.#answered.delete(by)\n    this.#refused.add(by)',
-    replacement: '    this.#refused.add(by)',
+    search: '    this.#repliedPeers.delete(by)\n    this.#refusingPeers.add(by)',
+    replacement: '    this.#refusingPeers.add(by)',
     tests: ['src/quorum/quorum'],
   },
   {

@@ -61,7 +61,7 @@ export const subscriberMutants: readonly Mutant[] = [
   {
     name: 'a change of a key cannot reach a sharded actor on another node',
     file: 'packages/replicator/src/replicator-actor.ts',
-    search: 'portable(reply) : reply',
+    search: 'toSerializableReply(reply) : reply',
     replacement: 'reply : reply',
     tests: ['test/troupe/app/sharded-subscribers'],
   },

@@ -442,8 +442,8 @@ describe('the decrement rights of a bounded counter', () => {
       return isSilent && to === b
     }
     for (let i = 0; i < 50; i++) {
-      a.replicator.granting(`k${i}`, 1)
-      if (i > 0) a.replicator.granting(`k${i - 1}`, -1)
+      a.replicator.changeGranterCount(`k${i}`, 1)
+      if (i > 0) a.replicator.changeGranterCount(`k${i - 1}`, -1)
       nodes.deliver()
     }
     isSilent = false
@@ -669,7 +669,7 @@ describe('the decrement rights of a bounded counter', () => {
     ])
     const rights = [true, true, true, false].map((isCut) => {
       nodes.loses = () => isCut
-      a.replicator.housekeepingTick({ leads: true, isQuiet: true })
+      a.replicator.housekeepingTick({ isLeader: true, areAllReachable: true })
       nodes.advance(30_000)
       return (a.replicator.table.find(Stock.name)!.value as BoundedCounter).rights
     })

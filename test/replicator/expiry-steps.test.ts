@@ -32,13 +32,13 @@ it("after a member vetoes a key's expiry, the leader proposes the expiry again o
   nodes.deliver()
   for (let tick = 1; tick <= 12; tick++) {
     nodes.advance(10_000)
-    if (tick === 5) b.replicator.find(Views)
-    a.replicator.housekeepingTick({ leads: true, isQuiet: true })
+    if (tick === 5) b.replicator.findEntry(Views)
+    a.replicator.housekeepingTick({ isLeader: true, areAllReachable: true })
     nodes.deliver()
   }
 
   expect(proposedAt).toEqual([60_000, 110_000])
-  expect([...b.replicator.names()]).toEqual([])
+  expect([...b.replicator.keyNames()]).toEqual([])
 })
 
 it("a write to a restored counter in the middle of its expiry keeps the writer's old count, even if another member recreates the key", () => {
@@ -61,7 +61,7 @@ it("a write to a restored counter in the middle of its expiry keeps the writer's
   b.update(Views, (views) => views.increment(6))
   nodes.deliver()
 
-  expect(nodes.all.map(({ replicator }) => replicator.find(Views)?.value?.toJSON())).toEqual([
+  expect(nodes.all.map(({ replicator }) => replicator.findEntry(Views)?.value?.toJSON())).toEqual([
     116, 116, 116,
   ])
 })

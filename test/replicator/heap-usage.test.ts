@@ -3,7 +3,7 @@ import { keyOf, LWWMapKey, LWWRegisterKey } from '@troupe/replicator'
 import { CapturedLogs } from '@troupe/testkit'
 import { expect, it } from 'vitest'
 import type { Environment } from '../../packages/replicator/src/environment.ts'
-import { heapUsageOf, HeapWatch } from '../../packages/replicator/src/heap-usage.ts'
+import { heapUsageOf, HeapWatch } from '../../packages/replicator/src/driver/heap-usage.ts'
 import { metricsOf } from '../../packages/replicator/src/metrics.ts'
 import { Node } from './machines.ts'
 
@@ -38,9 +38,9 @@ it('HeapWatch warns once when replicated data reaches about a quarter of the hea
   let keys = 0
   while (warnings().length === 0 && keys < 1_000) {
     node.update(LWWRegisterKey.create<string>(`page:${keys++}`), (page) => page.set(TEXT))
-    watch.changed()
+    watch.entryChanged()
   }
-  watch.changed()
+  watch.entryChanged()
   watch.check()
 
   expect(keys).toBeGreaterThan(200)
@@ -76,7 +76,7 @@ it('the HeapWatch warning names tombstones as the cause and suggests remedies wh
     for (let i = 0; i < 10_000; i++) map.remove(`cart-${i}`)
     map.put('open', 1)
   })
-  watch.changed()
+  watch.entryChanged()
   watch.check()
 
   expect(metricsOf(node.replicator)).toMatchObject({ entries: 1, tombstones: 10_000 })

@@ -2,7 +2,7 @@ import { type Crdt, encodeState } from '@troupe/crdt'
 import { encode } from '@troupe/crdt/wire'
 import { GSetKey, LWWMapKey, ORSetKey, type ReplicatorSettings } from '@troupe/replicator'
 import { expect, it, vi } from 'vitest'
-import { replicatorProtocol } from '../../packages/replicator/src/protocol.ts'
+import { replicatorProtocol } from '../../packages/replicator/src/wire/protocol.ts'
 import { type Node, Nodes, Prices, Views } from './machines.ts'
 
 const Pages = LWWMapKey.create<string, string>('pages')

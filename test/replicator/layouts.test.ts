@@ -4,7 +4,7 @@ import { decode, encode, LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
 import { Derive, LWWMapKey, ORSetKey, readAll, writeAll } from '@troupe/replicator'
 import { expect, it } from 'vitest'
 import { decodeRecord, encodeRecord } from '../../packages/replicator/src/durable/durable-record.ts'
-import { replicatorProtocol } from '../../packages/replicator/src/protocol.ts'
+import { replicatorProtocol } from '../../packages/replicator/src/wire/protocol.ts'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 import { Node } from './machines.ts'
 
@@ -186,5 +186,5 @@ it('Derive.fold returns the current result when add mutates its accumulator in p
   })
   node.update(Words, (set) => set.add('pear'))
 
-  expect(node.replicator.look(Lengths)?.value?.toJSON()).toEqual(new Map([['pear', 4]]))
+  expect(node.replicator.entryOf(Lengths)?.value?.toJSON()).toEqual(new Map([['pear', 4]]))
 })

@@ -11,8 +11,8 @@ import {
   writeLocal,
 } from '@troupe/replicator'
 import { Counters } from '../../packages/replicator/src/environment.ts'
-import { CommonSettings } from '../../packages/replicator/src/exchange/common-settings.ts'
-import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.ts'
+import { CommonSettings } from '../../packages/replicator/src/wire/common-settings.ts'
+import type { ReplicatorMessage } from '../../packages/replicator/src/wire/protocol.ts'
 import { Replicator } from '../../packages/replicator/src/replicator.ts'
 import type { WriteResult } from '../../packages/replicator/src/replies.ts'
 import {
@@ -55,15 +55,15 @@ export class Node implements TimerService {
       timers: this,
       now: () => this.now,
       wallMs: () => 1_000_000 + this.now,
-      below: () => 0,
+      randomBelow: () => 0,
       post: (to, message) => void this.sent.push({ to, message }),
       hasRoom: () => true,
-      sharesAges: () => this.sharesAges,
-      dropsSpentIds: () => true,
+      supportsFacts: () => this.sharesAges,
+      supportsSpentIds: () => true,
       isCutOff: () => false,
       hasLeft: () => false,
-      soon: () => void (this.wantsFlush = true),
-      next: (act) => void this.#next.push(act),
+      requestFlush: () => void (this.wantsFlush = true),
+      queueMicrotask: (act) => void this.#next.push(act),
       settings: replicatorSettings(settings),
       counters: new Counters(),
       log,
@@ -138,7 +138,7 @@ export const COMPLETE: ReplicatorMessage = {
   type: 'Complete',
   number: 1,
   forgottenBefore: 0,
-  ...new CommonSettings(defaultReplicatorSettings).said(true),
+  ...new CommonSettings(defaultReplicatorSettings).reportFor(true),
 }
 
 /** Several nodes that are members for each other; `deliver` carries what they say. */

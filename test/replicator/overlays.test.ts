@@ -52,7 +52,7 @@ describe('replication over four nodes connected in a line', () => {
     }
     fresh.flush()
 
-    expect(fresh.replicator.members.awaited).toHaveLength(1)
+    expect(fresh.replicator.members.awaitedPeers).toHaveLength(1)
     expect(fresh.types()).toContain('Delta to c')
   })
 

@@ -1,7 +1,7 @@
 import { type Crdt, crdtTypeNamed, HybridClock } from '@troupe/crdt'
 import { ByteReader } from '@troupe/crdt/wire'
 import { GCounterKey, GSetKey, LWWMapKey } from '@troupe/replicator'
-import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.ts'
+import type { ReplicatorMessage } from '../../packages/replicator/src/wire/protocol.ts'
 import { type Node, Nodes } from './machines.ts'
 
 /** Who talks to whom, as in "Efficient synchronization of state-based CRDTs" (Enes et al., ICDE 2019). */
@@ -108,7 +108,7 @@ export function play(overlay: Overlay, { write }: Workload, rounds: number): Tra
       node.flush()
     }
     for (const { replicator } of nodes.all) {
-      for (const { keysBehind } of replicator.lags()) remembered += keysBehind
+      for (const { keysBehind } of replicator.peerLags()) remembered += keysBehind
       for (const { value } of replicator.table.entries) held += entriesOf(value)
     }
     nodes.deliver()

@@ -7,7 +7,7 @@ import {
   writeMajorityPlus,
 } from '@troupe/replicator'
 import { describe, expect, it } from 'vitest'
-import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.ts'
+import type { ReplicatorMessage } from '../../packages/replicator/src/wire/protocol.ts'
 import type { ReadResult } from '../../packages/replicator/src/replies.ts'
 import { COMPLETE, memberOf, Node, Nodes, Prices, three, timeoutMs } from './machines.ts'
 
@@ -302,7 +302,7 @@ describe('a majority read', () => {
     fresh.replicator.receive(a.address, question)
 
     expect(answers()).toEqual(['ReadAnswer to a'])
-    expect(c.replicator.members.isComplete).toBe(true)
+    expect(c.replicator.members.isSynced).toBe(true)
   })
 
   it('does not count the local replica before this node has finished its initial sync', () => {

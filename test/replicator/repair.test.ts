@@ -13,7 +13,7 @@ import { describe, expect, it } from 'vitest'
 import {
   type ReplicatorMessage,
   replicatorProtocol,
-} from '../../packages/replicator/src/protocol.ts'
+} from '../../packages/replicator/src/wire/protocol.ts'
 import type { WriteResult } from '../../packages/replicator/src/replies.ts'
 import { Node, Nodes, Prices, three, timeoutMs, Views } from './machines.ts'
 
@@ -268,7 +268,7 @@ it('a node in its initial sync neither starts nor receives a digest comparison',
     [fresh, 'Up'],
   ])
   nodes.deliver()
-  expect(fresh.replicator.members.isComplete).toBe(false)
+  expect(fresh.replicator.members.isSynced).toBe(false)
   expect(said).toContain('Delta')
   said.length = 0
   a.replicator.gossipTick()
@@ -293,10 +293,10 @@ describe('a new node', () => {
     ]
     ;(nodes.all as Node[])[1] = fresh
     nodes.members(members)
-    expect(fresh.replicator.members.isComplete).toBe(false)
+    expect(fresh.replicator.members.isSynced).toBe(false)
     nodes.deliver()
 
-    expect(fresh.replicator.members.isComplete).toBe(true)
+    expect(fresh.replicator.members.isSynced).toBe(true)
     expect(nodes.areEqual()).toBe(true)
     expect(b.prices()).toBeUndefined()
   })
@@ -326,7 +326,7 @@ it('a new node receives the full state from one member, and only the remaining d
   ])
   nodes.deliver()
 
-  expect(fresh.replicator.members.isComplete).toBe(true)
+  expect(fresh.replicator.members.isSynced).toBe(true)
   expect(fresh.prices()).toEqual(b.prices())
   expect(sent.get(a)).toBeGreaterThan(5_000)
   expect(sent.get(b)).toBeLessThan(200)
@@ -348,7 +348,7 @@ describe('data that the replicator cannot accept or send', () => {
     expect(results).toEqual([{ type: 'Shortfall', reason: 'NotEnoughReplicas' }])
     expect(fine).toEqual([{ type: 'Success' }])
     expect(b.refused).toEqual(['prices: OtherType'])
-    expect(b.replicator.counters.refused.get('OtherType')).toBe(1)
+    expect(b.replicator.counters.refusals.get('OtherType')).toBe(1)
   })
 
   it('a value that throws while being encoded is counted as NotEncodable, and other keys still replicate', () => {
@@ -368,7 +368,7 @@ describe('data that the replicator cannot accept or send', () => {
 
     expect(b.prices()).toEqual({ apple: 1 })
     expect(a.refused).toEqual(['broken: NotEncodable', 'broken: NotEncodable'])
-    expect(a.replicator.counters.refused.get('NotEncodable')).toBe(2)
+    expect(a.replicator.counters.refusals.get('NotEncodable')).toBe(2)
     expect(a.replicator.isDrained).toBe(true)
   })
 
@@ -378,7 +378,7 @@ describe('data that the replicator cannot accept or send', () => {
     a.replicator.receive(stranger, { type: 'Deletion', deletedAt: 0, number: 1, name: 'prices' })
 
     expect(a.replicator.table.find('prices')).toBeUndefined()
-    expect(a.replicator.counters.refused.get('UnknownNode')).toBe(1)
+    expect(a.replicator.counters.refusals.get('UnknownNode')).toBe(1)
   })
 })
 

@@ -76,8 +76,8 @@ const ENDS = {
   expired: ({ replicator: { table } }: Node) => table.expire(table.find('k')!),
   deleted({ replicator: { table } }: Node) {
     table.delete('k', 0)
-    table.retire('k')
-    table.release('k')
+    table.dropTombstone('k')
+    table.releaseName('k')
   },
 }
 

@@ -10,7 +10,7 @@ const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>
 const PRUNING = { pruneAfterMs: 30_000 }
 
 const hasId = (node: SimulatedNode, id: string) =>
-  new TextDecoder().decode(replicatorOf(dataOf(node)).table.inspect(Room.name)).includes(id)
+  new TextDecoder().decode(replicatorOf(dataOf(node)).table.encodeState(Room.name)).includes(id)
 
 async function restart(cluster: TestCluster, node: SimulatedNode): Promise<void> {
   await node.stop()

@@ -79,7 +79,7 @@ describe('a node that has not joined', () => {
 
     expect(calls.flat()).toEqual([])
     expect(held.indexOf(false)).toBe(10_000)
-    expect(c.replicator.counters.refused.get('TooManyWaiting')).toBe(1)
+    expect(c.replicator.counters.refusals.get('TooManyWaiting')).toBe(1)
   })
 
   it('fails its waiting calls when it stops, and counts the updates that never ran', async () => {
@@ -89,7 +89,7 @@ describe('a node that has not joined', () => {
     await c.replicator.close(false)
 
     expect(calls).toEqual([NO_QUORUM, NO_QUORUM])
-    expect(c.replicator.counters.refused.get('NodeLeft')).toBe(1)
+    expect(c.replicator.counters.refusals.get('NodeLeft')).toBe(1)
   })
 })
 

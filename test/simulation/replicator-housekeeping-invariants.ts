@@ -81,7 +81,7 @@ export class HousekeepingInvariants {
     check('Counts', 'views', before.views <= after.views && after.views <= this.model.views)
     const rights = copiesOf('stock').map(({ value }) => (value as BoundedCounter).rights)
     check('Rights', 'stock', rights.reduce((sum, each) => sum + each, 0) <= this.model.stock)
-    for (const { name, changes, weight } of table.entries)
+    for (const { name, changes, recordedChanges: weight } of table.entries)
       check('Recorded changes', name, changes === weight)
     return after
   }
@@ -90,7 +90,7 @@ export class HousekeepingInvariants {
 function snapshotOf(table: Table): Snapshot {
   const keys = new Map<string, 'Live' | 'Deleted' | 'Retired'>()
   const ids = new Map<string, readonly string[]>()
-  for (const name of table.retired) keys.set(name, 'Retired')
+  for (const name of table.reservedNames) keys.set(name, 'Retired')
   for (const { name, value } of table.entries) {
     keys.set(name, value === undefined ? 'Deleted' : 'Live')
     if (value?.typeName === 'ORSet')

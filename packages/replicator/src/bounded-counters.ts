@@ -14,22 +14,22 @@ export function grantOnDemand(
 ): () => void {
   const replicator = isWrapper(data) ? undefined : replicatorOf(data)
   // Register first, or the listener's `grant()` would be mistaken for a direct call by the application.
-  replicator?.granting(key.name, 1)
+  replicator?.changeGranterCount(key.name, 1)
   const grant = (): void => {
     // Serve this node's waiting decrements before granting. Otherwise two nodes could pass the last rights back and
     // forth.
-    demands.get(data)?.get(key.name)?.serve()
+    demands.get(data)?.get(key.name)?.serveCallers()
     void data.update(key, (counter) => counter.grant())
   }
   let unsubscribe = data.subscribe(key, grant)
   // A node holds its rights while its dependencies are disposed, so it must keep granting them.
   const keep = (): void => void (unsubscribe = data.subscribe(key, grant))
-  replicator?.subscriptions.kept.add(keep)
+  replicator?.subscriptions.resubscribeAfterEnd.add(keep)
   let isGranting = true
   return () => {
-    if (isGranting) replicator?.granting(key.name, -1)
+    if (isGranting) replicator?.changeGranterCount(key.name, -1)
     isGranting = false
-    replicator?.subscriptions.kept.delete(keep)
+    replicator?.subscriptions.resubscribeAfterEnd.delete(keep)
     unsubscribe()
   }
 }
@@ -51,7 +51,7 @@ export async function decrementOnDemand(
   if (isDone || (data.read(key)?.value ?? 0) < amount) return isDone
 
   const caller: Caller = { amount, isServed: false }
-  const demand = demands.get(data)?.get(key.name) ?? new Demand(data, key)
+  const demand = demands.get(data)?.get(key.name) ?? new WaitingDecrements(data, key)
   try {
     const isOver = ({ value }: ReadonlyBoundedCounter): boolean => caller.isServed || value < amount
     const waiting = data.whenReached(key, isOver, { timeoutMs })
@@ -75,50 +75,55 @@ interface Caller {
 }
 
 /** Tracks the local callers waiting for one counter's rights, and requests the missing total after each change. */
-class Demand {
+class WaitingDecrements {
   readonly #data: DistributedData
   readonly #key: Key<BoundedCounter, ReadonlyBoundedCounter>
   readonly #callers = new Set<Caller>()
   readonly #unsubscribe: () => void
   /** The total amount that unserved callers need. */
-  #sum = 0
+  #amountNeeded = 0
 
   constructor(data: DistributedData, key: Key<BoundedCounter, ReadonlyBoundedCounter>) {
     this.#data = data
     this.#key = key
-    this.#unsubscribe = data.subscribe(key, () => this.serve())
-    demands.set(data, (demands.get(data) ?? new Map<string, Demand>()).set(key.name, this))
+    this.#unsubscribe = data.subscribe(key, () => this.serveCallers())
+    demands.set(
+      data,
+      (demands.get(data) ?? new Map<string, WaitingDecrements>()).set(key.name, this),
+    )
   }
 
   add(caller: Caller): void {
     this.#callers.add(caller)
-    this.#sum += caller.amount
-    this.serve()
+    this.#amountNeeded += caller.amount
+    this.serveCallers()
   }
 
   remove(caller: Caller): void {
     this.#callers.delete(caller)
-    if (!caller.isServed) this.#sum -= caller.amount
+    if (!caller.isServed) this.#amountNeeded -= caller.amount
     if (this.#callers.size > 0) return
     this.#unsubscribe()
     demands.get(this.#data)?.delete(this.#key.name)
   }
 
-  serve(): void {
+  serveCallers(): void {
     void this.#data.update(this.#key, (counter) => {
       for (const caller of this.#callers) {
         if (counter.rights === 0) break
         if (caller.isServed || !counter.decrement(caller.amount)) continue
         caller.isServed = true
-        this.#sum -= caller.amount
+        this.#amountNeeded -= caller.amount
       }
       // Request only from current members: a departed one may hold the most rights, but cannot grant them.
-      const { others } = replicatorOf(this.#data).members
-      counter.request(this.#sum - counter.rights, (id) => others.some(({ uid }) => uid === id))
+      const { peers: others } = replicatorOf(this.#data).members
+      counter.request(this.#amountNeeded - counter.rights, (id) =>
+        others.some(({ uid }) => uid === id),
+      )
     })
   }
 }
 
-const demands = new WeakMap<DistributedData, Map<string, Demand>>()
+const demands = new WeakMap<DistributedData, Map<string, WaitingDecrements>>()
 const NO_RIGHTS =
   'bounded counter has stock, but its rights did not arrive in time; run grantOnDemand on every node. After a crash, rights pass on after pruneAfterMs'

@@ -1,6 +1,6 @@
 import type { ActorRef } from '@troupe/actor'
 import type { Crdt } from '@troupe/crdt'
-import type { ReadConsistency, WriteConsistency } from './quorum/consistency.ts'
+import type { ReadConsistency, WriteConsistency } from './consistency.ts'
 import type { AnyKey, Key } from './key.ts'
 import type {
   DeleteReply,

@@ -2,7 +2,20 @@ import { ActorError, type ActorRef, type ActorSystem, type Extension } from '@tr
 import { checkNames, MetricSources } from '@troupe/actor/spi'
 import { type Crdt, formatDigest } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
+import {
+  type ReadConsistency,
+  readLocal,
+  type WriteConsistency,
+  writeLocal,
+} from './consistency.ts'
 import type { AnySource } from './dataflow/derived.ts'
+import {
+  enforceOnceAtThreshold,
+  type Passed,
+  type Passing,
+  waitForThreshold,
+  type Threshold,
+} from './driver/threshold-read.ts'
 import { ReplicatorError } from './errors.ts'
 import type { AnyKey, Key, Replicated } from './key.ts'
 import {
@@ -11,14 +24,8 @@ import {
   type ReplicatorHealth,
   type ReplicatorMetrics,
 } from './metrics.ts'
-import {
-  type ReadConsistency,
-  readLocal,
-  type WriteConsistency,
-  writeLocal,
-} from './quorum/consistency.ts'
-import { CLOCK_BEHIND, ReplicatorActor } from './replicator-actor.ts'
 import type { Replicator } from './replicator.ts'
+import { CLOCK_BEHIND, ReplicatorActor } from './replicator-actor.ts'
 import {
   deleteFailure,
   type DeleteReply,
@@ -30,14 +37,7 @@ import {
   updateReply,
 } from './replies.ts'
 import { type ReplicatorSettings, replicatorSettings } from './settings.ts'
-import { type Change, hearing, type ListenerOptions } from './subscriptions/subscriptions.ts'
-import {
-  enforced,
-  type Passed,
-  type Passing,
-  reached,
-  type Threshold,
-} from './subscriptions/threshold-read.ts'
+import { type Change, adaptListener, type ListenerOptions } from './subscriptions/subscriptions.ts'
 import type { WaitOptions } from './subscriptions/waiting.ts'
 
 /** Consistency options for {@link DistributedData.update}. */
@@ -75,16 +75,16 @@ export let isWrapper: (data: DistributedData) => boolean
  * ```
  */
 export class DistributedData {
-  readonly #node: ReplicatorActor
+  readonly #replicatorActor: ReplicatorActor
   /** The replicator actor. Create its commands with {@link Replicate}. */
   readonly replicator: ActorRef<ReplicatorCommand>
   /** This replica's id, which changes when the node restarts. */
   readonly self: string
 
   private constructor(system: ActorSystem, settings: ReplicatorSettings) {
-    this.#node = new ReplicatorActor(system, settings)
-    this.replicator = this.#node.actor
-    this.self = this.#node.self
+    this.#replicatorActor = new ReplicatorActor(system, settings)
+    this.replicator = this.#replicatorActor.actor
+    this.self = this.#replicatorActor.replicaId
     MetricSources.get(system).add({
       counts: () => ({ ...this.metrics, ...this.health }),
       figures: REPLICATOR_FIGURES,
@@ -93,12 +93,12 @@ export class DistributedData {
 
   static {
     replicatorOf = (data) => data.#replicator
-    inPlaceCheckOf = (data) => data.#node.inPlaceCheck
+    inPlaceCheckOf = (data) => data.#replicatorActor.inPlaceCheck
     isWrapper = (data) => !(#replicator in data)
   }
 
   get #replicator(): Replicator {
-    return this.#node.replicator
+    return this.#replicatorActor.replicator
   }
 
   /** Starts replication on this node, which must be in a cluster. Throws REPLICATOR_STARTED if already started. */
@@ -145,7 +145,7 @@ export class DistributedData {
    * ```
    */
   read<View>(source: Replicated<View>): View | undefined {
-    return this.#replicator.look(source as AnySource)?.value as View | undefined
+    return this.#replicator.entryOf(source as AnySource)?.value as View | undefined
   }
 
   /**
@@ -163,15 +163,14 @@ export class DistributedData {
     options: { readonly consistency?: ReadConsistency } = {},
   ): Promise<GetReply<T, View>> {
     const replicator = this.#replicator
-    return this.#node.whenLoaded(
+    return this.#replicatorActor.whenLoaded(
       () =>
         new Promise((resolve) =>
           replicator.read(key, consistencyOf(options, readLocal), (result) =>
             resolve(
-              replicator.explained(getReply(key, result, replicator)) as unknown as GetReply<
-                T,
-                View
-              >,
+              replicator.guardAgainstMisuse(
+                getReply(key, result, replicator),
+              ) as unknown as GetReply<T, View>,
             ),
           ),
         ),
@@ -203,7 +202,7 @@ export class DistributedData {
     options: UpdateOptions = {},
   ): Promise<UpdateReply<T, View>> {
     if (options.readFirst !== undefined) return this.#readAndUpdate(key, modify, options)
-    return this.#node.whenLoaded(
+    return this.#replicatorActor.whenLoaded(
       () =>
         new Promise((resolve) =>
           this.#replicator.update(
@@ -212,10 +211,9 @@ export class DistributedData {
             consistencyOf(options, writeLocal, UPDATE_OPTIONS),
             (result) =>
               resolve(
-                this.#replicator.explained(updateReply(key, result)) as unknown as UpdateReply<
-                  T,
-                  View
-                >,
+                this.#replicator.guardAgainstMisuse(
+                  updateReply(key, result),
+                ) as unknown as UpdateReply<T, View>,
               ),
           ),
         ),
@@ -235,10 +233,10 @@ export class DistributedData {
     const apply = (): Promise<UpdateReply<T, View>> => this.update(key, modify)
     const isRefused = read.reason === 'StoreNotLoaded' || read.reason === 'KeyHasOtherType'
     // Before the initial sync, `modify` would decide on an empty replica, and could undo a confirmed write.
-    if (isRefused || replicator.members.isComplete) {
+    if (isRefused || replicator.members.isSynced) {
       const reply = await apply()
       if (reply.type !== 'UpdateSuccess') return reply
-    } else if (!replicator.afterSync(key.name, () => void apply().catch(replicator.functionFailed)))
+    } else if (!replicator.afterSync(key.name, () => void apply().catch(replicator.callbackFailed)))
       return { type: 'ModifyFailure', key, cause: new ReplicatorError('NOT_COMPLETE', NOT_SYNCED) }
     const reason = read.reason === 'NotEnoughReplicas' ? read.reason : 'Timeout'
     return { type: 'UpdateTimeout', key, reason }
@@ -253,7 +251,7 @@ export class DistributedData {
     key: Key<T, View>,
     options: { readonly consistency?: WriteConsistency } = {},
   ): Promise<DeleteReply<T, View>> {
-    return this.#node.whenLoaded(
+    return this.#replicatorActor.whenLoaded(
       () =>
         new Promise((resolve) =>
           this.#replicator.delete(key, consistencyOf(options, writeLocal), (result) =>
@@ -295,7 +293,7 @@ export class DistributedData {
     listener: (change: Change<View>) => unknown,
     options: ListenerOptions = {},
   ): () => void {
-    return this.#replicator.hear(source as AnySource, hearing(listener, options))
+    return this.#replicator.subscribe(source as AnySource, adaptListener(listener, options))
   }
 
   /**
@@ -307,7 +305,7 @@ export class DistributedData {
     listener: (change: Change<View>) => unknown,
     options: ListenerOptions = {},
   ): () => void {
-    return this.#replicator.hearPrefix(prefix, hearing(listener, options))
+    return this.#replicator.subscribePrefix(prefix, adaptListener(listener, options))
   }
 
   /**
@@ -328,7 +326,7 @@ export class DistributedData {
     waits: readonly Passing<View>[],
     options: WaitOptions,
   ): Promise<Passed<View>> {
-    return reached(this.#replicator, this.#node.timers, waits, options)
+    return waitForThreshold(this.#replicator, this.#replicatorActor.timers, waits, options)
   }
 
   /**
@@ -336,8 +334,8 @@ export class DistributedData {
    * on demand. Rejects with NOT_NEEDED after `timeoutMs`, or with the reason of `signal`.
    */
   whenNeeded(key: AnyKey, options: WaitOptions): Promise<void> {
-    return this.#node.when(
-      () => this.#replicator.subscriptions.isHeard(key.name),
+    return this.#replicatorActor.when(
+      () => this.#replicator.subscriptions.hasListeners(key.name),
       options,
       () =>
         new ReplicatorError(
@@ -358,7 +356,7 @@ export class DistributedData {
     threshold: Threshold<View>,
     enforce: (value: View) => unknown,
   ): () => void {
-    return enforced(this.#replicator, { source, threshold }, enforce, (act) => {
+    return enforceOnceAtThreshold(this.#replicator, { source, threshold }, enforce, (act) => {
       act()
       return () => {}
     })
@@ -374,8 +372,8 @@ export class DistributedData {
     enforce: (value: View) => unknown,
   ): () => void {
     const { members } = this.#replicator
-    return enforced(this.#replicator, { source, threshold }, enforce, (act) =>
-      this.#replicator.when(() => members.isFirst, act),
+    return enforceOnceAtThreshold(this.#replicator, { source, threshold }, enforce, (act) =>
+      this.#replicator.when(() => members.hasLowestAddress, act),
     )
   }
 
@@ -383,12 +381,12 @@ export class DistributedData {
 
   /** The names of all keys that are not deleted, including the runtime's own, such as `sharding|cart`. */
   keys(): IterableIterator<string> {
-    return this.#replicator.names()
+    return this.#replicator.keyNames()
   }
 
   /** The number of replicas that count for majorities, including this one; 0 until this node is a member. */
   get replicaCount(): number {
-    return this.#replicator.members.count
+    return this.#replicator.members.voterCount
   }
 
   /** Notifies listeners of pending changes now, instead of at the end of the turn. */
@@ -407,7 +405,7 @@ export class DistributedData {
    * behind. Once true it stays true; `health` reports later clock skew.
    */
   get isComplete(): boolean {
-    return this.#replicator.isComplete
+    return this.#replicator.isSynced
   }
 
   /**
@@ -416,8 +414,8 @@ export class DistributedData {
    */
   whenComplete({ timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
     const { members } = this.#replicator
-    return this.#node.whenLoaded(() =>
-      this.#node.when(
+    return this.#replicatorActor.whenLoaded(() =>
+      this.#replicatorActor.when(
         () => this.isComplete,
         { timeoutMs },
         () =>
@@ -425,7 +423,7 @@ export class DistributedData {
             'NOT_COMPLETE',
             members.isClockBehind
               ? CLOCK_BEHIND
-              : `initial sync incomplete: waiting for the state of ${members.awaited.join(', ') || 'any member: this node has not joined'} after ${timeoutMs} ms`,
+              : `initial sync incomplete: waiting for the state of ${members.awaitedPeers.join(', ') || 'any member: this node has not joined'} after ${timeoutMs} ms`,
           ),
       ),
     )
@@ -441,12 +439,12 @@ export class DistributedData {
    * store.
    */
   get loading(): Promise<void> | undefined {
-    return this.#node.loading
+    return this.#replicatorActor.loading
   }
 
   /** Whether the durable store works and this node's clock skew is tolerable. Use it for alerts. */
   get health(): ReplicatorHealth {
-    return this.#node.health
+    return this.#replicatorActor.health
   }
 
   /** Creates an instance with default settings, for the actor system's extension registry. */

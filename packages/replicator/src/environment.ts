@@ -2,8 +2,8 @@ import type { Logger, TimerService } from '@troupe/actor'
 import type { MessageTracer, MistakeLog, RateLimitedLog, ValueAudit } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import type { Replica } from '@troupe/crdt'
-import type { ReplicatorMessage } from './protocol.ts'
 import type { ReplicatorSettings } from './settings.ts'
+import type { ReplicatorMessage } from './wire/protocol.ts'
 
 /** The node's services, shared by `Replicator` and all its components. */
 export interface Environment {
@@ -31,16 +31,16 @@ export interface Environment {
   /** Milliseconds on the wall clock. */
   wallMs(): number
   /** Returns a random integer in [0, bound). */
-  below(bound: number): number
+  randomBelow(bound: number): number
   post(to: UniqueAddress, message: ReplicatorMessage): void
   /** Backpressure: false while the link to the node is filling up. */
   hasRoom(to: UniqueAddress): boolean
   /**
    * Whether both this node and `node` support the protocol feature `ReplicaAges`. False before their first handshake.
    */
-  sharesAges(node: UniqueAddress): boolean
+  supportsFacts(node: UniqueAddress): boolean
   /** Whether both this node and `node` support the protocol feature `SpentIds`. False before their first handshake. */
-  dropsSpentIds(node: UniqueAddress): boolean
+  supportsSpentIds(node: UniqueAddress): boolean
   /**
    * Whether this node has lost contact with both a member and the arbiter's store, and so may have been evicted. See
    * `Cluster.isCutOff`.
@@ -49,14 +49,14 @@ export interface Environment {
   /** Whether this node has handed over its last writes to other members, or knows that it was downed. */
   hasLeft(): boolean
   /** Queues one `Replicator.flush` in the actor's mailbox. Further calls do nothing until it runs. */
-  soon(): void
+  requestFlush(): void
   /** Calls `act` right after the running code, before the event loop polls sockets and timers. */
-  next(act: () => void): void
+  queueMicrotask(act: () => void): void
 }
 
 /** Reports a value that could not encode its changes. They are neither sent nor stored. */
-export function notEncodable(env: Environment, key: string, error: unknown): void {
-  env.counters.refuse('NotEncodable')
+export function reportNotEncodable(env: Environment, key: string, error: unknown): void {
+  env.counters.countRefusal('NotEncodable')
   env.log.error({ key, err: error }, 'replicated value could not be encoded')
 }
 
@@ -83,16 +83,16 @@ export class Counters {
   bytesSent = 0
   deltasReceived = 0
   bytesReceived = 0
-  repairRounds = 0
+  antiEntropyRounds = 0
   repairs = 0
   changedInPlace = 0
   /** Rejected changes and calls, by reason. */
-  readonly refused: Map<string, number> = new Map()
+  readonly refusals: Map<string, number> = new Map()
 
   /** Counts a refusal, and returns the total for `reason`. */
-  refuse(reason: (typeof REFUSED_REASONS)[number]): number {
-    const count = (this.refused.get(reason) ?? 0) + 1
-    this.refused.set(reason, count)
+  countRefusal(reason: (typeof REFUSED_REASONS)[number]): number {
+    const count = (this.refusals.get(reason) ?? 0) + 1
+    this.refusals.set(reason, count)
     return count
   }
 }

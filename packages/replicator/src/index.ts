@@ -52,11 +52,11 @@ export {
   writeMajority,
   writeMajorityPlus,
   writeTo,
-} from './quorum/consistency.ts'
+} from './consistency.ts'
 export { Derive, type Derived, type Fold, type Folded, type SetOf } from './dataflow/derived.ts'
 export { DistributedData, type UpdateOptions } from './distributed-data.ts'
 export type { Change, ListenerOptions } from './subscriptions/subscriptions.ts'
-export type { DurableSettings, DurableStore } from './durable/durable-store.ts'
+export type { DurableSettings, DurableStore } from './durable-store.ts'
 export { ReplicatorError, type ReplicatorErrorCode } from './errors.ts'
 export type { ReplicatorHealth } from './metrics.ts'
 export {
@@ -105,5 +105,5 @@ export type {
   UpdateTimeout,
 } from './replies.ts'
 export { defaultReplicatorSettings, type ReplicatorSettings } from './settings.ts'
-export type { Passed, Passing, Threshold } from './subscriptions/threshold-read.ts'
+export type { Passed, Passing, Threshold } from './driver/threshold-read.ts'
 export type { WaitOptions } from './subscriptions/waiting.ts'

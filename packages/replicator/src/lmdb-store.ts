@@ -1,6 +1,6 @@
 import { checkLmdbFile, checkNames, firstLmdbRead } from '@troupe/actor/spi'
 import { open, type RootDatabase } from 'lmdb'
-import type { DurableStore } from './durable/durable-store.ts'
+import type { DurableStore } from './durable-store.ts'
 import { ReplicatorError } from './errors.ts'
 
 /** Where and how `lmdbStore` keeps its records. */
@@ -69,7 +69,7 @@ class LmdbStore implements DurableStore {
   }
 
   async write(changes: ReadonlyMap<number, Uint8Array | undefined>): Promise<void> {
-    const database = this.#opened()
+    const database = this.#openDatabase()
     // A process that dies during a read would keep LMDB from reusing any page, until its own check every ten minutes.
     database.readerCheck()
     const written: Promise<unknown>[] = []
@@ -96,7 +96,7 @@ class LmdbStore implements DurableStore {
     await unlock?.()
   }
 
-  #opened(): RootDatabase<Uint8Array, number> {
+  #openDatabase(): RootDatabase<Uint8Array, number> {
     if (this.#database !== undefined) return this.#database
     throw new Error(`${this.#options.path} is not open; call load() before write()`)
   }

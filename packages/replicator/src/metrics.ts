@@ -1,7 +1,7 @@
 import { type Figure, oldGenerationLimit } from '@troupe/actor/spi'
+import { heapUsageOf, tombstoneCountOf } from './driver/heap-usage.ts'
 import { REFUSED_REASONS } from './environment.ts'
 import type { PeerMetrics } from './exchange/peer.ts'
-import { heapUsageOf, tombstonesOf } from './heap-usage.ts'
 import { Replicator } from './replicator.ts'
 
 /** A replicator's current sizes, and its totals since it started. */
@@ -63,7 +63,7 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
       sample.bytes += table.changesOf(entry, since).state.length
     }
     entries += size
-    tombstones += tombstonesOf(value)
+    tombstones += tombstoneCountOf(value)
   }
   const bytes = Math.round((sample.bytes / Math.max(1, sample.entries)) * entries)
   const { counters } = replicator
@@ -78,13 +78,13 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
     deltasReceived: counters.deltasReceived,
     bytesSent: counters.bytesSent,
     bytesReceived: counters.bytesReceived,
-    digestRounds: counters.repairRounds,
+    digestRounds: counters.antiEntropyRounds,
     repairs: counters.repairs,
     changedInPlace: counters.changedInPlace,
-    refused: new Map(counters.refused),
+    refused: new Map(counters.refusals),
     storeFailures: replicator.durable?.failures ?? 0,
-    convergenceMs: replicator.probe.lagMs,
-    peers: [...replicator.lags()],
+    convergenceMs: replicator.convergenceProbe.lagMs,
+    peers: [...replicator.peerLags()],
   }
 }
 

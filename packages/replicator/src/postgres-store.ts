@@ -8,7 +8,7 @@ import {
   type PostgresPool,
 } from '@troupe/actor/spi'
 import pg from 'pg'
-import { DamagedCopy, type DurableStore, type Slots } from './durable/durable-store.ts'
+import { DamagedCopy, type DurableStore, type Slots } from './durable-store.ts'
 import { ReplicatorError } from './errors.ts'
 
 /** Options for `postgresStore`. */
@@ -55,11 +55,11 @@ export function migrationSql(
 
 class PostgresStore implements DurableStore {
   readonly #database: PostgresDatabase
-  readonly #node: string
+  readonly #nodeSlot: string
   /** This process's fencing token. Each load increments it in the database. */
-  #opening = 0
+  #fencingToken = 0
   /** Numbers the writes, so that one that timed out and arrives late cannot undo a later one. */
-  #writes = 0
+  #writeSequence = 0
 
   constructor(options: Options) {
     checkNames(options, OPTIONS, ReplicatorError)
@@ -70,7 +70,7 @@ class PostgresStore implements DurableStore {
         `node must be a non-empty string, got ${JSON.stringify(node)}`,
       )
     }
-    this.#node = node
+    this.#nodeSlot = node
     this.#database = new PostgresDatabase(
       { ...options, connectionsMax: 1 },
       {
@@ -86,7 +86,7 @@ class PostgresStore implements DurableStore {
     try {
       return await this.#read()
     } catch (cause) {
-      const whose = `the records of node ${JSON.stringify(this.#node)} in PostgreSQL`
+      const whose = `the records of node ${JSON.stringify(this.#nodeSlot)} in PostgreSQL`
       throw new ReplicatorError(
         'STORE_NOT_LOADED',
         `${whose} cannot be read from ${this.#database.place}: ${reasonOf(cause)}`,
@@ -98,11 +98,12 @@ class PostgresStore implements DurableStore {
   async #read(): Promise<ReadonlyMap<number, Uint8Array>> {
     const database = this.#database
     await database.open(LAYOUT)
-    const [latest] = await database.query<{ opening: string }>(OPENING, [this.#node])
+    const [latest] = await database.query<{ opening: string }>(OPENING, [this.#nodeSlot])
     const opening = Number(latest?.opening ?? 0) + 1
-    if ((await database.query(OPEN, [this.#node, opening])).length === 0) throw this.#taken()
-    this.#opening = opening
-    return await this.#recordsOf(this.#node)
+    if ((await database.query(OPEN, [this.#nodeSlot, opening])).length === 0)
+      throw this.#fencedOutError()
+    this.#fencingToken = opening
+    return await this.#recordsOf(this.#nodeSlot)
   }
 
   async #recordsOf(node: string): Promise<ReadonlyMap<number, Uint8Array>> {
@@ -117,11 +118,11 @@ class PostgresStore implements DurableStore {
   /** Reads the node slots that `names` lists. Copies under other names may belong to another cluster. */
   slots(names: () => readonly string[]): Slots {
     return {
-      own: this.#node,
-      headers: () => this.#headers(names().filter((name) => name !== this.#node)),
+      own: this.#nodeSlot,
+      headers: () => this.#headers(names().filter((name) => name !== this.#nodeSlot)),
       load: (slot) =>
         this.#recordsOf(slot).catch((cause: unknown) => {
-          throw isDamage(cause) ? new DamagedCopy(reasonOf(cause), { cause }) : cause
+          throw isCorruptionError(cause) ? new DamagedCopy(reasonOf(cause), { cause }) : cause
         }),
     }
   }
@@ -133,7 +134,7 @@ class PostgresStore implements DurableStore {
       const rows = await this.#database.query<Row>(HEADERS, [nodes])
       return new Map(rows.map(({ node, bytes }) => [node, bytes]))
     } catch (error) {
-      if (!isDamage(error)) throw error
+      if (!isCorruptionError(error)) throw error
       if (nodes.length === 1) return new Map(nodes.map((node) => [node, new Uint8Array()]))
       const headers: [string, Uint8Array][] = []
       for (const node of nodes) headers.push(...(await this.#headers([node])))
@@ -152,23 +153,31 @@ class PostgresStore implements DurableStore {
         records.push(Buffer.from(record.buffer, record.byteOffset, record.byteLength))
       }
     }
-    const values = [this.#node, this.#opening, ++this.#writes, removed, ids, records]
-    if ((await this.#database.call('write_replica', values)).length === 0) throw this.#taken()
+    const values = [
+      this.#nodeSlot,
+      this.#fencingToken,
+      ++this.#writeSequence,
+      removed,
+      ids,
+      records,
+    ]
+    if ((await this.#database.call('write_replica', values)).length === 0)
+      throw this.#fencedOutError()
   }
 
   close(): Promise<void> {
     return this.#database.close()
   }
 
-  #taken(): Error {
+  #fencedOutError(): Error {
     return new Error(
-      `another process has opened the records of node ${JSON.stringify(this.#node)}, so this one cannot write; give each process its own node name`,
+      `another process has opened the records of node ${JSON.stringify(this.#nodeSlot)}, so this one cannot write; give each process its own node name`,
     )
   }
 }
 
 /** Whether the server has reported corrupt (class XX) or invalid (class 22) data, rather than an outage. */
-function isDamage(error: unknown): boolean {
+function isCorruptionError(error: unknown): boolean {
   return /^(XX|22)\w{3}$/.test(String((error as { readonly code?: unknown }).code))
 }
 

@@ -23,12 +23,12 @@ import { Cluster, type ClusterEvent } from '@troupe/cluster'
 import { FEATURES, listedTypes, sameNode } from '@troupe/cluster/spi'
 import { type Crdt, HybridClock } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
+import { InPlaceCheck } from './driver/in-place-check.ts'
+import { toSerializableReply } from './driver/serializable-reply.ts'
 import { Counters } from './environment.ts'
 import { ReplicatorError } from './errors.ts'
-import { InPlaceCheck } from './in-place-check.ts'
 import type { AnyKey, Key } from './key.ts'
 import type { ReplicatorHealth } from './metrics.ts'
-import { replicatorProtocol } from './protocol.ts'
 import { Replicator } from './replicator.ts'
 import {
   deleteFailure,
@@ -37,7 +37,7 @@ import {
   getFailure,
   type GetReply,
   getReply,
-  keyHeardOf,
+  keyOfNotification,
   type ReadResult,
   type SubscribeReply,
   subscribeReply,
@@ -46,10 +46,10 @@ import {
   type WriteResult,
 } from './replies.ts'
 import { isRuntimeKey, type ReplicatorSettings } from './settings.ts'
-import { portable } from './subscriptions/portable-reply.ts'
-import { RepeatPause } from './subscriptions/repeat-pause.ts'
-import type { Heard } from './subscriptions/subscriptions.ts'
-import { waiting, type WaitOptions } from './subscriptions/waiting.ts'
+import { RedeliveryBackoff } from './subscriptions/redelivery-backoff.ts'
+import type { Notification } from './subscriptions/subscriptions.ts'
+import { waitWithTimeout, type WaitOptions } from './subscriptions/waiting.ts'
+import { replicatorProtocol } from './wire/protocol.ts'
 
 type Message =
   | ReplicatorCommand
@@ -76,24 +76,24 @@ export class ReplicatorActor {
   readonly inPlaceCheck: InPlaceCheck
   readonly actor: ActorRef<ReplicatorCommand>
   /** This replica's id. */
-  readonly self: string
+  readonly replicaId: string
   readonly #system: ActorSystem
   readonly #cluster: Cluster
   readonly #settings: ReplicatorSettings
   /** The actors' subscriptions, by subscriber and then by key or prefix. */
-  readonly #endings = new Map<unknown, Map<string, Subscription>>()
+  readonly #subscriptions = new Map<unknown, Map<string, Subscription>>()
   /** Set when the actor starts, and used only in its turns. */
   #context!: ActorContext<Message>
   #isFlushDue = false
   /** Whether the node is shutting down as the cluster's only member. */
-  #isLast = false
+  #isLastMember = false
   /** The peers that did not acknowledge all writes in time at shutdown. `#handOver` does not wait for them again. */
-  #lagging: readonly string[] = []
+  #laggingPeers: readonly string[] = []
   #hasHandedOver = false
   /** The first attempt to load durable keys, which calls wait for. */
   #firstLoad: Promise<void> = Promise.resolve()
   /** The error of the last failed attempt to load durable keys. */
-  #notLoaded: unknown
+  #loadError: unknown
   /** Resolves once durable keys are loaded; undefined afterwards. */
   loading: Promise<void> | undefined
 
@@ -104,31 +104,33 @@ export class ReplicatorActor {
     this.#system = system
     this.#cluster = cluster
     this.#settings = settings
-    this.self = cluster.self.uid
+    this.replicaId = cluster.self.uid
     const limitedLog = new RateLimitedLog(log, platform.clock)
     const replicator: Replicator = new Replicator({
       self: cluster.self,
-      replica: new HybridClock(this.self, {
+      replica: new HybridClock(this.replicaId, {
         wallMs: () => platform.clock.wallMs(),
         soon: (act) => platform.executor.soon(act),
       }),
       timers: platform.timers,
       now: () => platform.clock.monotonicMs(),
       wallMs: () => platform.clock.wallMs(),
-      below: (bound) => random.below(bound),
+      randomBelow: (bound) => random.below(bound),
       post: (to, message) => cluster.remoting.post(to, replicatorProtocol, message),
       hasRoom: (to) => cluster.remoting.hasRoom(to.address, replicatorProtocol.stream),
-      dropsSpentIds: (node) => ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.SpentIds) !== 0,
-      sharesAges: (node) => ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.ReplicaAges) !== 0,
+      supportsSpentIds: (node) =>
+        ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.SpentIds) !== 0,
+      supportsFacts: (node) =>
+        ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.ReplicaAges) !== 0,
       isCutOff: () => cluster.isCutOff,
       // The last member has no peers, so its writes reach all replicas until its end.
-      hasLeft: () => (this.#hasHandedOver || cluster.isShutDown) && !this.#isLast,
-      soon: () => {
+      hasLeft: () => (this.#hasHandedOver || cluster.isShutDown) && !this.#isLastMember,
+      requestFlush: () => {
         if (this.#isFlushDue) return
         this.#isFlushDue = true
         actor.tell(FLUSH)
       },
-      next: (act) => platform.executor.soon(act),
+      queueMicrotask: (act) => platform.executor.soon(act),
       settings,
       log,
       limitedLog,
@@ -142,7 +144,7 @@ export class ReplicatorActor {
     })
     this.replicator = replicator
     this.inPlaceCheck = new InPlaceCheck(system, replicator.table, replicator.counters)
-    replicator.members.keepsPlaces = cluster.settings.arbiter === undefined
+    replicator.members.countsRestartingVoters = cluster.settings.arbiter === undefined
     // Load only after spawning the actor: a duplicate start fails there, and must not touch the store.
     let load = (): void => {}
     this.loading =
@@ -168,7 +170,7 @@ export class ReplicatorActor {
     })
     if (this.loading === undefined) this.#membersChanged()
     system.coordinatedShutdown.addTask('before-cluster-shutdown', 'send the last changes', () =>
-      this.#drained().finally(() => (this.#lagging = replicator.laggingPeers)),
+      this.#awaitAcknowledgements().finally(() => (this.#laggingPeers = replicator.laggingPeers)),
     )
     // Hand over in step 2 of this shutdown phase, because singletons, app actors and disposers can write in the earlier
     // steps.
@@ -180,7 +182,7 @@ export class ReplicatorActor {
       () => this.#handOver().finally(() => (this.#hasHandedOver = true)),
     )
     system.coordinatedShutdown.addTask('before-actor-system-terminate', 'close the store', () =>
-      replicator.close(this.#isLast),
+      replicator.close(this.#isLastMember),
     )
   }
 
@@ -199,13 +201,13 @@ export class ReplicatorActor {
         await attempt
         isLoaded = true
       } catch (error) {
-        this.#notLoaded = error
+        this.#loadError = error
         limitedLog.error({ node, err: error, count }, NOT_LOADED)
         attempt = this.replicator.load()
       }
     }
-    if (this.#notLoaded !== undefined) log.info({}, 'durable keys loaded after an earlier failure')
-    this.#notLoaded = undefined
+    if (this.#loadError !== undefined) log.info({}, 'durable keys loaded after an earlier failure')
+    this.#loadError = undefined
     this.loading = undefined
     this.#membersChanged()
   }
@@ -217,13 +219,13 @@ export class ReplicatorActor {
   whenLoaded<T>(act: () => Promise<T>, refuse?: (error: unknown) => T): Promise<T> {
     if (this.loading === undefined) return act()
     const isLoaded =
-      this.#notLoaded === undefined ? this.#firstLoad : Promise.reject(this.#notLoaded as Error)
+      this.#loadError === undefined ? this.#firstLoad : Promise.reject(this.#loadError as Error)
     return isLoaded.then(act, refuse)
   }
 
   get health(): ReplicatorHealth {
     const trouble =
-      this.#notLoaded ?? this.replicator.durable?.trouble ?? this.replicator.recoveryProblem
+      this.#loadError ?? this.replicator.durable?.lastError ?? this.replicator.recoveryProblem
     if (trouble !== undefined) return { isHealthy: false, reason: reasonOf(trouble) }
     if (this.loading !== undefined)
       return { isHealthy: false, reason: 'durable keys are being loaded' }
@@ -237,18 +239,18 @@ export class ReplicatorActor {
   /** Resolves once `isReached` holds, checking after each turn. Rejects with `late()` on timeout. */
   when(isReached: () => boolean, options: WaitOptions, late: () => Error): Promise<void> {
     if (isReached()) return Promise.resolve()
-    return waiting(this.timers, options, late, (resolve) =>
+    return waitWithTimeout(this.timers, options, late, (resolve) =>
       this.replicator.when(isReached, () => resolve()),
     )
   }
 
-  async #drained(): Promise<void> {
+  async #awaitAcknowledgements(): Promise<void> {
     const { replicator } = this
     // Peers ignore a downed node, so waiting is pointless.
     const isOut = this.#cluster.isShutDown
-    if (isOut || replicator.members.others.length === 0) return
+    if (isOut || replicator.members.peers.length === 0) return
     await this.when(
-      () => replicator.isDrained || replicator.members.others.length === 0,
+      () => replicator.isDrained || replicator.members.peers.length === 0,
       { timeoutMs: DRAIN_MS },
       () =>
         new ReplicatorError(
@@ -262,14 +264,14 @@ export class ReplicatorActor {
   async #handOver(): Promise<void> {
     const { state, self, isShutDown } = this.#cluster
     if (isShutDown || this.loading !== undefined) return
-    this.#isLast = state.members.length === 1
+    this.#isLastMember = state.members.length === 1
     const away = [self, ...state.unreachable.map(({ node }) => node)]
     const staying = state.members
       .filter(({ node, status }) => status === 'Up' && !away.some((each) => sameNode(each, node)))
       .toSorted((a, b) => b.upNumber - a.upNumber)
     const isDone = this.replicator.handOver(
       staying.map(({ node }) => node),
-      this.#lagging,
+      this.#laggingPeers,
     )
     await this.when(
       isDone,
@@ -369,13 +371,13 @@ export class ReplicatorActor {
         this.replicator.subscriptions.flush()
         return
       case 'GetKeyIds':
-        message.replyTo.tell({ type: 'KeyIds', keyIds: new Set(this.replicator.names()) })
+        message.replyTo.tell({ type: 'KeyIds', keyIds: new Set(this.replicator.keyNames()) })
         return
       case 'GetReplicaCount':
-        message.replyTo.tell({ type: 'ReplicaCount', count: this.replicator.members.count })
+        message.replyTo.tell({ type: 'ReplicaCount', count: this.replicator.members.voterCount })
         return
       case 'Cluster':
-        this.#clusterEvent(message.event)
+        this.#clusterEventReceived(message.event)
         return
       case 'GossipTick':
         this.replicator.gossipTick()
@@ -384,20 +386,20 @@ export class ReplicatorActor {
         this.replicator.sweepTick()
         return
       case 'ProbeTick':
-        this.replicator.probe.tick()
+        this.replicator.convergenceProbe.tick()
         return
       case 'HousekeepingTick': {
         const { state, self } = this.#cluster
         this.replicator.housekeepingTick({
-          leads: state.leader !== undefined && sameNode(state.leader, self),
-          isQuiet: state.unreachable.length === 0,
+          isLeader: state.leader !== undefined && sameNode(state.leader, self),
+          areAllReachable: state.unreachable.length === 0,
         })
         this.inPlaceCheck.tick()
         return
       }
       case 'CompleteTick':
-        this.replicator.showStoredKeys()
-        this.#warnOfWhatIsMissing()
+        this.replicator.previewStoredKeys()
+        this.#warnOfSkewOrStalledSync()
         return
       case 'Repeat':
         message.subscribe()
@@ -413,28 +415,28 @@ export class ReplicatorActor {
    * Hashes the values on a lone node. Sending normally does that, and tests need the hashes to detect in-place changes.
    */
   #hashIfAlone(): void {
-    if (this.replicator.members.others.length === 0) void this.replicator.table.tree
+    if (this.replicator.members.peers.length === 0) void this.replicator.table.tree
   }
 
   /** Warns of clock skew or a stalled initial sync, as when a member runs no replicator. */
-  #warnOfWhatIsMissing(): void {
-    const { members, isComplete } = this.replicator
+  #warnOfSkewOrStalledSync(): void {
+    const { members, isSynced: isComplete } = this.replicator
     const { clock } = this.#context.system.platform
     if (members.isClockAhead(clock.monotonicMs())) this.#context.log.warn({}, CLOCK_AHEAD)
     if (members.isClockBehind) this.#context.log.warn({}, CLOCK_BEHIND)
-    else if (!isComplete && members.awaited.length > 0) {
+    else if (!isComplete && members.awaitedPeers.length > 0) {
       this.#context.log.warn(
-        { awaited: members.awaited },
+        { awaited: members.awaitedPeers },
         'initial sync with some members is incomplete; local reads may miss data. Check that they are reachable and have started DistributedData',
       )
     }
   }
 
-  #clusterEvent(event: ClusterEvent): void {
+  #clusterEventReceived(event: ClusterEvent): void {
     // Use the full cluster state: one change emits several events, and applying them singly would give inconsistent
     // views.
     this.#membersChanged()
-    if (event.type === 'ReachableMember') this.replicator.reachable(event.member.node)
+    if (event.type === 'ReachableMember') this.replicator.peerReachable(event.member.node)
   }
 
   #update(
@@ -472,9 +474,12 @@ export class ReplicatorActor {
   }
 
   #subscribe(key: Key<Crdt, unknown>, subscriber: ActorRef<never>): void {
-    const hear = (heard: Heard): void => notify(subscriber, subscribeReply(key, heard))
+    const listener = (notification: Notification): void =>
+      notify(subscriber, subscribeReply(key, notification))
     try {
-      this.#addSubscription(subscriber, `key ${key.name}`, () => this.replicator.hear(key, hear))
+      this.#addSubscription(subscriber, `key ${key.name}`, () =>
+        this.replicator.subscribe(key, listener),
+      )
     } catch (error) {
       // `Subscribe` has no failure reply, so log the error, which names the key and both types.
       const fields = { subscriber: subscriber.path, reason: reasonOf(error) }
@@ -483,10 +488,10 @@ export class ReplicatorActor {
   }
 
   #subscribePrefix(prefix: string, subscriber: ActorRef<never>): void {
-    const hear = (heard: Heard): void =>
-      notify(subscriber, subscribeReply(keyHeardOf(heard), heard))
+    const listener = (notification: Notification): void =>
+      notify(subscriber, subscribeReply(keyOfNotification(notification), notification))
     this.#addSubscription(subscriber, `prefix ${prefix}`, () =>
-      this.replicator.hearPrefix(prefix, hear),
+      this.replicator.subscribePrefix(prefix, listener),
     )
   }
 
@@ -496,12 +501,13 @@ export class ReplicatorActor {
    */
   #addSubscription(subscriber: ActorRef<never>, what: string, begin: () => () => void): void {
     const { identity } = internal(subscriber)
-    const endings = this.#endings.get(identity)
+    const endings = this.#subscriptions.get(identity)
     const restarts = internal(subscriber).restartCount ?? 0
-    if (isSharded(subscriber)) this.#claim(what, subscriber, () => this.#end(subscriber, what))
+    if (isSharded(subscriber))
+      this.#claimForShardedActor(what, subscriber, () => this.#removeSubscription(subscriber, what))
     const known = endings?.get(what)
     if (known?.restarts === restarts) return
-    if (known !== undefined && this.#postpones(subscriber, what, known, begin)) {
+    if (known !== undefined && this.#delayRedelivery(subscriber, what, known, begin)) {
       known.restarts = restarts
       return
     }
@@ -512,11 +518,11 @@ export class ReplicatorActor {
       endings.set(what, ending)
       return
     }
-    this.#endings.set(identity, new Map([[what, ending]]))
+    this.#subscriptions.set(identity, new Map([[what, ending]]))
     if (!isSharded(subscriber)) this.#context.watch(subscriber)
   }
 
-  #claim(what: string, subscriber: ActorRef<never>, end?: () => void): void {
+  #claimForShardedActor(what: string, subscriber: ActorRef<never>, end?: () => void): void {
     ReceptionistCore.of(this.#system).claim(what, subscriber, end)
   }
 
@@ -524,21 +530,21 @@ export class ReplicatorActor {
    * Delays resending the current value to a subscriber that keeps failing on it, and returns whether it did. Changes
    * are still delivered.
    */
-  #postpones(
+  #delayRedelivery(
     subscriber: ActorRef<never>,
     what: string,
     known: Subscription,
     begin: () => () => void,
   ): boolean {
     const { identity, failedOn } = internal(subscriber)
-    known.pause ??= new RepeatPause()
-    const pauseMs = known.pause.restarted(
+    known.pause ??= new RedeliveryBackoff()
+    const pauseMs = known.pause.nextDelayMs(
       failedOn === 'Changed',
       this.#system.platform.clock.monotonicMs(),
     )
     if (pauseMs === 0) return false
     const subscribe = (): void => {
-      if (this.#endings.get(identity)?.get(what) !== known) return
+      if (this.#subscriptions.get(identity)?.get(what) !== known) return
       const end = begin()
       known.end()
       known.end = end
@@ -553,24 +559,24 @@ export class ReplicatorActor {
   }
 
   #unsubscribe(subscriber: ActorRef<never>, what: string): void {
-    if (isSharded(subscriber)) this.#claim(what, subscriber)
-    this.#end(subscriber, what)
+    if (isSharded(subscriber)) this.#claimForShardedActor(what, subscriber)
+    this.#removeSubscription(subscriber, what)
   }
 
-  #end(subscriber: ActorRef<never>, what: string): void {
+  #removeSubscription(subscriber: ActorRef<never>, what: string): void {
     const { identity } = internal(subscriber)
-    const endings = this.#endings.get(identity)
+    const endings = this.#subscriptions.get(identity)
     endings?.get(what)?.end()
     endings?.delete(what)
     if (endings?.size !== 0) return
-    this.#endings.delete(identity)
+    this.#subscriptions.delete(identity)
     if (!isSharded(subscriber)) this.#context.unwatch(subscriber)
   }
 
   #subscriberStopped(subscriber: ActorRef<never>): void {
     const { identity } = internal(subscriber)
-    for (const each of this.#endings.get(identity)?.values() ?? []) each.end()
-    this.#endings.delete(identity)
+    for (const each of this.#subscriptions.get(identity)?.values() ?? []) each.end()
+    this.#subscriptions.delete(identity)
   }
 }
 
@@ -578,13 +584,13 @@ interface Subscription {
   end(): void
   /** The subscriber's restart count when it last subscribed. */
   restarts: number
-  pause?: RepeatPause | undefined
+  pause?: RedeliveryBackoff | undefined
 }
 
 type Reply = UpdateReply<Crdt, unknown> | GetReply<Crdt, unknown> | DeleteReply<Crdt, unknown>
 
 function notify(subscriber: ActorRef<never>, reply: SubscribeReply<Crdt, unknown>): void {
-  tell(subscriber, isSharded(subscriber) ? portable(reply) : reply)
+  tell(subscriber, isSharded(subscriber) ? toSerializableReply(reply) : reply)
 }
 
 function tell(to: ActorRef<never>, reply: Reply | SubscribeReply<Crdt, unknown>): void {

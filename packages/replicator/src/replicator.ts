@@ -3,40 +3,40 @@ import type { Member, UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import { BoundedCounter, type Crdt, type LWWRegister } from '@troupe/crdt'
 import { grantCallsOf } from '@troupe/crdt/spi'
+import { type ReadConsistency, writeAll, type WriteConsistency } from './consistency.ts'
 import { Derivations } from './dataflow/derivations.ts'
-import { ImpureFold } from './dataflow/derived-result.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
+import { ImpureFold } from './dataflow/derived-fold.ts'
+import { HeapWatch } from './driver/heap-usage.ts'
+import { warnIfTypeUnlisted, UpdateCallback } from './driver/update-callback.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
 import type { Header } from './durable/durable-record.ts'
-import type { FutureRecord } from './durable/future-records.ts'
-import { OtherCopies } from './durable/other-copies.ts'
-import { Recovery } from './durable/recovery.ts'
-import { StaleDeletions } from './durable/stale-deletions.ts'
 import type { Counters, Environment } from './environment.ts'
 import { ReplicatorError } from './errors.ts'
-import { CatchUp } from './exchange/catch-up.ts'
+import { AntiEntropy } from './exchange/anti-entropy.ts'
 import { ConvergenceProbe } from './exchange/convergence-probe.ts'
-import { Dissemination, Pieces } from './exchange/dissemination.ts'
-import { WriteMerging } from './exchange/write-merging.ts'
+import { Dissemination, DeltaAssembler } from './exchange/dissemination.ts'
+import { InitialSync } from './exchange/initial-sync.ts'
 import { MemberView } from './exchange/member-view.ts'
 import { type Peer, type PeerMetrics, REST_MS } from './exchange/peer.ts'
-import { Repair } from './exchange/repair.ts'
-import { HeapWatch } from './heap-usage.ts'
-import { Housekeeping, type Standing } from './housekeeping/housekeeping.ts'
-import { rightsIn } from './housekeeping/pruned-values.ts'
-import { RemovalMemory } from './housekeeping/removal-memory.ts'
+import { TombstoneHorizon } from './exchange/tombstone-horizon.ts'
+import { WriteBatching } from './exchange/write-batching.ts'
+import { Housekeeping, type LeaderStatus } from './housekeeping/housekeeping.ts'
+import { rightsIn } from './housekeeping/value-pruner.ts'
 import { type AnyKey, LWWRegisterKey } from './key.ts'
-import type { MessageOf, ReplicatorMessage } from './protocol.ts'
-import { type ReadConsistency, writeAll, type WriteConsistency } from './quorum/consistency.ts'
-import { EarlyCalls } from './quorum/early-calls.ts'
 import { PendingReads, ReadReplies } from './quorum/pending-reads.ts'
-import { WatchedWrites } from './quorum/watched-writes.ts'
 import { PendingWrites } from './quorum/pending-writes.ts'
-import { type Entry, isRefusal, type MergeOutcome, ReplicaTable } from './replica-table.ts'
-import { type ReadResult, refuseReads, resultOf, type WriteResult } from './replies.ts'
+import { StartupQueue } from './quorum/startup-queue.ts'
+import { TracedWrites } from './quorum/traced-writes.ts'
+import type { FutureRecord } from './recovery/future-records.ts'
+import { Recovery } from './recovery/recovery.ts'
+import { SlotCopyMerger } from './recovery/slot-copy-merger.ts'
+import { StaleDeletions } from './recovery/stale-deletions.ts'
+import { type ReadResult, throwOnValueAccess, resultOf, type WriteResult } from './replies.ts'
 import { isRuntimeKey, MESSAGE_BYTES_LIMIT } from './settings.ts'
-import { type Hear, heardOf, Subscriptions } from './subscriptions/subscriptions.ts'
-import { adviseOnType, UpdateCallback } from './update-callback.ts'
+import { type Listener, notificationOf, Subscriptions } from './subscriptions/subscriptions.ts'
+import { type Entry, isRefusal, type MergeOutcome, ReplicaTable } from './table/replica-table.ts'
+import type { MessageOf, ReplicatorMessage } from './wire/protocol.ts'
 
 /**
  * Holds one node's replicas, and drives the replication protocol.
@@ -51,10 +51,10 @@ export class Replicator {
   readonly members: MemberView
   readonly counters: Counters
   readonly durable: DurableKeys | undefined
-  readonly probe: ConvergenceProbe
+  readonly convergenceProbe: ConvergenceProbe
   /** Counts and logs an exception from an application callback. */
-  readonly functionFailed = (error: unknown, derived?: string): void => {
-    const count = this.counters.refuse('FunctionFailed')
+  readonly callbackFailed = (error: unknown, derived?: string): void => {
+    const count = this.counters.countRefusal('FunctionFailed')
     const { callbackLog, impurityLog, limitedLog } = this.#env
     const log = (error instanceof ImpureFold ? impurityLog : callbackLog) ?? limitedLog
     log.error({ err: error, derived, count }, 'replicated data callback failed')
@@ -62,52 +62,52 @@ export class Replicator {
   readonly #env: Environment
   readonly #derivations: Derivations
   readonly #dissemination: Dissemination
-  readonly #early: EarlyCalls
-  readonly #writes: PendingWrites
-  #watched: WatchedWrites | undefined
-  readonly #merging = new WriteMerging()
-  readonly #reads: PendingReads
+  readonly #startupQueue: StartupQueue
+  readonly #pendingWrites: PendingWrites
+  #tracedWrites: TracedWrites | undefined
+  readonly #batching = new WriteBatching()
+  readonly #pendingReads: PendingReads
   readonly #readReplies: ReadReplies
-  readonly #repair: Repair
+  readonly #antiEntropy: AntiEntropy
   /** The values whose removed elements may still need `compactRemovals`. */
-  readonly #uncompacted = new Set<Crdt>()
+  readonly #valuesToCompact = new Set<Crdt>()
   readonly #recovery: Recovery | undefined
-  readonly #otherCopies: OtherCopies | undefined
+  readonly #otherCopies: SlotCopyMerger | undefined
   readonly #staleDeletions: StaleDeletions
   readonly #housekeeping: Housekeeping
   readonly #heapWatch: HeapWatch
-  readonly #catchUp: CatchUp
-  readonly #pieces = new Pieces(MESSAGE_BYTES_LIMIT)
-  readonly #removals: RemovalMemory
-  readonly #resend = timerTask(() => {
-    this.#isResendRunning = false
-    this.#dissemination.giveUpOverdue(this.#env.now())
-    this.#env.soon()
+  readonly #initialSync: InitialSync
+  readonly #deltaAssembler = new DeltaAssembler(MESSAGE_BYTES_LIMIT)
+  readonly #tombstoneHorizon: TombstoneHorizon
+  readonly #resendTimer = timerTask(() => {
+    this.#isResendScheduled = false
+    this.#dissemination.requeueOverdue(this.#env.now())
+    this.#env.requestFlush()
   })
   /** Flushes again for sends delayed by batching or a full link. */
-  readonly #goOn = timerTask(() => {
-    this.#isGoingOn = false
-    this.#env.soon()
+  readonly #flushTimer = timerTask(() => {
+    this.#isFlushScheduled = false
+    this.#env.requestFlush()
   })
-  #isResendRunning = false
-  #isGoingOn = false
-  #isHurrying = false
-  #sender: { readonly from: UniqueAddress; readonly node: string } | undefined
+  #isResendScheduled = false
+  #isFlushScheduled = false
+  #isSendQueued = false
+  #lastSender: { readonly from: UniqueAddress; readonly node: string } | undefined
   readonly #waiters = new Set<{ readonly isReached: () => boolean; readonly resolve: () => void }>()
 
   constructor(env: Environment) {
     const { settings } = env
-    const subscriptions = new Subscriptions(this.functionFailed)
-    const removals = new RemovalMemory(settings.tombstoneMs, env.wallMs())
+    const subscriptions = new Subscriptions(this.callbackFailed)
+    const removals = new TombstoneHorizon(settings.tombstoneMs, env.wallMs())
     const members = new MemberView(env.self, settings.areNeighbours)
     const table = new ReplicaTable(
       env.replica,
       settings,
-      (entry, since) => this.#changed(entry, since),
+      (entry, since) => this.#entryChanged(entry, since),
       env.audit,
     )
     const dissemination = new Dissemination(env, table, removals, (node) =>
-      this.#housekeeping.caughtUp(node),
+      this.#housekeeping.peerSynced(node),
     )
     const durable = settings.durable && new DurableKeys(env, table, settings.durable)
     if (durable) table.isDurable = (name) => durable.isDurable(name)
@@ -116,31 +116,33 @@ export class Replicator {
     this.members = members
     this.counters = env.counters
     this.#env = env
-    this.#removals = removals
+    this.#tombstoneHorizon = removals
     this.#dissemination = dissemination
     this.durable = durable
     const stale = new StaleDeletions(env, table, members, dissemination, durable)
     this.#staleDeletions = stale
     this.#recovery = durable && new Recovery(env, table, durable, dissemination, stale)
-    this.#early = new EarlyCalls(env)
-    this.#writes = new PendingWrites(env, dissemination)
-    this.#reads = new PendingReads(env, table, members, (name, part) => this.#merge(name, part))
+    this.#startupQueue = new StartupQueue(env)
+    this.#pendingWrites = new PendingWrites(env, dissemination)
+    this.#pendingReads = new PendingReads(env, table, members, (name, part) =>
+      this.#merge(name, part),
+    )
     this.#readReplies = new ReadReplies(env, table)
-    this.#repair = new Repair(env, table, members, dissemination, removals)
-    this.#catchUp = new CatchUp(env, table, members, this.#repair)
+    this.#antiEntropy = new AntiEntropy(env, table, members, dissemination, removals)
+    this.#initialSync = new InitialSync(env, table, members, this.#antiEntropy)
     this.#housekeeping = new Housekeeping(env, table, members, dissemination, removals, durable)
     const slots = durable?.store.troupeSlots
     this.#otherCopies =
       slots &&
       this.#recovery &&
-      new OtherCopies(env, slots, members, this.#housekeeping, removals, this.#recovery)
+      new SlotCopyMerger(env, slots, members, this.#housekeeping, removals, this.#recovery)
     this.#heapWatch = new HeapWatch(env, table)
     this.#derivations = new Derivations({
-      find: (key) => this.find(key),
+      find: (key) => this.findEntry(key),
       subscriptions,
-      failed: (name, error) => this.functionFailed(error, name),
+      failed: (name, error) => this.callbackFailed(error, name),
     })
-    this.probe = new ConvergenceProbe(
+    this.convergenceProbe = new ConvergenceProbe(
       (done) => this.#writeProbe(done),
       () => env.now(),
       settings.probeIntervalMs ?? Infinity,
@@ -150,15 +152,15 @@ export class Replicator {
   // ---- local reads and subscriptions ----
 
   /**
-   * Returns the current entry of a key or derived value. Inside a listener called by `showStoredKeys`, it returns the
+   * Returns the current entry of a key or derived value. Inside a listener called by `previewStoredKeys`, it returns the
    * value from disk without adding the key to the table.
    */
-  look(source: AnySource): Entry | undefined {
+  entryOf(source: AnySource): Entry | undefined {
     if (isDerived(source)) {
       this.counters.derivedReads++
       return this.#derivations.find(source)
     }
-    return (this.subscriptions.isPreviewing && this.#previewOf(source)) || this.find(source)
+    return (this.subscriptions.isPreviewing && this.#previewOf(source)) || this.findEntry(source)
   }
 
   /** Returns a key's stored value without restoring it, unless the table has the key or its type differs. */
@@ -171,51 +173,54 @@ export class Replicator {
    * Returns the key's entry, if any, and records the access for expiry. During startup, it first restores the key from
    * disk if recovery has postponed that. Counts and throws KEY_HAS_OTHER_TYPE.
    */
-  find(key: AnyKey): Entry | undefined {
-    if (!this.members.hasRecovered) this.#recovery?.use(key.name)
+  findEntry(key: AnyKey): Entry | undefined {
+    if (!this.members.hasRecovered) this.#recovery?.restoreOnAccess(key.name)
     try {
       const entry = this.table.entryOf(key)
-      if (entry !== undefined) this.#housekeeping.read(entry)
+      if (entry !== undefined) this.#housekeeping.entryRead(entry)
       return entry
     } catch (error) {
-      this.counters.refuse('OtherType')
+      this.counters.countRefusal('OtherType')
       throw error
     }
   }
 
   /** Lists the undeleted keys, including those on disk that are not restored yet because they may have expired. */
-  names(): IterableIterator<string> {
-    const stored = [...(this.#recovery?.unusedNames ?? [])].filter((name) => !this.table.find(name))
+  keyNames(): IterableIterator<string> {
+    const stored = [...(this.#recovery?.possiblyExpiredNames ?? [])].filter(
+      (name) => !this.table.find(name),
+    )
     return stored.length === 0 ? this.table.names() : [...this.table.names(), ...stored].values()
   }
 
-  /** Calls `hear` now if the key exists or is deleted, and after each change. Returns a function that unsubscribes. */
-  hear(source: AnySource, hear: Hear): () => void {
+  /** Calls `listener` now if the key exists or is deleted, and after each change. Returns a function that unsubscribes. */
+  subscribe(source: AnySource, listener: Listener): () => void {
     const end = isDerived(source)
-      ? this.#derivations.hear(source, hear)
-      : this.#hearKey(source, hear)
+      ? this.#derivations.subscribe(source, listener)
+      : this.#subscribeToKey(source, listener)
     // Request a flush, because a `whenNeeded` call may be waiting for this listener.
-    this.#env.soon()
+    this.#env.requestFlush()
     return end
   }
 
-  #hearKey(key: AnyKey, hear: Hear): () => void {
+  #subscribeToKey(key: AnyKey, listener: Listener): () => void {
     const { typeName } = key.type
-    const entry = this.find(key)
-    const end = this.subscriptions.subscribe(key.name, (heard) => {
-      const { type } = heard.entry
-      return type === undefined || type.typeName === typeName ? hear(heard) : undefined
+    const entry = this.findEntry(key)
+    const end = this.subscriptions.subscribe(key.name, (notification) => {
+      const { type } = notification.entry
+      return type === undefined || type.typeName === typeName ? listener(notification) : undefined
     })
-    if (entry !== undefined) this.subscriptions.tell(hear, heardOf(entry, 0))
+    if (entry !== undefined) this.subscriptions.notify(listener, notificationOf(entry, 0))
     return end
   }
 
-  /** Subscribes `hear` to all keys starting with `prefix`, of any type. */
-  hearPrefix(prefix: string, hear: Hear): () => void {
-    const end = this.subscriptions.subscribePrefix(prefix, hear)
+  /** Subscribes `listener` to all keys starting with `prefix`, of any type. */
+  subscribePrefix(prefix: string, listener: Listener): () => void {
+    const end = this.subscriptions.subscribePrefix(prefix, listener)
     const previews = [...this.subscriptions.previews].filter(({ name }) => !this.table.find(name))
     for (const entry of [...this.table.entries, ...previews]) {
-      if (entry.name.startsWith(prefix)) this.subscriptions.tell(hear, heardOf(entry, 0))
+      if (entry.name.startsWith(prefix))
+        this.subscriptions.notify(listener, notificationOf(entry, 0))
     }
     return end
   }
@@ -225,8 +230,8 @@ export class Replicator {
    * stay out of the table, from which they would spread to all nodes again. Bounded counters are skipped: their
    * listeners update them to grant rights, which would restore rights that have since been spent.
    */
-  showStoredKeys(): void {
-    for (const name of this.#recovery?.unusedNames ?? [])
+  previewStoredKeys(): void {
+    for (const name of this.#recovery?.possiblyExpiredNames ?? [])
       if (!this.table.find(name))
         this.subscriptions.preview(name, () => {
           const entry = this.#recovery?.storedEntry(name)
@@ -246,14 +251,14 @@ export class Replicator {
     consistency: WriteConsistency,
     done: (result: WriteResult) => void,
   ): void {
-    const known = this.find(key)
+    const known = this.findEntry(key)
     this.counters.updates++
     if (known === undefined && this.table.isFull && !isRuntimeKey(key.name)) {
-      this.counters.refuse('TooManyKeys')
-      done({ type: 'Threw', cause: tooManyKeys(key.name, this.table.size) })
+      this.counters.countRefusal('TooManyKeys')
+      done({ type: 'Threw', cause: tooManyKeysError(key.name, this.table.size) })
       return
     }
-    if (known === undefined) adviseOnType(this.#env, key)
+    if (known === undefined) warnIfTypeUnlisted(this.#env, key)
     const from = known?.changes ?? 0
     const counter = known?.value instanceof BoundedCounter ? known.value : undefined
     const grantCalls = counter && grantCallsOf(counter)
@@ -267,42 +272,42 @@ export class Replicator {
     } catch (cause) {
       thrown = { cause }
       // Log the error too, because callers easily ignore the reply.
-      this.functionFailed(cause)
+      this.callbackFailed(cause)
     }
     const entry = known ?? this.table.find(key.name)
     const hasChanged = entry !== undefined && entry.changes > from
-    if (hasChanged) this.#written(entry, from)
+    if (hasChanged) this.#localWriteApplied(entry, from)
     const hasGranted = counter !== undefined && grantCallsOf(counter) !== grantCalls
-    if (hasGranted && this.#housekeeping.granters.calledGrant(key.name))
+    if (hasGranted && this.#housekeeping.granters.recordGrantCall(key.name))
       this.#housekeeping.grantsChanged()
-    callback.diagnose(key, hasChanged)
+    callback.reportMistakes(key, hasChanged)
     if (thrown !== undefined) done({ type: 'Threw', cause: thrown.cause })
     else if (entry === undefined) done({ type: 'Success' })
     else {
       // An update may change nothing because another node's equal write has reached only this node. So the quorum must
       // acknowledge the whole local value.
-      if (!hasChanged && consistency.type !== 'WriteLocal') this.#share(entry)
+      if (!hasChanged && consistency.type !== 'WriteLocal') this.#queueUnsentChanges(entry)
       this.#startWrite(entry, hasChanged ? from : 0, entry.changes, consistency, done)
     }
   }
 
   /** Deletes `key`, and calls `done` with the result. */
   delete(key: AnyKey, consistency: WriteConsistency, done: (result: WriteResult) => void): void {
-    this.find(key)
+    this.findEntry(key)
     const from = this.table.find(key.name)?.changes ?? 0
     const entry = this.table.delete(key.name, this.#env.now(), this.#env.wallMs())
     if (entry === undefined) {
       done({ type: 'Deleted' })
       return
     }
-    this.#written(entry, from)
+    this.#localWriteApplied(entry, from)
     this.#startWrite(entry, from, entry.changes, consistency, done)
   }
 
   /** Merges as many peers' values of `key` as `consistency` requires into the local replica, then calls `done`. */
   read(key: AnyKey, consistency: ReadConsistency, done: (result: ReadResult) => void): void {
     const { name } = key
-    const isDeleted = this.find(key)?.isDeleted === true
+    const isDeleted = this.findEntry(key)?.isDeleted === true
     if (consistency.type === 'ReadLocal' || isDeleted) {
       done({ type: 'Success' })
       return
@@ -310,7 +315,7 @@ export class Replicator {
     if (this.#env.hasLeft()) return done(NO_QUORUM)
     const start = (timeoutMs: number): void => {
       const { others, needed } = this.#quorumFor(consistency)
-      this.#reads.start({
+      this.#pendingReads.start({
         name,
         others,
         needed,
@@ -322,34 +327,37 @@ export class Replicator {
     const isReady = (): boolean => this.#canRead(consistency)
     // Sharding retries after a pause, in which the other nodes of a cold start can join before the first allocation.
     if (isReady() || isRuntimeKey(name)) start(consistency.timeoutMs)
-    else this.#early.addWithin(consistency.timeoutMs, isReady, start, () => done(NO_QUORUM))
+    else
+      this.#startupQueue.addWithTimeout(consistency.timeoutMs, isReady, start, () =>
+        done(NO_QUORUM),
+      )
   }
 
-  /** Whether a quorum read can start. Until this node is complete, its peers alone must form the quorum. */
+  /** Whether a quorum read can start. Until this node is synced, its peers alone must form the quorum. */
   #canRead(consistency: ReadConsistency): boolean {
     const { members } = this
-    if (members.isComplete) return true
+    if (members.isSynced) return true
     const { others, needed } = members.quorumFor(consistency, () => 0, this.#env.now())
     return members.hasJoined && needed > 0 && needed <= others.length
   }
 
   /** Calls `update` once the initial sync has finished. Returns false if too many calls are waiting. */
   afterSync(name: string, update: () => void): boolean {
-    const drop = (): void => this.#reportTooLate(name)
+    const drop = (): void => this.#reportWriteAfterLeave(name)
     if (!this.#env.hasLeft())
-      return this.#early.add({ isReady: () => this.members.isComplete, run: update, drop })
+      return this.#startupQueue.add({ isReady: () => this.members.isSynced, run: update, drop })
     drop()
     return true
   }
 
-  #reportTooLate(key: string): void {
+  #reportWriteAfterLeave(key: string): void {
     if (isRuntimeKey(key)) return
-    this.#env.limitedLog.warn({ key, count: this.counters.refuse('NodeLeft') }, TOO_LATE)
+    this.#env.limitedLog.warn({ key, count: this.counters.countRefusal('NodeLeft') }, TOO_LATE)
   }
 
   /** Under `strict: 'warnings'`, makes the reply throw a helpful error if it is mistaken for the value. */
-  explained<Reply extends { readonly type: string }>(reply: Reply): Reply {
-    return this.#env.tracer?.listener.isStrict ? refuseReads(reply) : reply
+  guardAgainstMisuse<Reply extends { readonly type: string }>(reply: Reply): Reply {
+    return this.#env.tracer?.listener.isStrict ? throwOnValueAccess(reply) : reply
   }
 
   get limitedLog(): Environment['limitedLog'] {
@@ -357,19 +365,23 @@ export class Replicator {
   }
 
   #quorumFor(consistency: WriteConsistency | ReadConsistency): ReturnType<MemberView['quorumFor']> {
-    return this.members.quorumFor(consistency, (bound) => this.#env.below(bound), this.#env.now())
+    return this.members.quorumFor(
+      consistency,
+      (bound) => this.#env.randomBelow(bound),
+      this.#env.now(),
+    )
   }
 
-  #written(entry: Entry, from: number): void {
-    this.#housekeeping.written(entry)
-    this.#dissemination.written(entry, from)
-    this.#env.soon()
+  #localWriteApplied(entry: Entry, from: number): void {
+    this.#housekeeping.entryWritten(entry)
+    this.#dissemination.queueLocalWrite(entry, from)
+    this.#env.requestFlush()
   }
 
-  #share(entry: Entry): void {
-    if (entry.toldUpTo === entry.changes) return
-    this.#dissemination.share(entry)
-    this.#env.soon()
+  #queueUnsentChanges(entry: Entry): void {
+    if (entry.queuedUpTo === entry.changes) return
+    this.#dissemination.queueUnsentChanges(entry)
+    this.#env.requestFlush()
   }
 
   #startWrite(
@@ -382,9 +394,9 @@ export class Replicator {
     const done =
       this.#env.tracer === undefined
         ? reply
-        : this.#watch({ name: entry.name, from, upTo }, consistency, reply)
-    if (this.#isTooLate(entry.name, consistency)) {
-      this.#reportTooLate(entry.name)
+        : this.#traceWrite({ name: entry.name, from, upTo }, consistency, reply)
+    if (this.#wouldBeLostAtShutdown(entry.name, consistency)) {
+      this.#reportWriteAfterLeave(entry.name)
       return done(NO_QUORUM)
     }
     // Wait for the local store only after the quorum. That costs no time, since the store's write runs meanwhile.
@@ -397,13 +409,13 @@ export class Replicator {
       }
     }
     if (consistency.type === 'WriteLocal') {
-      this.#merging.written()
+      this.#batching.countWrite()
       doneHere({ type: 'Success' })
       return
     }
     const start = (timeoutMs: number): void => {
       const { others, needed } = this.#quorumFor(consistency)
-      this.#writes.start({
+      this.#pendingWrites.start({
         entry,
         from,
         upTo,
@@ -413,26 +425,28 @@ export class Replicator {
         isMajority: consistency.type === 'WriteMajority',
         done: (outcome) => doneHere(resultOf(outcome)),
       })
-      this.#hurry()
+      this.#sendNow()
     }
     const isReady = (): boolean => this.members.hasJoined
     if (isReady()) return start(consistency.timeoutMs)
     const startLater = (leftMs: number): void => {
       // The peers were added after the write. Unless their backlogs include it, they would count as having it.
-      this.#dissemination.share(entry, from)
+      this.#dissemination.queueUnsentChanges(entry, from)
       start(leftMs)
     }
-    this.#early.addWithin(consistency.timeoutMs, isReady, startLater, () => doneHere(NO_QUORUM))
+    this.#startupQueue.addWithTimeout(consistency.timeoutMs, isReady, startLater, () =>
+      doneHere(NO_QUORUM),
+    )
   }
 
   /** Whether a write would end with this process. After the leave, only the local store can still keep one. */
-  #isTooLate(name: string, { type }: WriteConsistency): boolean {
+  #wouldBeLostAtShutdown(name: string, { type }: WriteConsistency): boolean {
     if (this.durable?.isClosed === true && this.durable.isDurable(name)) return true
     return this.#env.hasLeft() && (type !== 'WriteLocal' || this.durable?.isDurable(name) !== true)
   }
 
   /** Reports a write to the timeline of `troupe dev`. Returns the function to call with its result. */
-  #watch(
+  #traceWrite(
     write: { readonly name: string; readonly from: number; readonly upTo: number },
     { type }: WriteConsistency,
     reply: (result: WriteResult) => void,
@@ -440,8 +454,8 @@ export class Replicator {
     const { tracer } = this.#env
     const listener = tracer?.listener.wrote?.(write.name, type, tracer.sender)
     if (listener === undefined) return reply
-    this.#watched ??= new WatchedWrites(this.#dissemination)
-    this.#watched.add({ ...write, waiting: new Set(this.#dissemination.nodeKeys), listener })
+    this.#tracedWrites ??= new TracedWrites(this.#dissemination)
+    this.#tracedWrites.add({ ...write, waiting: new Set(this.#dissemination.nodeKeys), listener })
     return (result) => {
       const problem = result.type === 'Shortfall' ? result.reason : result.type
       listener.ended(result.type === 'Success' ? undefined : problem)
@@ -450,16 +464,16 @@ export class Replicator {
   }
 
   /** Called by the table after every change, local or merged. */
-  #changed(entry: Entry, since: number): void {
-    this.durable?.changed(entry)
-    if (entry.life?.isRemarked === true) {
-      entry.life.isRemarked = false
-      this.durable?.rewrite(entry.name)
+  #entryChanged(entry: Entry, since: number): void {
+    this.durable?.entryChanged(entry)
+    if (entry.counterIncarnation?.hasMetadataChanged === true) {
+      entry.counterIncarnation.hasMetadataChanged = false
+      this.durable?.scheduleSnapshot(entry.name)
     }
-    if (entry.value?.compactRemovals !== undefined) this.#uncompacted.add(entry.value)
-    this.#heapWatch.changed()
-    if (since === 0) this.#housekeeping.added(entry)
-    if (this.subscriptions.changed(entry, since)) this.#env.soon()
+    if (entry.value?.compactRemovals !== undefined) this.#valuesToCompact.add(entry.value)
+    this.#heapWatch.entryChanged()
+    if (since === 0) this.#housekeeping.entryAdded(entry)
+    if (this.subscriptions.entryChanged(entry, since)) this.#env.requestFlush()
     const { tracer } = this.#env
     if (tracer !== undefined && !isRuntimeKey(entry.name))
       tracer.listener.stepped?.(`the replica of ${entry.name} changed`)
@@ -470,9 +484,9 @@ export class Replicator {
   /** Ends a turn: sends queued messages, starts store writes, notifies listeners and checks the `when` conditions. */
   flush(): void {
     this.#send()
-    if (!this.#isResendRunning && this.#dissemination.isWaiting) {
-      this.#isResendRunning = true
-      this.#env.timers.start(this.#resend, this.#env.settings.resendMs / 2)
+    if (!this.#isResendScheduled && this.#dissemination.hasPendingMessages) {
+      this.#isResendScheduled = true
+      this.#env.timers.start(this.#resendTimer, this.#env.settings.resendMs / 2)
     }
     this.durable?.flush()
     this.#housekeeping.announceGrants()
@@ -485,26 +499,26 @@ export class Replicator {
   }
 
   #flushLater(): void {
-    if (this.#isGoingOn) return
-    this.#isGoingOn = true
-    this.#env.timers.start(this.#goOn, REST_MS)
+    if (this.#isFlushScheduled) return
+    this.#isFlushScheduled = true
+    this.#env.timers.start(this.#flushTimer, REST_MS)
   }
 
   /** Sends before the end of the turn, which may be a whole event loop iteration away: a caller is waiting. */
-  #hurry(): void {
-    if (this.#isHurrying) return
-    this.#isHurrying = true
-    this.#env.next(() => {
-      this.#isHurrying = false
+  #sendNow(): void {
+    if (this.#isSendQueued) return
+    this.#isSendQueued = true
+    this.#env.queueMicrotask(() => {
+      this.#isSendQueued = false
       this.#send()
     })
   }
 
   #send(): void {
     const now = this.#env.now()
-    const isMerging = this.#writes.isEmpty && this.#merging.holds(now)
+    const isMerging = this.#pendingWrites.isEmpty && this.#batching.shouldDelay(now)
     if (this.#dissemination.flush(now, isMerging)) this.#flushLater()
-    this.#writes.hurryFresh(now)
+    this.#pendingWrites.sendUnsentWrites(now)
     this.#dissemination.flushAcknowledgements()
   }
 
@@ -512,10 +526,10 @@ export class Replicator {
 
   receive(from: UniqueAddress, message: ReplicatorMessage): void {
     // Cache the node key: consecutive messages usually share a sender, and each new string would need hashing.
-    if (from !== this.#sender?.from) this.#sender = { from, node: nodeKey(from) }
-    const { node } = this.#sender
-    if (!this.members.accepts(node)) {
-      this.counters.refuse('UnknownNode')
+    if (from !== this.#lastSender?.from) this.#lastSender = { from, node: nodeKey(from) }
+    const { node } = this.#lastSender
+    if (!this.members.acceptsMessagesFrom(node)) {
+      this.counters.countRefusal('UnknownNode')
       return
     }
     switch (message.type) {
@@ -523,65 +537,67 @@ export class Replicator {
         this.#deltaReceived(from, node, message)
         return
       case 'Piece':
-        this.#pieces.add(node, message.number, message.state)
+        this.#deltaAssembler.addPiece(node, message.number, message.state)
         return
       case 'Deletion':
-        if (this.#staleDeletions.admit(message.name, message.deletedAt))
-          this.#taking(message.name, node, () =>
+        if (this.#staleDeletions.admitDeletion(message.name, message.deletedAt))
+          this.#applyAndForward(message.name, node, () =>
             this.table.delete(message.name, this.#env.now(), message.deletedAt),
           )
-        this.#taken(from, message)
+        this.#acknowledgeWhenStored(from, message)
         return
       case 'Complete':
-        this.#completed(from, node, message)
+        this.#syncCompleted(from, node, message)
         return
       case 'Ack':
-        this.#acknowledged(node, message.numbers)
+        this.#ackReceived(node, message.numbers)
         return
       case 'Refused':
-        this.#refusedBy(node, message)
+        this.#refusalReceived(node, message)
         return
       case 'Read':
         // Do not reply before the initial sync ends: a restart may have lost acknowledged writes.
-        if (this.members.isComplete) this.#readReplies.start(from, message)
+        if (this.members.isSynced) this.#readReplies.replyTo(from, message)
         return
       case 'ReadPart':
-        this.#reads.partReceived(node, message)
+        this.#pendingReads.partReceived(node, message)
         return
       case 'ReadAnswer':
-        this.#reads.answered(node, message, (name) => this.#staleDeletions.isRevoked(name))
+        this.#pendingReads.replyReceived(node, message, (name) =>
+          this.#staleDeletions.isRevoked(name),
+        )
         return
       case 'Step':
         this.#housekeeping.stepReceived(from, message)
         return
       case 'StepTaken':
-        this.#housekeeping.stepTaken(node, message)
+        this.#housekeeping.stepReplyReceived(node, message)
         return
       case 'Forget':
-        this.#housekeeping.values.forget(() => message.replicas)
+        this.#housekeeping.valuePruner.forgetReplicas(() => message.replicas)
         return
       case 'Ages':
-        this.#housekeeping.agesReceived(from, message)
+        this.#housekeeping.factsReceived(from, message)
         return
       case 'AgesTaken':
-        this.#housekeeping.inheritance.acknowledged(node, message.number)
+        this.#housekeeping.factSender.ackReceived(node, message.number)
         this.#housekeeping.inheritRights()
         return
       case 'Root':
-        if (message.isNew) this.#dissemination.peer(node)?.startOver()
-        else this.#catchUp.invitedBy(node)
-        if (message.isNew || this.#catchUp.mayCompareWith(node))
-          this.#repair.rootReceived(node, message.digest)
+        if (message.isNew) this.#dissemination.peer(node)?.restartInitialSync()
+        else this.#initialSync.peerBecameReady(node)
+        if (message.isNew || this.#initialSync.mayCompareWith(node))
+          this.#antiEntropy.rootReceived(node, message.digest)
         return
       case 'Look':
-        this.#repair.lookReceived(node, message)
+        this.#antiEntropy.digestRequestReceived(node, message)
         return
       case 'Parts':
       case 'Items':
-        this.#repair.answered(node, message)
+        this.#antiEntropy.digestReplyReceived(node, message)
         return
       case 'Wanted':
-        this.#repair.wanted(node, message)
+        this.#antiEntropy.dataRequestReceived(node, message)
         return
       default:
         return message satisfies never
@@ -593,19 +609,24 @@ export class Replicator {
     const { valueType, state, layout } = message
     const hasRights = valueType === BoundedCounter.typeName
     const before = hasRights ? rightsIn(this.table.find(name)) : 0
-    const outcome = this.#taking(name, source, () =>
+    const outcome = this.#applyAndForward(name, source, () =>
       this.table.merge(name, valueType, state, this.#env.now(), layout),
     )
-    if (isRefusal(outcome)) this.counters.refuse(outcome)
+    if (isRefusal(outcome)) this.counters.countRefusal(outcome)
     const marked = layout?.length ? this.table.find(name) : undefined
-    if (marked?.life?.hasRefused === true) {
-      marked.life.hasRefused = false
-      for (const node of this.#dissemination.nodeKeys) this.#dissemination.push(node, [marked])
-      this.#env.soon()
+    if (marked?.counterIncarnation?.hasDiscardedCounts === true) {
+      marked.counterIncarnation.hasDiscardedCounts = false
+      for (const node of this.#dissemination.nodeKeys)
+        this.#dissemination.queueFullState(node, [marked])
+      this.#env.requestFlush()
     }
     const entry = hasRights && this.table.find(name)
     if (entry && rightsIn(entry) > before)
-      this.#housekeeping.values.returnSurplus(entry, before, this.#housekeeping.isMember)
+      this.#housekeeping.valuePruner.returnDuplicatedRights(
+        entry,
+        before,
+        this.#housekeeping.isMember,
+      )
     // This node inherits the bounded counter rights of its previous process. More of those can arrive late, from
     // another node's store, so check after each change.
     if (entry && outcome === 'Changed') this.#housekeeping.inheritRights([entry])
@@ -613,11 +634,11 @@ export class Replicator {
   }
 
   /** Runs `take` to apply a received change, and forwards anything new if `areNeighbours` is set. */
-  #taking<T>(name: string, source: string | undefined, take: () => T): T {
+  #applyAndForward<T>(name: string, source: string | undefined, take: () => T): T {
     // Data from the initial sync needs no forwarding, since the other nodes have it.
     const isNews =
-      this.members.isComplete || (source !== undefined && this.members.hasAllOf(source))
-    if (!this.#dissemination.passesOn || !isNews) return take()
+      this.members.isSynced || (source !== undefined && this.members.hasSyncedFrom(source))
+    if (!this.#dissemination.forwardsChanges || !isNews) return take()
     // Send the pending deltas before merging. A delta built afterwards would include the received change, and send it
     // back to its source.
     this.#dissemination.flush(this.#env.now())
@@ -625,52 +646,55 @@ export class Replicator {
     const result = take()
     const entry = this.table.find(name)
     if (entry !== undefined && entry.changes > from) {
-      this.#dissemination.passOn(entry, from, source)
-      this.#env.soon()
+      this.#dissemination.forward(entry, from, source)
+      this.#env.requestFlush()
     }
     return result
   }
 
   /** Handles the end of the initial sync from `node`. */
-  #completed(from: UniqueAddress, node: string, message: MessageOf<'Complete'>): void {
-    const wasComplete = this.members.isComplete
-    this.members.gotAllFrom(node)
-    if (!wasComplete && this.members.isComplete) this.table.buildDigestTrees()
-    this.#removals.inherit(message.forgottenBefore)
+  #syncCompleted(from: UniqueAddress, node: string, message: MessageOf<'Complete'>): void {
+    const wasComplete = this.members.isSynced
+    this.members.syncFinishedFrom(node)
+    if (!wasComplete && this.members.isSynced) this.table.buildDigestTrees()
+    this.#tombstoneHorizon.adoptHorizon(message.forgottenBefore)
     for (const { name, ...values } of this.#dissemination.differentSettings(node, message)) {
       const fields = { self: this.#env.self.address, node: from.address, ...values }
       this.#env.log.warn(fields, SETTINGS_DIFFER[name])
     }
     this.#acknowledge(from, message.number)
     // Skip this node's own comparison: the peer has already compared both replicas, and requested what it lacked.
-    this.#dissemination.peer(node)?.wasCompared()
-    this.#catchUp.goOn()
-    this.#early.release()
+    this.#dissemination.peer(node)?.comparisonFinished()
+    this.#initialSync.requestMissingData()
+    this.#startupQueue.runReadyCalls()
   }
 
   #deltaReceived(from: UniqueAddress, node: string, message: MessageOf<'Delta'>): void {
     const { name, number, pieces, layout } = message
-    const state = this.#pieces.end(node, number, pieces, message.state)
+    const state = this.#deltaAssembler.assemble(node, number, pieces, message.state)
     // A piece was lost. Without an acknowledgement, the sender resends the delta.
     if (state === undefined) return
     this.counters.deltasReceived++
     this.counters.bytesReceived += state.length + (layout?.length ?? 0) + name.length
     const outcome = this.#merge(name, pieces === 0 ? message : { ...message, state }, node)
     if (isRefusal(outcome)) {
-      if (outcome === 'StampTooFarAhead') this.members.refusedStampOf(node, this.#env.now())
+      if (outcome === 'StampTooFarAhead') this.members.futureStampReceived(node, this.#env.now())
       this.#env.post(from, { type: 'Refused', number, reason: outcome })
-      const count = this.counters.refused.get(outcome) ?? 0
+      const count = this.counters.refusals.get(outcome) ?? 0
       const fields = { from: from.address, key: name, reason: outcome, count }
       this.#env.limitedLog.warn(fields, 'replicated changes refused')
       return
     }
     const deleted = outcome === 'Deleted' && this.table.find(name)
-    if (deleted) this.#dissemination.push(node, [deleted])
-    this.#taken(from, message)
+    if (deleted) this.#dissemination.queueFullState(node, [deleted])
+    this.#acknowledgeWhenStored(from, message)
   }
 
   /** Acknowledges a received change. For a durable key without `writeBehindMs`, waits until it is stored. */
-  #taken(from: UniqueAddress, { name, number }: MessageOf<'Delta' | 'Deletion'>): void {
+  #acknowledgeWhenStored(
+    from: UniqueAddress,
+    { name, number }: MessageOf<'Delta' | 'Deletion'>,
+  ): void {
     const entry = this.durable && this.table.find(name)
     if (entry === undefined) {
       this.#acknowledge(from, number)
@@ -684,31 +708,31 @@ export class Replicator {
 
   #acknowledge(to: UniqueAddress, number: number): void {
     this.#dissemination.acknowledge(to, number)
-    this.#hurry()
-    this.#env.soon()
+    this.#sendNow()
+    this.#env.requestFlush()
   }
 
-  #acknowledged(node: string, numbers: readonly number[]): void {
+  #ackReceived(node: string, numbers: readonly number[]): void {
     const now = this.#env.now()
     for (const number of numbers) {
-      const sent = this.#dissemination.peer(node)?.acknowledged(number, now)
-      if (sent !== undefined) this.#watched?.arrived(node, sent)
-      if (sent !== undefined) this.#writes.arrived(node, sent)
+      const sent = this.#dissemination.peer(node)?.ackReceived(number, now)
+      if (sent !== undefined) this.#tracedWrites?.ackReceived(node, sent)
+      if (sent !== undefined) this.#pendingWrites.ackReceived(node, sent)
     }
-    this.#env.soon()
+    this.#env.requestFlush()
   }
 
-  #refusedBy(node: string, { number, reason }: MessageOf<'Refused'>): void {
+  #refusalReceived(node: string, { number, reason }: MessageOf<'Refused'>): void {
     if (reason === 'NotStored') {
       // The message stays unacknowledged, so it is resent later.
-      const sent = this.#dissemination.peer(node)?.sentAs(number)
-      if (sent !== undefined) this.#writes.notStored(node, sent)
+      const sent = this.#dissemination.peer(node)?.inFlightMessage(number)
+      if (sent !== undefined) this.#pendingWrites.storeFailureReceived(node, sent)
       return
     }
-    if (reason === 'StampTooFarAhead') this.members.stampRefusedBy(node, this.#env.now())
-    const sent = this.#dissemination.refused(node, number)
-    if (sent?.name !== undefined) this.#writes.refused(node, sent.name)
-    this.#env.soon()
+    if (reason === 'StampTooFarAhead') this.members.ownStampRefusedBy(node, this.#env.now())
+    const sent = this.#dissemination.refusalReceived(node, number)
+    if (sent?.name !== undefined) this.#pendingWrites.refusalReceived(node, sent.name)
+    this.#env.requestFlush()
   }
 
   // ---- loading durable keys ----
@@ -719,13 +743,13 @@ export class Replicator {
    */
   async load(): Promise<void> {
     const [recovery, others, { members }] = [this.#recovery, this.#otherCopies, this]
-    const before = await recovery?.load(others && (() => others.survey()))
-    this.#housekeeping.loaded(before)
+    const before = await recovery?.load(others && (() => others.readSlotHeaders()))
+    this.#housekeeping.storeLoaded(before)
     if (recovery === undefined || (before === undefined && others === undefined)) return
-    if (before !== undefined) this.#removals.inheritFromStore(before.aliveAt)
+    if (before !== undefined) this.#tombstoneHorizon.adoptStoreHorizon(before.aliveAt)
     members.hasRecovered = false
     // A node whose clock is behind has refused its peers' data. If they depart meanwhile, it needs their copies.
-    const hasSynced = (): boolean => members.hasAllOfOthers && !(others && members.wasClockBehind)
+    const hasSynced = (): boolean => members.hasSyncedFromAll && !(others && members.wasClockBehind)
     this.when(hasSynced, () => void this.#recover(recovery, before))
   }
 
@@ -733,22 +757,26 @@ export class Replicator {
   async #recover(recovery: Recovery, before: Header | undefined): Promise<void> {
     // The other copies come first, because they show whether this node's own is outdated.
     const hasMerged = this.#otherCopies && (await this.#otherCopies.mergeAtStart(before))
-    const outlivedMs = before && this.#housekeeping.rejoined(before)
-    const outcome = await recovery.decide({ forgottenBefore: this.#forgottenBefore, outlivedMs })
-    await recovery.future.settle((record) => this.#mayDiscard(record))
+    const outlivedMs = before && this.#housekeeping.rejoinWithStoredCopy(before)
+    const outcome = await recovery.resolveDeferredRecords({
+      forgottenBefore: this.#forgottenBefore,
+      outlivedMs,
+    })
+    await recovery.futureRecords.restoreOrDiscard((record) => this.#mayDiscard(record))
     // Store the merged data before the header says that this copy replaces theirs.
     if (hasMerged) await this.durable?.drain()
-    this.durable?.alive()
-    if (this.members.hasSomeState) this.table.buildDigestTrees()
+    this.durable?.markUpToDate()
+    if (this.members.hasSyncedFromAny) this.table.buildDigestTrees()
     this.members.hasRecovered = true
     this.subscriptions.endPreviews((name) => this.table.find(name) !== undefined)
-    this.#housekeeping.recovered(before, outcome?.isTakenBack !== false)
-    if (this.#housekeeping.succession.hasPredecessorEnded) void this.#succeed()
+    this.#housekeeping.recoveryFinished(before, outcome?.isTakenBack !== false)
+    if (this.#housekeeping.rightsInheritance.hasPredecessorEnded)
+      void this.#inheritPredecessorRights()
     this.#watchDepartures(recovery)
-    this.#early.release()
-    this.#env.soon()
+    this.#startupQueue.runReadyCalls()
+    this.#env.requestFlush()
     if (outcome === undefined) return
-    for (const _ of outcome.lost) this.counters.refuse('AwayTooLong')
+    for (const _ of outcome.lost) this.counters.countRefusal('AwayTooLong')
     const { awayMs, isTakenBack, keys, lost } = outcome
     const { log } = this.#env
     const fields = { awayMs, keys, lost: lost.length, names: lost.slice(0, NAMES_MAX) }
@@ -768,7 +796,7 @@ export class Replicator {
     if (this.durable?.isDurable(key) !== true) return true
     const isOutlived =
       this.#otherCopies?.hasSyncedWithRunningCluster === true ||
-      this.#housekeeping.outlivedMs(writer) !== undefined
+      this.#housekeeping.msSinceDeparture(writer) !== undefined
     return isOutlived && !this.members.isClockBehind
   }
 
@@ -778,9 +806,9 @@ export class Replicator {
     if (others === undefined) return
     const merge = async (): Promise<void> => {
       if (await others.mergeDeparted()) {
-        await recovery.future.settle((record) => this.#mayDiscard(record))
+        await recovery.futureRecords.restoreOrDiscard((record) => this.#mayDiscard(record))
         await this.durable?.drain()
-        this.#housekeeping.copiesSettled()
+        this.#housekeeping.announceRestoredCopies()
       }
       this.#watchDepartures(recovery)
     }
@@ -789,18 +817,18 @@ export class Replicator {
 
   /** Describes the stored writes from the future that recovery is waiting for, if any. */
   get recoveryProblem(): string | undefined {
-    return this.#recovery?.future.problem
+    return this.#recovery?.futureRecords.problem
   }
 
-  async #succeed(): Promise<void> {
+  async #inheritPredecessorRights(): Promise<void> {
     await this.durable?.drain()
-    this.#housekeeping.succession.isHeaderReplaced = this.durable?.trouble === undefined
+    this.#housekeeping.rightsInheritance.isHeaderReplaced = this.durable?.lastError === undefined
     this.#housekeeping.inheritRights()
   }
 
   /** Declares that the store's previous process has been terminated. A launcher calls this before the node joins. */
   predecessorIsGone(): void {
-    this.#housekeeping.succession.isPredecessorGone = true
+    this.#housekeeping.rightsInheritance.isPredecessorGone = true
   }
 
   // ---- ticks ----
@@ -810,35 +838,36 @@ export class Replicator {
    * round with a random peer that has no large backlog.
    */
   gossipTick(): void {
-    this.#repair.tick()
-    this.#housekeeping.inheritance.resend()
-    this.#catchUp.goOn()
-    if (this.#catchUp.isBusy) return
-    const again = this.members.nextToAskAgain(this.#env.now())
+    this.#antiEntropy.tick()
+    this.#housekeeping.factSender.resend()
+    this.#initialSync.requestMissingData()
+    if (this.#initialSync.isReceiving) return
+    const again = this.members.nextPeerToResync(this.#env.now())
     if (again !== undefined) {
-      this.#repair.begin(again, true)
+      this.#antiEntropy.startRound(again, true)
       return
     }
-    const others = this.members.others.filter((each) => this.#dissemination.isQuiet(each))
-    const node = others[this.#env.below(others.length)]
+    const others = this.members.peers.filter((each) => this.#dissemination.isNearlyInSync(each))
+    const node = others[this.#env.randomBelow(others.length)]
     if (node === undefined) return
     // Skip anti-entropy during the initial sync, or a second peer would send everything again. A WeaklyUp node is
     // exempt, because it has not requested a sync yet.
-    if (!this.#catchUp.mayCompareWith(nodeKey(node)) && this.members.status !== 'WeaklyUp') return
-    this.counters.repairRounds++
-    this.#repair.begin(nodeKey(node), false)
+    if (!this.#initialSync.mayCompareWith(nodeKey(node)) && this.members.status !== 'WeaklyUp')
+      return
+    this.counters.antiEntropyRounds++
+    this.#antiEntropy.startRound(nodeKey(node), false)
   }
 
   /** Drops old tombstones, and refreshes the store's liveness timestamp. */
   sweepTick(): void {
-    this.table.collect(this.#forgottenBefore)
+    this.table.collectTombstones(this.#forgottenBefore)
     // The timestamp tells the next start how current the store is. So refresh it only once the initial sync has
     // delivered the removals that this node missed.
-    if (this.isComplete) this.durable?.alive()
+    if (this.isSynced) this.durable?.markUpToDate()
   }
 
   get #forgottenBefore(): number {
-    return Math.floor(this.#removals.forgottenBefore(this.#env.wallMs()))
+    return Math.floor(this.#tombstoneHorizon.forgottenBefore(this.#env.wallMs()))
   }
 
   #writeProbe(done: (isEverywhere: boolean) => void): void {
@@ -847,68 +876,69 @@ export class Replicator {
   }
 
   /** Runs cluster-wide garbage collection, the heap check and compaction. */
-  housekeepingTick(standing: Standing): void {
+  housekeepingTick(standing: LeaderStatus): void {
     this.#housekeeping.tick(standing)
     this.#heapWatch.check()
-    for (const value of this.#uncompacted) {
-      if (value.compactRemovals?.() !== true) this.#uncompacted.delete(value)
+    for (const value of this.#valuesToCompact) {
+      if (value.compactRemovals?.() !== true) this.#valuesToCompact.delete(value)
     }
   }
 
   /** Records the start or end of a `grantOnDemand` for this key. */
-  granting(name: string, change: 1 | -1): void {
-    if (this.#housekeeping.granters.granting(name, change)) this.#housekeeping.grantsChanged()
+  changeGranterCount(name: string, change: 1 | -1): void {
+    if (this.#housekeeping.granters.changeGranterCount(name, change))
+      this.#housekeeping.grantsChanged()
   }
 
   /** Declares that `replica` will never write again; see `DistributedData.retire`. */
   retire(replica: string): void {
-    this.#housekeeping.retire(replica)
+    this.#housekeeping.retireReplica(replica)
   }
 
   // ---- the cluster ----
 
   membersChanged(members: readonly Member[], unreachable: readonly Member[] = []): void {
-    if (!this.members.hasAllOfOthers) this.#recovery?.meetOthers()
+    if (!this.members.hasSyncedFromAll) this.#recovery?.recheckStoreAge()
     for (const change of this.members.update(members, unreachable, this.#env.now())) {
       this.#housekeeping.memberChanged(change)
       if (change.type === 'Joined') {
-        this.#dissemination.add(change.node, change.isNeighbour)
+        this.#dissemination.addPeer(change.node, change.isNeighbour)
         // Prompt the new member to repeat its sync request, which was ignored if it came before this node saw the join.
-        if (this.members.hasAllOfOthers) this.#repair.begin(nodeKey(change.node), false)
+        if (this.members.hasSyncedFromAll) this.#antiEntropy.startRound(nodeKey(change.node), false)
       } else {
-        this.#dissemination.remove(change.node)
-        this.#writes.nodeRemoved(change.node)
-        this.#reads.nodeRemoved(change.node)
-        this.#repair.nodeRemoved(change.node)
-        this.#pieces.nodeRemoved(change.node)
-        this.#otherCopies?.departed(change.uid)
+        this.#dissemination.removePeer(change.node)
+        this.#pendingWrites.nodeRemoved(change.node)
+        this.#pendingReads.nodeRemoved(change.node)
+        this.#antiEntropy.nodeRemoved(change.node)
+        this.#deltaAssembler.nodeRemoved(change.node)
+        this.#otherCopies?.memberDeparted(change.uid)
       }
     }
-    this.#catchUp.goOn()
-    this.#early.release()
-    this.#env.soon()
+    this.#initialSync.requestMissingData()
+    this.#startupQueue.runReadyCalls()
+    this.#env.requestFlush()
   }
 
   /** Resumes sending to a node that is reachable again. */
-  reachable(node: UniqueAddress): void {
-    this.#dissemination.peer(nodeKey(node))?.reachable()
-    this.#env.soon()
+  peerReachable(node: UniqueAddress): void {
+    this.#dissemination.peer(nodeKey(node))?.becameReachable()
+    this.#env.requestFlush()
   }
 
   /** Whether this node has finished its initial sync. */
-  get isComplete(): boolean {
-    return this.members.isComplete && !this.members.wasClockBehind
+  get isSynced(): boolean {
+    return this.members.isSynced && !this.members.wasClockBehind
   }
 
   /** Whether all peers have acknowledged all local writes. */
   get isDrained(): boolean {
-    return this.#dissemination.isDone
+    return this.#dissemination.isAllAcknowledged
   }
 
   /** The node keys of the peers that have not acknowledged all local writes. */
   get laggingPeers(): readonly string[] {
     const peers = this.#dissemination
-    return [...peers.nodeKeys].filter((node) => peers.peer(node)?.behind !== 0)
+    return [...peers.nodeKeys].filter((node) => peers.peer(node)?.keysBehind !== 0)
   }
 
   /**
@@ -920,32 +950,32 @@ export class Replicator {
     const nodes = staying.map(nodeKey)
     const peerOf = (node: string): Peer | undefined => this.#dissemination.peer(node)
     const lacksWrites = (node: string): boolean =>
-      Boolean(peerOf(node)?.behind) || this.members.hasRefusedStamp(node)
+      Boolean(peerOf(node)?.keysBehind) || this.members.hasRefusedOwnStamp(node)
     const isSuperseded = (): boolean =>
-      !this.members.counted.some(lacksWrites) &&
-      nodes.some((node) => peerOf(node)?.isUpToDate && peerOf(node)?.isNeighbour)
-    if (isSuperseded()) housekeeping.superseded()
-    else this.when(isSuperseded, () => housekeeping.superseded())
-    const heirs = staying.filter((node) => peerOf(nodeKey(node))?.isNew === false)
-    housekeeping.values.giveRightsTo(heirs, housekeeping.granters)
+      !this.members.otherVoters.some(lacksWrites) &&
+      nodes.some((node) => peerOf(node)?.hasFinishedSync && peerOf(node)?.isNeighbour)
+    if (isSuperseded()) housekeeping.allWritesAcknowledged()
+    else this.when(isSuperseded, () => housekeeping.allWritesAcknowledged())
+    const heirs = staying.filter((node) => peerOf(nodeKey(node))?.awaitsFirstComparison === false)
+    housekeeping.valuePruner.giveRightsTo(heirs, housekeeping.granters)
     housekeeping.handOver()
     const admittedSince = this.#env.now() - JUST_ADMITTED_MS
-    const hasData = this.members.hasSomeState || this.members.isComplete
+    const hasData = this.members.hasSyncedFromAny || this.members.isSynced
     return () =>
       nodes.every((node) => {
         const peer = peerOf(node)
-        if (peer === undefined || (peer.isNew && !hasData)) return true
+        if (peer === undefined || (peer.awaitsFirstComparison && !hasData)) return true
         // A member that was just admitted is about to request the data. That matters unless another one has it.
-        if (peer.isNew)
-          return peer.addedAt < admittedSince || nodes.some((each) => peerOf(each)?.isUpToDate)
-        const hasWrites = peer.behind === 0 || lagging.includes(node)
-        return hasWrites && !housekeeping.inheritance.isSendingTo(node)
+        if (peer.awaitsFirstComparison)
+          return peer.addedAt < admittedSince || nodes.some((each) => peerOf(each)?.hasFinishedSync)
+        const hasWrites = peer.keysBehind === 0 || lagging.includes(node)
+        return hasWrites && !housekeeping.factSender.isSendingTo(node)
       })
   }
 
   /** Calls `resolve` at the end of the turn in which `isReached` holds. Returns a cancel function. */
   when(isReached: () => boolean, resolve: () => void): () => void {
-    this.#env.soon()
+    this.#env.requestFlush()
     const waiter = { isReached, resolve }
     this.#waiters.add(waiter)
     return () => void this.#waiters.delete(waiter)
@@ -953,7 +983,7 @@ export class Replicator {
 
   /** Stores the pending changes of durable keys, then closes the store. */
   async close(isLast: boolean): Promise<void> {
-    this.#early.dropAll()
+    this.#startupQueue.dropAll()
     this.#housekeeping.close(isLast)
     this.#recovery?.stop()
     this.#otherCopies?.stop()
@@ -963,19 +993,19 @@ export class Replicator {
 
   /** Cancels the send timers permanently. */
   stop(): void {
-    this.#isResendRunning = true
-    this.#isGoingOn = true
-    this.#env.timers.cancel(this.#resend)
-    this.#env.timers.cancel(this.#goOn)
+    this.#isResendScheduled = true
+    this.#isFlushScheduled = true
+    this.#env.timers.cancel(this.#resendTimer)
+    this.#env.timers.cancel(this.#flushTimer)
   }
 
   /** Returns each peer's replication lag. */
-  lags(): Iterable<PeerMetrics> {
-    return this.#dissemination.lags(this.#env.now())
+  peerLags(): Iterable<PeerMetrics> {
+    return this.#dissemination.peerLags(this.#env.now())
   }
 }
 
-function tooManyKeys(name: string, size: number): ReplicatorError {
+function tooManyKeysError(name: string, size: number): ReplicatorError {
   return new ReplicatorError(
     'TOO_MANY_KEYS',
     `${name} would exceed keysMax (${size}); put it into a map of an existing key, or raise the setting`,

@@ -3,9 +3,9 @@ import type { Crdt, CrdtType } from '@troupe/crdt'
 import { ReplicatorError } from './errors.ts'
 import type { AnyKey, Key } from './key.ts'
 import type { Outcome } from './quorum/quorum.ts'
-import type { Entry } from './replica-table.ts'
 import type { ChangedNames, NameIn } from './subscriptions/changed-names.ts'
-import type { Heard } from './subscriptions/subscriptions.ts'
+import type { Notification } from './subscriptions/subscriptions.ts'
+import type { Entry } from './table/replica-table.ts'
 
 /** Why a write or read missed its consistency level. */
 export type ShortfallReason =
@@ -209,11 +209,11 @@ export function deleteReply(key: AnyKey, result: WriteResult): DeleteReply<Crdt,
 export function getReply(
   key: AnyKey,
   result: ReadResult,
-  replicator: { find(key: AnyKey): Entry | undefined },
+  replicator: { findEntry(key: AnyKey): Entry | undefined },
 ): GetReply<Crdt, unknown> {
   if (result.type === 'Shortfall') return { type: 'GetFailure', key, reason: result.reason }
   try {
-    const entry = replicator.find(key)
+    const entry = replicator.findEntry(key)
     if (entry === undefined) return { type: 'NotFound', key }
     if (entry.value === undefined) return { type: 'DataDeleted', key }
     return { type: 'GetSuccess', key, value: entry.value }
@@ -238,7 +238,7 @@ function refusalOf(error: unknown): RefusalOfCall {
 
 export function subscribeReply(
   key: Key<Crdt, unknown>,
-  { entry, changed }: Heard,
+  { entry, changed }: Notification,
 ): SubscribeReply<Crdt, unknown> {
   const { value } = entry
   if (value !== undefined) return { type: 'Changed', key, value, changed }
@@ -246,7 +246,7 @@ export function subscribeReply(
 }
 
 /** Builds the key for a prefix subscriber's notification. The type is unknown if this node saw only the deletion. */
-export function keyHeardOf({ name, entry }: Heard): Key<Crdt, unknown> {
+export function keyOfNotification({ name, entry }: Notification): Key<Crdt, unknown> {
   return { name, type: entry.type ?? UNKNOWN_TYPE }
 }
 
@@ -261,7 +261,7 @@ export const UNKNOWN_TYPE: CrdtType<Crdt> = {
  * Adds throwing stubs of the CRDTs' read methods to a reply. They are non-enumerable, so comparing and printing are
  * unaffected.
  */
-export function refuseReads<Reply extends { readonly type: string }>(reply: Reply): Reply {
+export function throwOnValueAccess<Reply extends { readonly type: string }>(reply: Reply): Reply {
   const value = (): never => {
     throw new TypeError(
       `${reply.type} is a reply, not the replicated value; use data.read(key), or the field value of a GetSuccess`,

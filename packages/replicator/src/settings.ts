@@ -1,7 +1,7 @@
 import { unknownName } from '@troupe/actor/spi'
 import type { Member } from '@troupe/cluster'
 import { type Crdt, type CrdtType, VALUE_BYTES_LIMIT, VALUE_BYTES_MAX } from '@troupe/crdt'
-import type { DurableSettings } from './durable/durable-store.ts'
+import type { DurableSettings } from './durable-store.ts'
 import { ReplicatorError } from './errors.ts'
 
 /** The settings of one node's replicator. Invalid values throw INVALID_SETTING. */

@@ -1,8 +1,8 @@
 import { GSet, HybridClock, ORSet } from '@troupe/crdt'
 import { describe, expect, it, vi } from 'vitest'
 import { type AnyKey, ORSetKey, type Replicated } from '../key.ts'
-import { Entry } from '../replica-table.ts'
 import { Subscriptions } from '../subscriptions/subscriptions.ts'
+import { Entry } from '../table/replica-table.ts'
 import { Derivations } from './derivations.ts'
 import { Derive, type Derived } from './derived.ts'
 
@@ -25,7 +25,7 @@ function fixture() {
     entries.set(name, entry)
     const since = entry.changes
     change(entry.value as ORSet<string>)
-    subscriptions.changed(entry, since)
+    subscriptions.entryChanged(entry, since)
   }
   const read = <View>(derived: Replicated<View>): unknown => {
     const value = derivations.find(derived as Derived<View>).value?.toJSON()
@@ -231,7 +231,7 @@ describe('a subscriber to a derived value', () => {
   it('is notified on subscribing, and then only once when both sources change in the same turn', () => {
     const { subscriptions, derivations, add } = fixture()
     const heard: unknown[] = []
-    const end = derivations.hear(
+    const end = derivations.subscribe(
       Derive.product(Left, Right) as Derived<unknown>,
       ({ name, entry, changed }) => heard.push([name, entry.value?.toJSON(), [...changed]]),
     )
@@ -248,7 +248,7 @@ describe('a subscriber to a derived value', () => {
       ['product(left, right)', [], []],
       ['product(left, right)', [['a', '1']], [['a', '1']]],
     ])
-    expect(subscriptions.isHeard('left')).toBe(false)
+    expect(subscriptions.hasListeners('left')).toBe(false)
   })
 })
 

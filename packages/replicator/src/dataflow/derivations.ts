@@ -1,12 +1,16 @@
 import { LWWRegister, ORSet, type Replica, type Stamp } from '@troupe/crdt'
 import type { AnyKey } from '../key.ts'
-import { Entry } from '../replica-table.ts'
-import { type Hear, heardOf, type Subscriptions } from '../subscriptions/subscriptions.ts'
-import { type AnySource, type Derived, isDerived, keysOf } from './derived.ts'
+import {
+  type Listener,
+  notificationOf,
+  type Subscriptions,
+} from '../subscriptions/subscriptions.ts'
+import { Entry } from '../table/replica-table.ts'
+import { type AnySource, type Derived, isDerived, sourceKeysOf } from './derived.ts'
+import { DerivedFold } from './derived-fold.ts'
 import { DerivedJoin } from './derived-join.ts'
-import { DerivedResult } from './derived-result.ts'
 import { DerivedSet } from './derived-set.ts'
-import { type AnySetValue, FollowedSet } from './followed-set.ts'
+import { type AnySetValue, SetChangeTracker } from './set-change-tracker.ts'
 
 export interface DerivationsHost {
   /** Returns a key's entry. Throws KEY_HAS_OTHER_TYPE. */
@@ -25,7 +29,7 @@ export interface DerivationsHost {
  */
 export class Derivations {
   readonly #host: DerivationsHost
-  readonly #all = new WeakMap<Derived<unknown>, Derivation>()
+  readonly #derivations = new WeakMap<Derived<unknown>, Derivation>()
 
   constructor(host: DerivationsHost) {
     this.#host = host
@@ -39,47 +43,49 @@ export class Derivations {
   }
 
   #derivationOf(derived: Derived<unknown>): Derivation {
-    let derivation = this.#all.get(derived)
+    let derivation = this.#derivations.get(derived)
     if (derivation === undefined) {
-      derivation = this.#begin(derived)
-      this.#all.set(derived, derivation)
+      derivation = this.#createDerivation(derived)
+      this.#derivations.set(derived, derivation)
     }
     return derivation
   }
 
-  /** Calls `hear` now and after each change. Returns a function that unsubscribes. */
-  hear(derived: Derived<unknown>, hear: Hear): () => void {
+  /** Calls `listener` now and after each change. Returns a function that unsubscribes. */
+  subscribe(derived: Derived<unknown>, listener: Listener): () => void {
     const { subscriptions } = this.#host
     const { entry, listeners } = this.#derivationOf(derived)
-    let told = this.find(derived).changes
-    const look = (): void => {
+    let notifiedUpTo = this.find(derived).changes
+    const notifyIfChanged = (): void => {
       this.find(derived)
-      const since = told
-      told = entry.changes
-      if (told > since) subscriptions.tell(hear, heardOf(entry, since))
+      const since = notifiedUpTo
+      notifiedUpTo = entry.changes
+      if (notifiedUpTo > since) subscriptions.notify(listener, notificationOf(entry, since))
     }
-    listeners.add(look)
-    const endings = [...keysOf(derived)].map(({ name }) => subscriptions.subscribe(name, look))
-    subscriptions.tell(hear, heardOf(this.find(derived), 0))
+    listeners.add(notifyIfChanged)
+    const endings = [...sourceKeysOf(derived)].map(({ name }) =>
+      subscriptions.subscribe(name, notifyIfChanged),
+    )
+    subscriptions.notify(listener, notificationOf(this.find(derived), 0))
     return () => {
       for (const end of endings) end()
-      listeners.delete(look)
+      listeners.delete(notifyIfChanged)
       if (listeners.size === 0) entry.value?.nameRemovalsSince?.(Infinity)
     }
   }
 
-  #begin({ name, rule }: Derived<unknown>): Derivation {
+  #createDerivation({ name, rule }: Derived<unknown>): Derivation {
     const failed = (error: unknown): void => this.#host.failed(name, error)
     if (rule.type === 'Fold') {
       const [source] = rule.sources
-      const result = new DerivedResult(rule.fold, this.#follow(source), HERE, failed)
+      const result = new DerivedFold(rule.fold, this.#trackSource(source), HERE, failed)
       return {
         machine: result,
         entry: new Entry(name, LWWRegister, result.value),
         listeners: new Set(),
       }
     }
-    const sources = rule.sources.map((source) => this.#follow(source))
+    const sources = rule.sources.map((source) => this.#trackSource(source))
     const set =
       rule.type === 'Join'
         ? new DerivedJoin(rule, sources, HERE, failed)
@@ -87,8 +93,8 @@ export class Derivations {
     return { machine: set, entry: new Entry(name, ORSet, set.value), listeners: new Set() }
   }
 
-  #follow(source: AnySource): FollowedSet {
-    return new FollowedSet(() => {
+  #trackSource(source: AnySource): SetChangeTracker {
+    return new SetChangeTracker(() => {
       const entry = isDerived(source) ? this.find(source) : this.#host.find(source)
       return entry?.value as AnySetValue | undefined
     })

@@ -1,73 +1,73 @@
 import { elementKey, ORSet, type Replica } from '@troupe/crdt'
 import type { SetRule } from './derived.ts'
-import type { Followed, FollowedSet } from './followed-set.ts'
+import type { SourceElement, SetChangeTracker } from './set-change-tracker.ts'
 
 /**
  * Maintains a mapped, filtered, union or intersection set incrementally.
  *
- * Several source elements can produce the same output element, or image, so `#reasons` counts them. An image is present
+ * Several source elements can produce the same output element, or image, so `#referenceCounts` counts them. An image is present
  * while its count is at least 1, or 2 for an intersection.
  */
 export class DerivedSet {
   readonly value: ORSet<unknown>
   readonly #rule: SetRule
-  readonly #sources: readonly FollowedSet[]
-  readonly #failed: (error: unknown) => void
-  readonly #reasons = new Map<string, number>()
+  readonly #sources: readonly SetChangeTracker[]
+  readonly #onError: (error: unknown) => void
+  readonly #referenceCounts = new Map<string, number>()
 
   constructor(
     rule: SetRule,
-    sources: readonly FollowedSet[],
+    sources: readonly SetChangeTracker[],
     replica: Replica,
     failed: (error: unknown) => void,
   ) {
     this.value = ORSet.create(replica)
     this.#rule = rule
     this.#sources = sources
-    this.#failed = failed
+    this.#onError = failed
   }
 
   /** Applies the source changes since the last call. */
   refresh(): void {
     for (const source of this.#sources) {
-      const { came, gone } = source.look()
-      for (const followed of gone) {
-        for (const image of this.#imagesOf(followed)) this.#withdraw(image)
+      const { added, removed } = source.takeChanges()
+      for (const followed of removed) {
+        for (const image of this.#outputsOf(followed)) this.#removeReference(image)
       }
-      for (const followed of came) this.#came(followed)
+      for (const followed of added) this.#sourceElementAdded(followed)
     }
   }
 
-  #came(followed: Followed): void {
+  #sourceElementAdded(followed: SourceElement): void {
     try {
       if (this.#rule.type === 'Each') followed.images = this.#rule.imagesOf(followed.element)
-      for (const image of this.#imagesOf(followed)) this.#support(image)
+      for (const image of this.#outputsOf(followed)) this.#addReference(image)
     } catch (error) {
       followed.images = []
-      this.#failed(error)
+      this.#onError(error)
     }
   }
 
-  #imagesOf({ element, images }: Followed): readonly unknown[] {
+  #outputsOf({ element, images }: SourceElement): readonly unknown[] {
     return this.#rule.type === 'Each' ? images : [element]
   }
 
-  #support(image: unknown): void {
+  #addReference(image: unknown): void {
     const key = elementKey(image)
-    const reasons = (this.#reasons.get(key) ?? 0) + 1
-    this.#reasons.set(key, reasons)
-    if (reasons === this.#needed) this.value.add(image)
+    const reasons = (this.#referenceCounts.get(key) ?? 0) + 1
+    this.#referenceCounts.set(key, reasons)
+    if (reasons === this.#referencesNeeded) this.value.add(image)
   }
 
-  #withdraw(image: unknown): void {
+  #removeReference(image: unknown): void {
     const key = elementKey(image)
-    const reasons = (this.#reasons.get(key) ?? 0) - 1
-    if (reasons > 0) this.#reasons.set(key, reasons)
-    else this.#reasons.delete(key)
-    if (reasons === this.#needed - 1) this.value.remove(image)
+    const reasons = (this.#referenceCounts.get(key) ?? 0) - 1
+    if (reasons > 0) this.#referenceCounts.set(key, reasons)
+    else this.#referenceCounts.delete(key)
+    if (reasons === this.#referencesNeeded - 1) this.value.remove(image)
   }
 
-  get #needed(): number {
+  get #referencesNeeded(): number {
     return this.#rule.type === 'Intersection' ? 2 : 1
   }
 }

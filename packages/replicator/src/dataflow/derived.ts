@@ -100,30 +100,31 @@ export const Derive: {
   fold<E, R>(source: SetOf<E>, fold: Fold<E, R>): Derived<Folded<R>>
 } = {
   map: (source, image) =>
-    derived('map', {
+    createDerived('map', {
       type: 'Each',
       sources: [source as AnySource],
       imagesOf: (element) => [image(element as never)],
     }),
   filter: (source, isIn) =>
-    derived('filter', {
+    createDerived('filter', {
       type: 'Each',
       sources: [source as AnySource],
       imagesOf: (element) => (isIn(element as never) ? [element] : []),
     }),
   join: (left, right, leftKey, rightKey) =>
-    derived('join', {
+    createDerived('join', {
       type: 'Join',
-      sources: both(left, right),
+      sources: sourcePair(left, right),
       keyOf: (element, side) => (side === 0 ? leftKey : rightKey)(element as never),
     }),
   product: (left, right) =>
-    derived('product', { type: 'Join', sources: both(left, right), keyOf: () => '' }),
-  union: (left, right) => derived('union', { type: 'Union', sources: both(left, right) }),
+    createDerived('product', { type: 'Join', sources: sourcePair(left, right), keyOf: () => '' }),
+  union: (left, right) =>
+    createDerived('union', { type: 'Union', sources: sourcePair(left, right) }),
   intersection: (left, right) =>
-    derived('intersection', { type: 'Intersection', sources: both(left, right) }),
+    createDerived('intersection', { type: 'Intersection', sources: sourcePair(left, right) }),
   fold: (source, fold) =>
-    derived('fold', {
+    createDerived('fold', {
       type: 'Fold',
       sources: [source as AnySource],
       fold: fold as unknown as Fold<unknown, unknown>,
@@ -131,7 +132,7 @@ export const Derive: {
 }
 
 /** Returns the keys that a rule depends on, transitively. */
-export function keysOf({ rule }: { readonly rule: Rule }): ReadonlySet<AnyKey> {
+export function sourceKeysOf({ rule }: { readonly rule: Rule }): ReadonlySet<AnyKey> {
   return new Set(rule.sources.flatMap((source) => (isDerived(source) ? source.keys : [source])))
 }
 
@@ -140,14 +141,14 @@ export function isDerived(source: AnySource): source is Derived<unknown> {
 }
 
 /** Creates a derived value with a name like `filter(product(ads, contracts))`. */
-function derived<View>(how: string, rule: Rule): Derived<View> {
+function createDerived<View>(how: string, rule: Rule): Derived<View> {
   return {
     name: `${how}(${rule.sources.map(({ name }) => name).join(', ')})`,
     rule,
-    keys: [...keysOf({ rule })],
+    keys: [...sourceKeysOf({ rule })],
   }
 }
 
-function both(left: SetOf<unknown>, right: SetOf<unknown>): readonly AnySource[] {
+function sourcePair(left: SetOf<unknown>, right: SetOf<unknown>): readonly AnySource[] {
   return [left as AnySource, right as AnySource]
 }

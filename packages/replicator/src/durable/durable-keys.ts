@@ -1,9 +1,10 @@
 import type { TimerTask } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
 import { LWWMap } from '@troupe/crdt'
-import { type Environment, notEncodable } from '../environment.ts'
-import type { Entry, ReplicaTable } from '../replica-table.ts'
+import type { DurableSettings, SlotStore } from '../durable-store.ts'
+import { type Environment, reportNotEncodable } from '../environment.ts'
 import { KeyPatterns } from '../settings.ts'
+import type { Entry, ReplicaTable } from '../table/replica-table.ts'
 import {
   type DurableRecord,
   encodeHeader,
@@ -11,7 +12,6 @@ import {
   HEADER_ID,
   type HeaderNotes,
 } from './durable-record.ts'
-import type { DurableSettings, SlotStore } from './durable-store.ts'
 
 /**
  * Writes the changes of durable keys to a store, from which `Recovery` loads them.
@@ -27,90 +27,93 @@ export class DurableKeys {
   readonly #env: Environment
   readonly store: SlotStore
   readonly #writeBehindMs: number
-  readonly #keys: KeyPatterns<true>
-  readonly #prefixes: string[] = []
-  readonly #kept = new Map<string, Kept>()
+  readonly #durablePatterns: KeyPatterns<true>
+  readonly #durablePrefixes: string[] = []
+  readonly #storedKeys = new Map<string, StoredKey>()
   /** Keys with changes that are not stored yet. */
   readonly #dirty = new Map<string, Entry>()
   /** The ids of the records that the next write removes. */
-  readonly #obsolete = new Set<number>()
-  readonly #timer: TimerTask
+  readonly #obsoleteRecordIds = new Set<number>()
+  readonly #writeTimer: TimerTask
   /** Times out a store write, so that callers never wait indefinitely. */
-  readonly #patience: TimerTask
+  readonly #writeTimeout: TimerTask
   /** The wall-clock time at which the stored data was last known to be up to date. */
-  #aliveAt = 0
-  #waiting: Waiting[] = []
-  #lastId = HEADER_ID
+  #upToDateAt = 0
+  #waitingCallers: Waiting[] = []
+  #lastRecordId = HEADER_ID
   /**
    * The keys and last record id of a failed write, which may have been stored anyway. The next write reuses those ids,
    * so it must cover the same keys, and remove the records that it does not overwrite.
    */
-  #inDoubt: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
-  #notes: Notes | undefined
+  #inDoubtWrite: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
+  #buildHeaderNotes: Notes | undefined
   /** Whether the current header is stored or being written. */
   #hasHeader = false
   /** Whether this node's store, or any node slot, has ever been written. */
-  #hasCopies = false
-  readonly #onSettled: (() => void)[] = []
+  #wasEverWritten = false
+  readonly #onWriteEnded: (() => void)[] = []
   #isWriting = false
   #isTimerRunning = false
   /** True during the delay after a failed write. */
-  #isResting = false
+  #isBackingOff = false
   /** The number of failed store writes. */
   failures = 0
   /** The last write's error, or undefined if it succeeded. */
-  trouble: unknown
+  lastError: unknown
 
   constructor(env: Environment, table: ReplicaTable, settings: DurableSettings) {
     this.#table = table
     this.#env = env
     this.store = settings.store
     this.#writeBehindMs = settings.writeBehindMs ?? 0
-    this.#keys = new KeyPatterns(settings.keys.map((pattern) => [pattern, true]))
-    this.#timer = timerTask(() => {
+    this.#durablePatterns = new KeyPatterns(settings.keys.map((pattern) => [pattern, true]))
+    this.#writeTimer = timerTask(() => {
       this.#isTimerRunning = false
-      this.#isResting = false
+      this.#isBackingOff = false
       this.#write()
     })
-    this.#patience = timerTask(() => {
-      this.#refused(new Error(`the store has not responded for ${STORE_TIMEOUT_MS} ms`))
-      this.#giveUp(() => true)
-      for (const resolve of this.#onSettled.splice(0)) resolve()
+    this.#writeTimeout = timerTask(() => {
+      this.#reportFailure(new Error(`the store has not responded for ${STORE_TIMEOUT_MS} ms`))
+      this.#failWaitingCallers(() => true)
+      for (const resolve of this.#onWriteEnded.splice(0)) resolve()
     })
   }
 
   isDurable(name: string): boolean {
-    return this.#keys.find(name) === true || this.#prefixes.some((each) => name.startsWith(each))
+    return (
+      this.#durablePatterns.find(name) === true ||
+      this.#durablePrefixes.some((each) => name.startsWith(each))
+    )
   }
 
   /** Whether the key is durable, or was under earlier settings and still has records. Each start restores those too. */
   isStored(name: string): boolean {
-    return this.#kept.has(name) || this.isDurable(name)
+    return this.#storedKeys.has(name) || this.isDurable(name)
   }
 
   /** Stores the keys with this prefix too, including those that exist already. */
   addPrefix(prefix: string): void {
-    if (this.#prefixes.includes(prefix)) return
+    if (this.#durablePrefixes.includes(prefix)) return
     const added = [...this.#table.entries].filter(
       ({ name }) => name.startsWith(prefix) && !this.isDurable(name),
     )
-    this.#prefixes.push(prefix)
+    this.#durablePrefixes.push(prefix)
     for (const entry of added)
-      if (entry.changes !== this.#kept.get(entry.name)?.upTo) this.changed(entry)
+      if (entry.changes !== this.#storedKeys.get(entry.name)?.upTo) this.entryChanged(entry)
   }
 
   // ---- existing records ----
 
   /** Continues numbering after the last loaded record, and keeps the store's liveness timestamp. */
-  opened(lastId: number | undefined, aliveAt: number, hasCopies: boolean): void {
-    this.#hasCopies = hasCopies
-    this.#aliveAt = aliveAt
-    this.#lastId = Math.max(this.#lastId, lastId ?? HEADER_ID)
+  storeOpened(lastId: number | undefined, aliveAt: number, hasCopies: boolean): void {
+    this.#wasEverWritten = hasCopies
+    this.#upToDateAt = aliveAt
+    this.#lastRecordId = Math.max(this.#lastRecordId, lastId ?? HEADER_ID)
   }
 
   /** Adds a restored record's store `ids` and size to its key's bookkeeping. */
-  holds(ids: readonly number[], record: DurableRecord): void {
-    const kept = this.#keptOf(record.name)
+  recordRestored(ids: readonly number[], record: DurableRecord): void {
+    const kept = this.#storedKeyOf(record.name)
     kept.ids.push(...ids)
     if (record.type === 'Deletion') return
     const bytes = record.state.length + (record.layout?.length ?? 0)
@@ -119,24 +122,24 @@ export class DurableKeys {
   }
 
   /** Marks the key as fully stored, after it was loaded. */
-  isOnDisk(name: string): void {
-    const [kept, entry] = [this.#keptOf(name), this.#table.find(name)]
+  markStored(name: string): void {
+    const [kept, entry] = [this.#storedKeyOf(name), this.#table.find(name)]
     kept.upTo = entry?.changes ?? 0
-    kept.wholeCount = kept.wholeBytes > SLACK_BYTES ? countOf(entry) : 0
+    kept.wholeCount = kept.wholeBytes > SLACK_BYTES ? mapEntryCountOf(entry) : 0
     this.#dirty.delete(name)
   }
 
   /** Schedules these records for removal. */
-  drop(ids: readonly number[]): void {
-    for (const id of ids) this.#obsolete.add(id)
+  dropRecords(ids: readonly number[]): void {
+    for (const id of ids) this.#obsoleteRecordIds.add(id)
     this.#writeSoon()
   }
 
   /** Stores a snapshot of a key, even if it is no longer durable. It also replaces `ids`, which were partly restored. */
-  replace(ids: readonly number[], name: string): void {
+  replaceWithSnapshot(ids: readonly number[], name: string): void {
     const entry = this.#table.find(name)
-    if (entry === undefined) return this.drop(ids)
-    const kept = this.#keptOf(name)
+    if (entry === undefined) return this.dropRecords(ids)
+    const kept = this.#storedKeyOf(name)
     kept.ids.push(...ids)
     kept.isOutdated = true
     this.#dirty.set(name, entry)
@@ -144,61 +147,63 @@ export class DurableKeys {
   }
 
   /** Stops tracking the key. Returns the ids of its records, which stay stored. */
-  release(name: string): readonly number[] {
-    const ids = this.#kept.get(name)?.ids ?? []
-    this.#kept.delete(name)
+  untrackKey(name: string): readonly number[] {
+    const ids = this.#storedKeys.get(name)?.ids ?? []
+    this.#storedKeys.delete(name)
     this.#dirty.delete(name)
-    this.#giveUp((entry) => entry.name === name)
+    this.#failWaitingCallers((entry) => entry.name === name)
     return ids
   }
 
   /** Sets the liveness timestamp in the store's header to now. The next process computes the store's age from it. */
-  alive(): void {
-    this.#aliveAt = this.#env.wallMs()
-    this.note(this.#notes)
+  markUpToDate(): void {
+    this.#upToDateAt = this.#env.wallMs()
+    this.updateHeader(this.#buildHeaderNotes)
   }
 
   /**
    * Marks the store's header as outdated, and schedules a write if it is needed. `notes` supplies the header's
    * housekeeping metadata.
    */
-  note(notes: Notes | undefined): void {
-    this.#notes = notes
+  updateHeader(notes: Notes | undefined): void {
+    this.#buildHeaderNotes = notes
     this.#hasHeader = false
     if (this.#needsHeader) this.#writeSoon()
   }
 
   /** In a shared store, a header without keys still tells the next start which other copies are outdated. */
   get #needsHeader(): boolean {
-    return this.#kept.size > 0 || (this.#hasCopies && this.store.troupeSlots !== undefined)
+    return (
+      this.#storedKeys.size > 0 || (this.#wasEverWritten && this.store.troupeSlots !== undefined)
+    )
   }
 
   // ---- writing ----
 
   /** Schedules a write if the entry is durable. */
-  changed(entry: Entry): void {
+  entryChanged(entry: Entry): void {
     if (!this.isDurable(entry.name)) return
     this.#dirty.set(entry.name, entry)
     this.#writeSoon()
   }
 
   /** Schedules replacing the key's records with a snapshot of its value. */
-  rewrite(name: string): void {
-    const kept = this.#kept.get(name)
+  scheduleSnapshot(name: string): void {
+    const kept = this.#storedKeys.get(name)
     const entry = this.#table.find(name)
     if (kept === undefined || entry === undefined) return
     kept.isOutdated = true
-    this.changed(entry)
+    this.entryChanged(entry)
   }
 
   /** Schedules the removal of all records of a deleted or expired key. */
-  forget(name: string): void {
-    this.drop(this.release(name))
+  removeKey(name: string): void {
+    this.dropRecords(this.untrackKey(name))
   }
 
   /** Starts writing the pending changes, unless `writeBehindMs` defers them. */
   flush(): void {
-    if (this.#writeBehindMs === 0 || this.#waiting.length > 0) this.#write()
+    if (this.#writeBehindMs === 0 || this.#waitingCallers.length > 0) this.#write()
   }
 
   /**
@@ -219,12 +224,12 @@ export class DurableKeys {
           new Promise<void>((resolve) => this.#whenStored(entry, entry.changes, () => resolve())),
       ),
     )
-    // `#notes` is unset if loading failed, and the store must then stay untouched.
-    if (this.#notes === undefined) return
+    // `#buildHeaderNotes` is unset if loading failed, and the store must then stay untouched.
+    if (this.#buildHeaderNotes === undefined) return
     // Wait for up to two writes, because the header and removals may queue behind a running one.
-    for (let writes = 0; writes < 2 && this.trouble === undefined; writes++) {
+    for (let writes = 0; writes < 2 && this.lastError === undefined; writes++) {
       this.#write()
-      if (this.#isWriting) await new Promise<void>((resolve) => this.#onSettled.push(resolve))
+      if (this.#isWriting) await new Promise<void>((resolve) => this.#onWriteEnded.push(resolve))
     }
   }
 
@@ -232,75 +237,76 @@ export class DurableKeys {
     // Block further writes to the closing store.
     this.#isWriting = true
     this.isClosed = true
-    this.#env.timers.cancel(this.#timer)
-    for (const { done } of this.#waiting.splice(0)) done(false)
+    this.#env.timers.cancel(this.#writeTimer)
+    for (const { done } of this.#waitingCallers.splice(0)) done(false)
     await this.store.close()
   }
 
   #whenStored(entry: Entry, upTo: number, done: (isStored: boolean) => void): void {
-    if ((this.#kept.get(entry.name)?.upTo ?? 0) >= upTo) {
+    if ((this.#storedKeys.get(entry.name)?.upTo ?? 0) >= upTo) {
       done(true)
       return
     }
     if (this.isClosed) return done(false)
-    this.#waiting.push({ entry, upTo, done })
+    this.#waitingCallers.push({ entry, upTo, done })
     this.#dirty.set(entry.name, entry)
-    this.#env.soon()
+    this.#env.requestFlush()
   }
 
   #writeSoon(): void {
     if (this.#writeBehindMs > 0) this.#writeIn(this.#writeBehindMs)
-    else this.#env.soon()
+    else this.#env.requestFlush()
   }
 
   #writeIn(delayMs: number): void {
     if (this.#isTimerRunning) return
     this.#isTimerRunning = true
-    this.#env.timers.start(this.#timer, delayMs)
+    this.#env.timers.start(this.#writeTimer, delayMs)
   }
 
   #write(): void {
-    if (this.#isWriting || this.#isResting || !this.#hasSomething) return
+    if (this.#isWriting || this.#isBackingOff || !this.#hasPendingChanges) return
     this.#isWriting = true
-    const pages = this.#pages()
-    this.#env.timers.start(this.#patience, STORE_TIMEOUT_MS)
+    const pages = this.#encodeDirtyKeys()
+    this.#env.timers.start(this.#writeTimeout, STORE_TIMEOUT_MS)
     const changes = new Map<number, Uint8Array | undefined>()
     const replica = this.#env.self.uid
     if (!this.#hasHeader) {
-      const notes = this.#notes?.(pages.length === this.#dirty.size)
-      changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt, ...notes }))
+      const notes = this.#buildHeaderNotes?.(pages.length === this.#dirty.size)
+      changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#upToDateAt, ...notes }))
     }
     this.#hasHeader = true
-    this.#hasCopies = true
-    for (const id of this.#obsolete) changes.set(id, undefined)
-    for (let id = this.#inDoubt?.lastId ?? 0; id > this.#lastId; id--) changes.set(id, undefined)
+    this.#wasEverWritten = true
+    for (const id of this.#obsoleteRecordIds) changes.set(id, undefined)
+    for (let id = this.#inDoubtWrite?.lastId ?? 0; id > this.#lastRecordId; id--)
+      changes.set(id, undefined)
     for (const { written, replaced } of pages) {
       for (const id of replaced) changes.set(id, undefined)
       for (const [id, record] of written) changes.set(id, record)
     }
-    const obsolete = [...this.#obsolete]
+    const obsolete = [...this.#obsoleteRecordIds]
     this.store.write(changes).then(
       () => {
-        for (const id of obsolete) this.#obsolete.delete(id)
-        this.#written(pages)
+        for (const id of obsolete) this.#obsoleteRecordIds.delete(id)
+        this.#writeSucceeded(pages)
       },
-      (error: unknown) => this.#failed(pages, error),
+      (error: unknown) => this.#writeFailed(pages, error),
     )
   }
 
-  get #hasSomething(): boolean {
+  get #hasPendingChanges(): boolean {
     const isHeaderOld = !this.#hasHeader && this.#needsHeader
-    return isHeaderOld || this.#dirty.size + this.#obsolete.size > 0
+    return isHeaderOld || this.#dirty.size + this.#obsoleteRecordIds.size > 0
   }
 
   /** Encodes dirty keys for the next write, until `BATCH_BYTES` is reached and a failed write's keys are covered. */
-  #pages(): readonly Page[] {
-    const pages: Page[] = []
-    let id = this.#lastId
+  #encodeDirtyKeys(): readonly KeyWrite[] {
+    const pages: KeyWrite[] = []
+    let id = this.#lastRecordId
     let bytes = 0
     for (const entry of this.#dirty.values()) {
-      if (bytes >= BATCH_BYTES && this.#inDoubt?.entries.has(entry) !== true) break
-      const page = this.#pageOf(entry, id)
+      if (bytes >= BATCH_BYTES && this.#inDoubtWrite?.entries.has(entry) !== true) break
+      const page = this.#tryEncodeKey(entry, id)
       if (page === undefined) continue
       pages.push(page)
       id += page.written.length
@@ -310,28 +316,28 @@ export class DurableKeys {
   }
 
   /** Encodes one key's changes. Returns undefined on failure, so that other keys are still written. */
-  #pageOf(entry: Entry, lastId: number): Page | undefined {
+  #tryEncodeKey(entry: Entry, lastId: number): KeyWrite | undefined {
     try {
-      return this.#encoded(entry, lastId)
+      return this.#encodeKey(entry, lastId)
     } catch (error) {
-      notEncodable(this.#env, entry.name, error)
+      reportNotEncodable(this.#env, entry.name, error)
       this.#dirty.delete(entry.name)
-      this.#giveUp((each) => each === entry)
+      this.#failWaitingCallers((each) => each === entry)
       return undefined
     }
   }
 
-  #encoded(entry: Entry, lastId: number): Page {
+  #encodeKey(entry: Entry, lastId: number): KeyWrite {
     const { name, isDeleted } = entry
-    const kept = this.#keptOf(name)
+    const kept = this.#storedKeyOf(name)
     const hasGrown =
       kept.bytes > 2 * kept.wholeBytes + SLACK_BYTES ||
       kept.ids.length >= SLACK_RECORDS + kept.wholeBytes / RECORD_BYTES
-    const hasShrunk = kept.wholeBytes > SLACK_BYTES && 2 * countOf(entry) < kept.wholeCount
+    const hasShrunk = kept.wholeBytes > SLACK_BYTES && 2 * mapEntryCountOf(entry) < kept.wholeCount
     const isWhole = isDeleted || hasGrown || hasShrunk || kept.isOutdated
-    if (isWhole) kept.wholeCount = countOf(entry)
+    if (isWhole) kept.wholeCount = mapEntryCountOf(entry)
     kept.isOutdated = false
-    const page: Page = {
+    const page: KeyWrite = {
       entry,
       isWhole,
       upTo: entry.changes,
@@ -356,19 +362,19 @@ export class DurableKeys {
     return page
   }
 
-  #written(pages: readonly Page[]): void {
-    this.#settled()
-    this.trouble = undefined
-    this.#inDoubt = undefined
+  #writeSucceeded(pages: readonly KeyWrite[]): void {
+    this.#writeEnded()
+    this.lastError = undefined
+    this.#inDoubtWrite = undefined
     for (const { entry, isWhole, upTo, written, replaced, bytes } of pages) {
       const ids = written.map(([id]) => id)
-      this.#lastId = Math.max(this.#lastId, ...ids)
+      this.#lastRecordId = Math.max(this.#lastRecordId, ...ids)
       if (this.#table.find(entry.name) !== entry) {
         // The key was dropped during the write, so remove its new records too.
-        for (const id of ids) this.#obsolete.add(id)
+        for (const id of ids) this.#obsoleteRecordIds.add(id)
         continue
       }
-      const kept = this.#keptOf(entry.name)
+      const kept = this.#storedKeyOf(entry.name)
       // Keep any records that `Recovery` restored during the write.
       const isGone = new Set(replaced)
       kept.ids = [...kept.ids.filter((id) => !isGone.has(id)), ...ids]
@@ -377,62 +383,66 @@ export class DurableKeys {
       kept.upTo = upTo
       if (entry.changes === upTo && !kept.isOutdated) this.#dirty.delete(entry.name)
     }
-    const waiting = this.#waiting
-    this.#waiting = []
+    const waiting = this.#waitingCallers
+    this.#waitingCallers = []
     for (const each of waiting) {
-      if ((this.#kept.get(each.entry.name)?.upTo ?? 0) >= each.upTo) each.done(true)
-      else this.#waiting.push(each)
+      if ((this.#storedKeys.get(each.entry.name)?.upTo ?? 0) >= each.upTo) each.done(true)
+      else this.#waitingCallers.push(each)
     }
-    if (this.#writeBehindMs === 0 || this.#waiting.length > 0) this.#write()
+    if (this.#writeBehindMs === 0 || this.#waitingCallers.length > 0) this.#write()
     else if (this.#dirty.size > 0) this.#writeIn(this.#writeBehindMs)
   }
 
-  #failed(pages: readonly Page[], error: unknown): void {
-    this.#settled()
-    this.#refused(error)
+  #writeFailed(pages: readonly KeyWrite[], error: unknown): void {
+    this.#writeEnded()
+    this.#reportFailure(error)
     this.#hasHeader = false
-    for (const { entry, isWhole } of pages) if (isWhole) this.#keptOf(entry.name).isOutdated = true
+    for (const { entry, isWhole } of pages)
+      if (isWhole) this.#storedKeyOf(entry.name).isOutdated = true
     const tried = new Set(pages.map(({ entry }) => entry))
-    const lastId = pages.reduce((id, { written }) => id + written.length, this.#lastId)
-    this.#inDoubt = { entries: tried, lastId: Math.max(lastId, this.#inDoubt?.lastId ?? 0) }
-    this.#giveUp((entry) => tried.has(entry))
-    this.#isResting = true
+    const lastId = pages.reduce((id, { written }) => id + written.length, this.#lastRecordId)
+    this.#inDoubtWrite = {
+      entries: tried,
+      lastId: Math.max(lastId, this.#inDoubtWrite?.lastId ?? 0),
+    }
+    this.#failWaitingCallers((entry) => tried.has(entry))
+    this.#isBackingOff = true
     // Cancel any write-behind timer, which could delay the retry.
-    if (this.#isTimerRunning) this.#env.timers.cancel(this.#timer)
+    if (this.#isTimerRunning) this.#env.timers.cancel(this.#writeTimer)
     this.#isTimerRunning = false
     this.#writeIn(RETRY_MS)
   }
 
-  #refused(error: unknown): void {
-    this.trouble = error
+  #reportFailure(error: unknown): void {
+    this.lastError = error
     const count = ++this.failures
     this.#env.limitedLog.error({ err: error, count }, 'durable keys not stored')
   }
 
-  #settled(): void {
+  #writeEnded(): void {
     this.#isWriting = false
-    this.#env.timers.cancel(this.#patience)
-    for (const resolve of this.#onSettled.splice(0)) resolve()
+    this.#env.timers.cancel(this.#writeTimeout)
+    for (const resolve of this.#onWriteEnded.splice(0)) resolve()
   }
 
-  #giveUp(isMeant: (entry: Entry) => boolean): void {
-    const waiting = this.#waiting
-    this.#waiting = waiting.filter(({ entry }) => !isMeant(entry))
+  #failWaitingCallers(isMeant: (entry: Entry) => boolean): void {
+    const waiting = this.#waitingCallers
+    this.#waitingCallers = waiting.filter(({ entry }) => !isMeant(entry))
     for (const { entry, done } of waiting) if (isMeant(entry)) done(false)
   }
 
-  #keptOf(name: string): Kept {
-    let kept = this.#kept.get(name)
+  #storedKeyOf(name: string): StoredKey {
+    let kept = this.#storedKeys.get(name)
     if (kept === undefined) {
       kept = { ids: [], upTo: 0, bytes: 0, wholeBytes: 0, wholeCount: 0, isOutdated: false }
-      this.#kept.set(name, kept)
+      this.#storedKeys.set(name, kept)
     }
     return kept
   }
 }
 
 /** Counts an `LWWMap`'s entries and tombstones, to detect that dropping tombstones has shrunk it. 0 for other types. */
-function countOf(entry: Entry | undefined): number {
+function mapEntryCountOf(entry: Entry | undefined): number {
   return entry?.value instanceof LWWMap ? entry.value.size + entry.value.tombstones : 0
 }
 
@@ -443,7 +453,7 @@ function countOf(entry: Entry | undefined): number {
 type Notes = (hasAllChanges: boolean) => HeaderNotes
 
 /** Bookkeeping for one key's stored records. */
-interface Kept {
+interface StoredKey {
   ids: number[]
   /** The key's change number (`Entry.changes`) up to which it is stored. */
   upTo: number
@@ -460,7 +470,7 @@ interface Kept {
 }
 
 /** One key's part of a store write. */
-interface Page {
+interface KeyWrite {
   readonly entry: Entry
   /** Whether this is a snapshot, which replaces all earlier records. */
   readonly isWhole: boolean

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
-import type { Age } from '../housekeeping/ages.ts'
 import { KEY_LENGTH_MAX } from '../key.ts'
+import type { EncodedFact } from '../wire/facts.ts'
 
 /** One stored record of a durable key: some changes, or its deletion. */
 export type DurableRecord =
@@ -33,7 +33,7 @@ export const HEADER_ID = 0
  * new format version.
  */
 export interface HeaderNotes {
-  readonly ages?: readonly Age[]
+  readonly ages?: readonly EncodedFact[]
   /** The wall-clock time at which `ages` was computed. */
   readonly notedAt?: number
   /**
@@ -74,7 +74,7 @@ export function writerOf({ replica, writer = replica }: Header): string {
 }
 
 /**
- * Splits a stored copy into its header and its other records. Those are in write order, because `CounterLife` needs the
+ * Splits a stored copy into its header and its other records. Those are in write order, because `CounterIncarnation` needs the
  * metadata in a counter's first record. Throws if the header is unknown or missing.
  */
 export function decodeCopy(stored: ReadonlyMap<number, Uint8Array>): {

@@ -9,8 +9,8 @@ export class ConvergenceProbe {
   readonly #intervalMs: number
   #dueAt: number
   #startedAt: number | undefined
-  #isUnderWay = false
-  #lastMs: number | undefined
+  #isWriteInFlight = false
+  #lastLagMs: number | undefined
 
   /** `intervalMs` is the time between the starts of two measurements. */
   constructor(
@@ -27,15 +27,15 @@ export class ConvergenceProbe {
   /** Starts a write if due. Call at least once a second. */
   tick(): void {
     const now = this.#now()
-    if (this.#isUnderWay || (this.#startedAt === undefined && now < this.#dueAt)) return
-    this.#isUnderWay = true
+    if (this.#isWriteInFlight || (this.#startedAt === undefined && now < this.#dueAt)) return
+    this.#isWriteInFlight = true
     const startedAt = this.#startedAt ?? now
     if (this.#startedAt === undefined) this.#dueAt = now + this.#intervalMs
     this.#startedAt = startedAt
     this.#write((isEverywhere) => {
-      this.#isUnderWay = false
+      this.#isWriteInFlight = false
       if (!isEverywhere) return
-      this.#lastMs = this.#now() - startedAt
+      this.#lastLagMs = this.#now() - startedAt
       this.#startedAt = undefined
     })
   }
@@ -43,7 +43,7 @@ export class ConvergenceProbe {
   /** The last measured lag, or the pending write's age if greater. Undefined before the first write. */
   get lagMs(): number | undefined {
     const ageMs = this.#startedAt === undefined ? undefined : this.#now() - this.#startedAt
-    if (this.#lastMs === undefined || ageMs === undefined) return this.#lastMs ?? ageMs
-    return Math.max(this.#lastMs, ageMs)
+    if (this.#lastLagMs === undefined || ageMs === undefined) return this.#lastLagMs ?? ageMs
+    return Math.max(this.#lastLagMs, ageMs)
   }
 }

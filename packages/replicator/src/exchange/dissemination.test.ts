@@ -1,11 +1,11 @@
 import { nodeKey } from '@troupe/cluster/spi'
 import { expect, it } from 'vitest'
 import { Counters, type Environment } from '../environment.ts'
-import { RemovalMemory } from '../housekeeping/removal-memory.ts'
-import type { ReplicatorMessage } from '../protocol.ts'
-import type { Entry, ReplicaTable } from '../replica-table.ts'
 import { defaultReplicatorSettings } from '../settings.ts'
+import type { Entry, ReplicaTable } from '../table/replica-table.ts'
+import type { ReplicatorMessage } from '../wire/protocol.ts'
 import { Dissemination } from './dissemination.ts'
+import { TombstoneHorizon } from './tombstone-horizon.ts'
 
 function disseminationOf(table: object, env: Partial<Environment>) {
   const all = {
@@ -15,7 +15,11 @@ function disseminationOf(table: object, env: Partial<Environment>) {
     wallMs: () => 0,
     ...env,
   }
-  return new Dissemination(all as Environment, table as ReplicaTable, new RemovalMemory(1_000, 0))
+  return new Dissemination(
+    all as Environment,
+    table as ReplicaTable,
+    new TombstoneHorizon(1_000, 0),
+  )
 }
 
 it('Dissemination tells a syncing peer at once that its sync is Complete when the only key left to send no longer exists', () => {
@@ -28,12 +32,12 @@ it('Dissemination tells a syncing peer at once that its sync is Complete when th
     },
   )
   const b = { address: 'b:1', uid: 'B' }
-  dissemination.add(b, true)
-  dissemination.push(nodeKey(b), [{ name: 'gone', changes: 1 } as Entry])
+  dissemination.addPeer(b, true)
+  dissemination.queueFullState(nodeKey(b), [{ name: 'gone', changes: 1 } as Entry])
   dissemination.flush(0)
 
-  dissemination.peer(nodeKey(b))?.mayWait()
-  dissemination.peer(nodeKey(b))?.wasCompared()
+  dissemination.peer(nodeKey(b))?.allowSendDelay()
+  dissemination.peer(nodeKey(b))?.comparisonFinished()
   expect(dissemination.flush(0)).toBe(false)
   expect(said).toEqual(['Complete'])
 })
@@ -60,8 +64,8 @@ it('Dissemination logs an error for a key that is too large to send, and still s
     },
   )
   const b = { address: 'b:1', uid: 'B' }
-  dissemination.add(b, true)
-  dissemination.push(nodeKey(b), [entryOf('large'), entryOf('small')])
+  dissemination.addPeer(b, true)
+  dissemination.queueFullState(nodeKey(b), [entryOf('large'), entryOf('small')])
   dissemination.flush(0)
 
   expect(sent).toEqual(['small'])

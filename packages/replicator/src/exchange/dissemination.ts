@@ -1,16 +1,16 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
-import { type Environment, notEncodable } from '../environment.ts'
-import type { RemovalMemory } from '../housekeeping/removal-memory.ts'
-import type { Changes, Entry, ReplicaTable } from '../replica-table.ts'
+import { type Environment, reportNotEncodable } from '../environment.ts'
 import { MESSAGE_BYTES_LIMIT } from '../settings.ts'
+import type { Changes, Entry, ReplicaTable } from '../table/replica-table.ts'
 import {
   CommonSettings,
-  type CommonSettingsSaid,
+  type SettingsReport,
   type DifferentSetting,
-} from './common-settings.ts'
-import type { Difference } from './comparison.ts'
-import { Peer, type PeerMetrics, type Sent } from './peer.ts'
+} from '../wire/common-settings.ts'
+import type { Difference } from './digest-comparison.ts'
+import { Peer, type PeerMetrics, type SentMessage } from './peer.ts'
+import type { TombstoneHorizon } from './tombstone-horizon.ts'
 
 /**
  * Sends local changes to the other nodes, and resends them until they are acknowledged.
@@ -21,25 +21,25 @@ import { Peer, type PeerMetrics, type Sent } from './peer.ts'
  */
 export class Dissemination {
   readonly #table: ReplicaTable
-  readonly #removals: RemovalMemory
-  readonly #common: CommonSettings
+  readonly #tombstoneHorizon: TombstoneHorizon
+  readonly #commonSettings: CommonSettings
   readonly #env: Environment
   /** Called right before `Complete` is sent to a node. */
-  readonly #caughtUp: (node: UniqueAddress) => void
+  readonly #onPeerSynced: (node: UniqueAddress) => void
   readonly #peers = new Map<string, Peer>()
   #acks = new Map<string, { readonly to: UniqueAddress; readonly numbers: number[] }>()
 
   constructor(
     env: Environment,
     table: ReplicaTable,
-    removals: RemovalMemory,
+    removals: TombstoneHorizon,
     caughtUp: (node: UniqueAddress) => void = () => {},
   ) {
-    this.#caughtUp = caughtUp
+    this.#onPeerSynced = caughtUp
     this.#env = env
     this.#table = table
-    this.#removals = removals
-    this.#common = new CommonSettings(env.settings)
+    this.#tombstoneHorizon = removals
+    this.#commonSettings = new CommonSettings(env.settings)
   }
 
   // ---- nodes ----
@@ -49,84 +49,85 @@ export class Dissemination {
     return this.#peers.get(node)
   }
 
-  /** Adds a peer for future writes. `Repair` finds the existing data that it lacks. */
-  add(node: UniqueAddress, isNeighbour: boolean): void {
+  /** Adds a peer for future writes. `AntiEntropy` finds the existing data that it lacks. */
+  addPeer(node: UniqueAddress, isNeighbour: boolean): void {
     const key = nodeKey(node)
     if (this.#peers.has(key)) return
     this.#peers.set(key, new Peer(node, this.#env.settings, () => this.#env.now(), isNeighbour))
   }
 
-  remove(node: string): void {
+  removePeer(node: string): void {
     this.#peers.delete(node)
   }
 
   /**
    * Whether comparing digests with `node` is useful: its backlog is small, and it is not receiving its initial sync.
    */
-  isQuiet(node: UniqueAddress): boolean {
+  isNearlyInSync(node: UniqueAddress): boolean {
     const peer = this.#peers.get(nodeKey(node))
-    return peer !== undefined && !peer.isCatchingUp && peer.behind <= A_LITTLE
+    return peer !== undefined && !peer.isSyncing && peer.keysBehind <= A_LITTLE
   }
 
   // ---- queueing changes ----
 
   /** Queues the local changes after `from` for all neighbours. */
-  written(entry: Entry, from: number): void {
+  queueLocalWrite(entry: Entry, from: number): void {
     const { name, changes } = entry
-    for (const peer of this.#peers.values()) if (peer.isNeighbour) peer.needs(name, from, changes)
-    told(entry, from)
+    for (const peer of this.#peers.values())
+      if (peer.isNeighbour) peer.queueChanges(name, from, changes)
+    markQueued(entry, from)
   }
 
   /** Queues all the key's unsent changes for all neighbours, including changes received from other nodes, and those after `from`. */
-  share(entry: Entry, from: number = entry.toldUpTo): void {
-    const { name, changes, toldUpTo } = entry
+  queueUnsentChanges(entry: Entry, from: number = entry.queuedUpTo): void {
+    const { name, changes, queuedUpTo: toldUpTo } = entry
     for (const peer of this.#peers.values()) {
-      if (peer.isNeighbour) peer.lacks(name, Math.min(from, toldUpTo), changes)
+      if (peer.isNeighbour) peer.requeueChanges(name, Math.min(from, toldUpTo), changes)
     }
-    entry.toldUpTo = changes
+    entry.queuedUpTo = changes
   }
 
   /** Whether this node must forward the changes that it receives. */
-  get passesOn(): boolean {
+  get forwardsChanges(): boolean {
     return this.#env.settings.areNeighbours !== undefined
   }
 
   /** Queues the changes after `from` for all neighbours except their `source`. */
-  passOn(entry: Entry, from: number, source: string | undefined): void {
+  forward(entry: Entry, from: number, source: string | undefined): void {
     const { name, changes } = entry
     for (const [node, peer] of this.#peers) {
-      if (node === source) peer.brought(name, from, changes)
-      else if (peer.isNeighbour) peer.needs(name, from, changes)
+      if (node === source) peer.changesReceived(name, from, changes)
+      else if (peer.isNeighbour) peer.queueChanges(name, from, changes)
     }
-    told(entry, from)
+    markQueued(entry, from)
   }
 
   /** Queues the full state of `entries` for `node`. */
-  push(node: string, entries: Iterable<Entry>): void {
+  queueFullState(node: string, entries: Iterable<Entry>): void {
     const peer = this.#peers.get(node)
     if (peer === undefined) return
-    for (const { name, changes } of entries) peer.lacks(name, 0, changes)
+    for (const { name, changes } of entries) peer.requeueChanges(name, 0, changes)
   }
 
   /** Queues the local version of the differing keys or entries for `node`. */
-  repair(node: string, { of, ids }: Difference): void {
+  queueRepair(node: string, { of, ids }: Difference): void {
     if (of === '') {
       const entries = ids.map((id) => this.#table.tree.find(id))
-      this.push(
+      this.queueFullState(
         node,
         entries.filter((entry) => entry !== undefined),
       )
       return
     }
     const entry = this.#table.find(of)
-    if (entry !== undefined) this.#renew(node, entry, () => entry.value?.renew?.(ids))
+    if (entry !== undefined) this.#renumberAndQueue(node, entry, () => entry.value?.renew?.(ids))
   }
 
   /** Queues all retained removals for `node`. */
-  repairRemovals(node: string): void {
+  queueTombstones(node: string): void {
     for (const entry of this.#table.entries) {
       if (entry.value?.renewRemovals === undefined) continue
-      this.#renew(node, entry, () => entry.value?.renewRemovals?.())
+      this.#renumberAndQueue(node, entry, () => entry.value?.renewRemovals?.())
     }
   }
 
@@ -134,31 +135,31 @@ export class Dissemination {
    * Queues specific entries for `node`. A delta selects entries by change number, so `renew` first gives them new
    * numbers. Other peers that were waiting for these entries still get them.
    */
-  #renew(node: string, entry: Entry, renew: () => void): void {
+  #renumberAndQueue(node: string, entry: Entry, renew: () => void): void {
     const from = entry.changes
     renew()
     const { name, changes } = entry
     if (changes === from) return
-    entry.weight += changes - from
-    this.#peers.get(node)?.lacks(name, from, changes)
-    for (const peer of this.#peers.values()) peer.hasMoved(name, changes)
-    told(entry, from)
+    entry.recordedChanges += changes - from
+    this.#peers.get(node)?.requeueChanges(name, from, changes)
+    for (const peer of this.#peers.values()) peer.extendBacklog(name, changes)
+    markQueued(entry, from)
   }
 
   /** Returns the cluster-wide settings that differ on `node`. */
-  differentSettings(node: string, said: CommonSettingsSaid): readonly DifferentSetting[] {
+  differentSettings(node: string, report: SettingsReport): readonly DifferentSetting[] {
     const peer = this.#peers.get(node)
-    return peer === undefined ? [] : this.#common.differences(said, peer.isNeighbour)
+    return peer === undefined ? [] : this.#commonSettings.differences(report, peer.isNeighbour)
   }
 
   /** Drops the key from every peer's backlog. */
-  forget(name: string): void {
-    for (const peer of this.#peers.values()) peer.forget(name)
+  dropFromBacklogs(name: string): void {
+    for (const peer of this.#peers.values()) peer.dropBacklog(name)
   }
 
   /** Whether `node` has acknowledged the key's queued changes up to `upTo`. */
-  hasArrived(node: string, name: string, upTo: number): boolean {
-    return this.#peers.get(node)?.has(name, upTo) ?? false
+  hasAcknowledged(node: string, name: string, upTo: number): boolean {
+    return this.#peers.get(node)?.hasAcknowledged(name, upTo) ?? false
   }
 
   get nodeKeys(): Iterable<string> {
@@ -166,27 +167,29 @@ export class Dissemination {
   }
 
   /** Yields each peer's replication lag. */
-  *lags(now: number): Generator<PeerMetrics> {
-    for (const { node, behind, behindSince, roundTripMs } of this.#peers.values()) {
+  *peerLags(now: number): Generator<PeerMetrics> {
+    for (const { node, keysBehind: behind, behindSince, roundTripMs } of this.#peers.values()) {
       const oldestMs = Math.max(0, now - behindSince)
       yield { address: node.address, keysBehind: behind, oldestMs, acknowledgedInMs: roundTripMs }
     }
   }
 
   /** Whether all peers have acknowledged all queued changes. */
-  get isDone(): boolean {
-    for (const peer of this.#peers.values()) if (peer.behind > 0) return false
+  get isAllAcknowledged(): boolean {
+    for (const peer of this.#peers.values()) if (peer.keysBehind > 0) return false
     return true
   }
 
   /** Sorts `nodes` by round-trip time, with unresponsive ones last. */
   fastestFirst(nodes: readonly string[]): readonly string[] {
-    const slowness = (node: string): number => this.#peers.get(node)?.slowness ?? Number.MAX_VALUE
+    const slowness = (node: string): number =>
+      this.#peers.get(node)?.expectedLatencyMs ?? Number.MAX_VALUE
     return nodes.toSorted((a, b) => slowness(a) - slowness(b))
   }
 
-  get isWaiting(): boolean {
-    for (const peer of this.#peers.values()) if (peer.inFlight > 0 || peer.hasDue) return true
+  get hasPendingMessages(): boolean {
+    for (const peer of this.#peers.values())
+      if (peer.inFlightCount > 0 || peer.hasKeysToSend) return true
     return false
   }
 
@@ -201,22 +204,24 @@ export class Dissemination {
     const encoded = new Map<string, Encoded>()
     let isAnyResting = false
     for (const peer of this.#peers.values()) {
-      if (peer.hasDue && (peer.isResting(now) || (isMerging && peer.keepsUp))) {
+      if (peer.hasKeysToSend && (peer.isSendDelayed(now) || (isMerging && peer.isKeepingUp))) {
         isAnyResting = true
         continue
       }
-      if (peer.hasDue) peer.told(now)
-      for (const name of peer.due) {
-        if (!peer.hasRoom) break
+      if (peer.hasKeysToSend) peer.flushStarted(now)
+      for (const name of peer.keysToSend) {
+        if (!peer.hasWindowSpace) break
         this.#sendDue(peer, name, encoded, now)
       }
-      peer.flushed()
-      if (peer.wantsAnnouncement && peer.hasRoom) {
-        const forgottenBefore = Math.floor(this.#removals.forgottenBefore(this.#env.wallMs()))
-        const said = this.#common.said(peer.isNeighbour)
-        this.#caughtUp(peer.node)
-        const number = peer.announced(now)
-        this.#env.post(peer.node, { type: 'Complete', number, forgottenBefore, ...said })
+      peer.flushFinished()
+      if (peer.isSyncCompleteDue && peer.hasWindowSpace) {
+        const forgottenBefore = Math.floor(
+          this.#tombstoneHorizon.forgottenBefore(this.#env.wallMs()),
+        )
+        const report = this.#commonSettings.reportFor(peer.isNeighbour)
+        this.#onPeerSynced(peer.node)
+        const number = peer.syncCompleteSent(now)
+        this.#env.post(peer.node, { type: 'Complete', number, forgottenBefore, ...report })
       }
     }
     return isAnyResting
@@ -225,20 +230,20 @@ export class Dissemination {
   #sendDue(peer: Peer, name: string, encoded: Map<string, Encoded>, now: number): void {
     const entry = this.#table.find(name)
     if (entry === undefined) {
-      peer.forget(name)
+      peer.dropBacklog(name)
       return
     }
     for (;;) {
-      const from = peer.nextOf(name)
-      if (from === undefined || !peer.hasRoom) return
+      const from = peer.nextChangeToSend(name)
+      if (from === undefined || !peer.hasWindowSpace) return
       let changes = encoded.get(name)
       if (changes === undefined || changes.from !== from) {
         changes = this.#encode(entry, from)
         if (changes === undefined) {
-          peer.forget(name)
+          peer.dropBacklog(name)
           return
         }
-        if (!peer.isCatchingUp) encoded.set(name, changes)
+        if (!peer.isSyncing) encoded.set(name, changes)
       }
       this.#send(peer, entry, changes, now)
     }
@@ -248,7 +253,7 @@ export class Dissemination {
    * Sends the changes in `range` to `node` now, ahead of its backlog. Skips changes already in flight, unless
    * `isAgain`. Returns the change number at which it stopped, which the last message can take beyond `range`.
    */
-  hurry(
+  sendAheadOfBacklog(
     node: string,
     entry: Entry,
     range: { readonly from: number; readonly upTo: number },
@@ -256,9 +261,9 @@ export class Dissemination {
     isAgain: boolean,
   ): number {
     const peer = this.#peers.get(node)
-    if (peer === undefined || (!isAgain && peer.isOnItsWay(entry.name, range.upTo)))
+    if (peer === undefined || (!isAgain && peer.isAckedOrInFlight(entry.name, range.upTo)))
       return range.from
-    let from = Math.max(range.from, peer.hasUpTo(entry.name))
+    let from = Math.max(range.from, peer.acknowledgedUpTo(entry.name))
     while (from < range.upTo) {
       const changes = this.#encode(entry, from)
       if (changes === undefined) break
@@ -272,10 +277,10 @@ export class Dissemination {
     try {
       const changes = this.#table.changesOf(entry, from)
       const { length } = changes.state
-      if (length > MESSAGE_BYTES_LIMIT) throw new RangeError(tooLarge(length))
+      if (length > MESSAGE_BYTES_LIMIT) throw new RangeError(oversizedDeltaText(length))
       return { from, upTo: changes.upTo, state: changes.state, layout: changes.layout }
     } catch (error) {
-      notEncodable(this.#env, entry.name, error)
+      reportNotEncodable(this.#env, entry.name, error)
       return undefined
     }
   }
@@ -283,7 +288,7 @@ export class Dissemination {
   #send(peer: Peer, entry: Entry, { from, upTo, state, layout }: Encoded, now: number): void {
     const { name, type, deletedAt } = entry
     const bytes = state.length + (layout?.length ?? 0) + name.length
-    const number = peer.sent(name, from, upTo, bytes + OVERHEAD_BYTES, now)
+    const number = peer.deltaSent(name, from, upTo, bytes + OVERHEAD_BYTES, now)
     this.#env.counters.deltasSent++
     this.#env.counters.bytesSent += bytes
     if (entry.isDeleted) this.#env.post(peer.node, { type: 'Deletion', number, name, deletedAt })
@@ -334,30 +339,30 @@ export class Dissemination {
 
   // ---- refusals and timeouts ----
 
-  refused(node: string, number: number): Sent | undefined {
-    const sent = this.#peers.get(node)?.refused(number)
+  refusalReceived(node: string, number: number): SentMessage | undefined {
+    const sent = this.#peers.get(node)?.refusalReceived(number)
     const entry = sent?.name === undefined ? undefined : this.#table.find(sent.name)
-    // The peer may accept the key later, so the next `share` must send its full state.
-    if (entry !== undefined) entry.toldUpTo = 0
+    // The peer may accept the key later, so the next `queueUnsentChanges` must send its full state.
+    if (entry !== undefined) entry.queuedUpTo = 0
     return sent
   }
 
   /** Marks overdue messages as lost, so that the next `flush` resends their changes. */
-  giveUpOverdue(now: number): void {
-    for (const peer of this.#peers.values()) peer.overdue(now)
+  requeueOverdue(now: number): void {
+    for (const peer of this.#peers.values()) peer.requeueOverdue(now)
   }
 }
 
 /**
  * Describes an oversized delta. Entries are size-limited, so the cause is a set's removals, which are sent together.
  */
-function tooLarge(bytes: number): string {
+function oversizedDeltaText(bytes: number): string {
   return `its removals take ${bytes} bytes, more than the message limit of ${MESSAGE_BYTES_LIMIT}; divide it among several keys`
 }
 
 /** Records that the changes after `from` are queued for sending, unless earlier ones are not yet. */
-function told(entry: Entry, from: number): void {
-  if (entry.toldUpTo === from) entry.toldUpTo = entry.changes
+function markQueued(entry: Entry, from: number): void {
+  if (entry.queuedUpTo === from) entry.queuedUpTo = entry.changes
 }
 
 interface Encoded extends Changes {
@@ -375,7 +380,7 @@ const A_LITTLE = 1_000
  * Reassembles deltas that exceed one message, one at a time per sender. Pieces arrive in order, right before their
  * `Delta`. If one is lost, the whole delta is resent.
  */
-export class Pieces {
+export class DeltaAssembler {
   readonly #bytesMax: number
   readonly #byNode = new Map<
     string,
@@ -387,7 +392,7 @@ export class Pieces {
     this.#bytesMax = bytesMax
   }
 
-  add(node: string, number: number, state: Uint8Array): void {
+  addPiece(node: string, number: number, state: Uint8Array): void {
     let whole = this.#byNode.get(node)
     if (whole?.number !== number) {
       whole = { number, parts: [], bytes: 0 }
@@ -398,7 +403,7 @@ export class Pieces {
   }
 
   /** Returns the reassembled state, or undefined unless exactly `count` pieces preceded `last`. */
-  end(node: string, number: number, count: number, last: Uint8Array): Uint8Array | undefined {
+  assemble(node: string, number: number, count: number, last: Uint8Array): Uint8Array | undefined {
     if (count === 0) return last
     const whole = this.#byNode.get(node)
     this.#byNode.delete(node)

@@ -1,7 +1,7 @@
 import type { Member, MemberStatus, UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import { describe, expect, it } from 'vitest'
-import { readMajority } from '../quorum/consistency.ts'
+import { readMajority } from '../consistency.ts'
 import { MemberView } from './member-view.ts'
 
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((name) => ({
@@ -34,7 +34,7 @@ describe('MemberView', () => {
     (status, counts) => {
       const view = viewOf(member(a, 'Up'), member(b, status))
 
-      expect(view.counted).toEqual(counts ? [nodeKey(b)] : [])
+      expect(view.otherVoters).toEqual(counts ? [nodeKey(b)] : [])
     },
   )
 
@@ -46,10 +46,10 @@ describe('MemberView', () => {
       member(d, 'Exiting'),
     )
 
-    expect(view.accepts(nodeKey(b))).toBe(true)
-    expect(view.accepts(nodeKey(d))).toBe(true)
-    expect(view.accepts(nodeKey(c))).toBe(false)
-    expect(view.accepts('x:1#X')).toBe(false)
+    expect(view.acceptsMessagesFrom(nodeKey(b))).toBe(true)
+    expect(view.acceptsMessagesFrom(nodeKey(d))).toBe(true)
+    expect(view.acceptsMessagesFrom(nodeKey(c))).toBe(false)
+    expect(view.acceptsMessagesFrom('x:1#X')).toBe(false)
   })
 
   it("reports a WeaklyUp member as joined, but completes the initial sync without that member's data", () => {
@@ -58,7 +58,7 @@ describe('MemberView', () => {
     expect(view.update([member(a, 'Up'), member(b, 'WeaklyUp')], [], 0)).toEqual([
       { type: 'Joined', node: b, isNeighbour: true },
     ])
-    expect(view.isComplete).toBe(true)
+    expect(view.isSynced).toBe(true)
   })
 
   it('orders the members for a quorum at random, with unreachable members last', () => {
@@ -86,69 +86,69 @@ describe('MemberView', () => {
   })
 })
 
-describe('MemberView.isComplete', () => {
+describe('MemberView.isSynced', () => {
   it('is true as soon as the only member of the cluster is Up', () => {
-    expect(viewOf(member(a, 'Joining')).isComplete).toBe(false)
-    expect(viewOf(member(a, 'Up')).isComplete).toBe(true)
+    expect(viewOf(member(a, 'Joining')).isSynced).toBe(false)
+    expect(viewOf(member(a, 'Up')).isSynced).toBe(true)
   })
 
   it('is false until every existing member has sent all its data', () => {
     const view = viewOf(member(a, 'Joining'), member(b, 'Up'), member(c, 'Leaving'))
-    view.gotAllFrom(nodeKey(b))
+    view.syncFinishedFrom(nodeKey(b))
     view.update([member(a, 'Up'), member(b, 'Up'), member(c, 'Leaving')], [], 0)
 
-    expect(view.isComplete).toBe(false)
-    expect(view.awaited).toEqual([nodeKey(c)])
-    view.gotAllFrom(nodeKey(c))
-    expect(view.isComplete).toBe(true)
+    expect(view.isSynced).toBe(false)
+    expect(view.awaitedPeers).toEqual([nodeKey(c)])
+    view.syncFinishedFrom(nodeKey(c))
+    expect(view.isSynced).toBe(true)
   })
 
   it('becomes true when the only member whose data is awaited is downed', () => {
     const view = viewOf(member(a, 'Up'), member(b, 'Up'))
-    expect(view.isComplete).toBe(false)
+    expect(view.isSynced).toBe(false)
     view.update([member(a, 'Up'), member(b, 'Down')], [], 0)
 
-    expect(view.isComplete).toBe(true)
+    expect(view.isSynced).toBe(true)
   })
 
   it('stays true when another member joins later', () => {
     const view = viewOf(member(a, 'Up'))
     view.update([member(a, 'Up'), member(b, 'Up')], [], 0)
 
-    expect(view.isComplete).toBe(true)
+    expect(view.isSynced).toBe(true)
   })
 })
 
 describe('MemberView.isClockBehind', () => {
   const caughtUp = (...others: readonly UniqueAddress[]): MemberView => {
     const view = viewOf(member(a, 'Up'), ...others.map((other) => member(other, 'Up')))
-    for (const other of others) view.gotAllFrom(nodeKey(other))
+    for (const other of others) view.syncFinishedFrom(nodeKey(other))
     return view
   }
 
   it("is true after this node rejects most members' timestamps as too far ahead, until those members have resent their data", () => {
     const view = caughtUp(b, c)
-    view.refusedStampOf(nodeKey(b), 0)
+    view.futureStampReceived(nodeKey(b), 0)
     expect(view.isClockBehind).toBe(false)
-    view.refusedStampOf(nodeKey(c), 1_000)
+    view.futureStampReceived(nodeKey(c), 1_000)
     expect([view.isClockBehind, view.wasClockBehind]).toEqual([true, false])
 
     for (const other of [b, c]) {
-      expect(view.nextToAskAgain(2_000)).toBe(nodeKey(other))
+      expect(view.nextPeerToResync(2_000)).toBe(nodeKey(other))
       expect(view.isClockBehind).toBe(true)
-      view.gotAllFrom(nodeKey(other))
+      view.syncFinishedFrom(nodeKey(other))
     }
     expect(view.isClockBehind).toBe(false)
   })
 
   it("stays false if two members' timestamps are rejected 100 s apart, or if the cluster has only one other member", () => {
     const view = caughtUp(b, c)
-    view.refusedStampOf(nodeKey(b), 0)
-    view.refusedStampOf(nodeKey(c), 100_000)
+    view.futureStampReceived(nodeKey(b), 0)
+    view.futureStampReceived(nodeKey(c), 100_000)
     expect(view.isClockBehind).toBe(false)
 
     const oneOfTwo = caughtUp(b)
-    oneOfTwo.refusedStampOf(nodeKey(b), 0)
+    oneOfTwo.futureStampReceived(nodeKey(b), 0)
     expect(oneOfTwo.isClockBehind).toBe(false)
   })
 })
@@ -164,12 +164,12 @@ describe('a majority read after two of five members are removed', () => {
     'needs extra replies for 10 s if the members were evicted rather than leaving gracefully: %s',
     (_, status, wanted) => {
       const view = new MemberView(a)
-      view.keepsPlaces = false
+      view.countsRestartingVoters = false
       view.update([...three, member(d, status), member(e, status)], [], 0)
-      for (const node of [b, c, d, e]) view.gotAllFrom(nodeKey(node))
+      for (const node of [b, c, d, e]) view.syncFinishedFrom(nodeKey(node))
       view.update([...three, member(e, status)], [], 1_000)
       view.update(three, [], 2_000)
-      expect([11_999, 12_000].map((now) => view.repliesAfterEviction(now))).toEqual(wanted)
+      expect([11_999, 12_000].map((now) => view.repliesWantedAfterEviction(now))).toEqual(wanted)
     },
   )
 })

@@ -1,10 +1,6 @@
 import type { Member, UniqueAddress } from '@troupe/cluster'
 import { compareText, isVoting, nodeKey } from '@troupe/cluster/spi'
-import {
-  neededAnswers,
-  type ReadConsistency,
-  type WriteConsistency,
-} from '../quorum/consistency.ts'
+import { requiredReplies, type ReadConsistency, type WriteConsistency } from '../consistency.ts'
 
 export type MemberViewChange =
   /** The node now takes part in replication, and needs all data. */
@@ -17,8 +13,8 @@ export type MemberViewChange =
  *
  * - Members from WeaklyUp to Exiting send and receive changes.
  * - Majorities are counted among members from Up to Leaving, including unreachable ones. A restarting member keeps
- *   counting until it is Up again (`KeptPlaces`).
- * - This node is *complete* once all earlier members have sent their data, and `Recovery` has finished. Until then
+ *   counting until it is Up again (`RestartingVoters`).
+ * - This node is *synced* once all earlier members have sent their data, and `Recovery` has finished. Until then
  *   it must not count towards a read quorum: a restart may have lost writes that it had acknowledged.
  */
 export class MemberView {
@@ -26,27 +22,30 @@ export class MemberView {
   readonly #areNeighbours: (a: Member, b: Member) => boolean
   #members: ReadonlyMap<string, Member> = new Map()
   #unreachable: ReadonlySet<string> = new Set()
-  readonly #keptPlaces = new KeptPlaces()
-  readonly #taking = new Map<string, UniqueAddress>()
-  readonly #sentAll = new Set<string>()
+  readonly #restartingVoters = new RestartingVoters()
+  readonly #replicatingPeers = new Map<string, UniqueAddress>()
+  readonly #syncedFrom = new Set<string>()
   /** Peers whose timestamps this node refused as too far ahead: when, and whether it has requested their data again. */
-  readonly #refused = new Map<string, { readonly at: number; readonly isAskedAgain: boolean }>()
+  readonly #peersWithFutureStamps = new Map<
+    string,
+    { readonly at: number; readonly isAskedAgain: boolean }
+  >()
   #isClockBehind = false
   /** When each peer last refused a timestamp from this node. */
-  readonly #refusedBy = new Map<string, number>()
+  readonly #stampRefusedAtByPeer = new Map<string, number>()
   /** Whether the initial sync has ever finished at a time when this node's clock did not seem to be behind. */
-  #hasCaughtUp = false
+  #hasEverSynced = false
   /** Whether this node's stored keys have been restored or discarded. */
   hasRecovered = true
   /**
    * Whether restarting members count for majorities. False with an arbiter, which evicts a crashed node before it
    * restarts.
    */
-  keepsPlaces = true
+  countsRestartingVoters = true
   /** The majority size before the latest evictions, and the time until which reads still use it. */
-  #beforeEviction = { majority: 0, until: -Infinity }
+  #majorityBeforeEviction = { majority: 0, until: -Infinity }
   /** The members whose data is still awaited. Undefined until this node is a member. */
-  #awaited: Set<string> | undefined
+  #awaitedPeers: Set<string> | undefined
 
   constructor(self: UniqueAddress, areNeighbours: (a: Member, b: Member) => boolean = () => true) {
     this.#self = nodeKey(self)
@@ -59,34 +58,34 @@ export class MemberView {
     unreachable: readonly Member[],
     now: number,
   ): readonly MemberViewChange[] {
-    if (this.keepsPlaces) this.#keptPlaces.update(members, now)
+    if (this.countsRestartingVoters) this.#restartingVoters.update(members, now)
     const before = this.#members
     this.#members = new Map(members.map((member) => [nodeKey(member.node), member]))
-    if (!this.keepsPlaces) this.#noteEvictions(before, now)
+    if (!this.countsRestartingVoters) this.#noteEvictions(before, now)
     this.#unreachable = new Set(unreachable.map(({ node }) => nodeKey(node)))
     const changes: MemberViewChange[] = []
-    for (const [key, { uid }] of this.#taking) {
-      if (takesPart(this.#members.get(key))) continue
-      this.#taking.delete(key)
-      this.#sentAll.delete(key)
-      this.#awaited?.delete(key)
-      this.#refused.delete(key)
-      this.#refusedBy.delete(key)
+    for (const [key, { uid }] of this.#replicatingPeers) {
+      if (isReplicating(this.#members.get(key))) continue
+      this.#replicatingPeers.delete(key)
+      this.#syncedFrom.delete(key)
+      this.#awaitedPeers?.delete(key)
+      this.#peersWithFutureStamps.delete(key)
+      this.#stampRefusedAtByPeer.delete(key)
       changes.push({ type: 'Removed', node: key, uid })
     }
     for (const [key, member] of this.#members) {
-      if (key === this.#self || this.#taking.has(key) || !takesPart(member)) continue
-      this.#taking.set(key, member.node)
+      if (key === this.#self || this.#replicatingPeers.has(key) || !isReplicating(member)) continue
+      this.#replicatingPeers.set(key, member.node)
       const own = this.#members.get(this.#self)
       const isNeighbour = own === undefined || this.#areNeighbours(own, member)
       changes.push({ type: 'Joined', node: member.node, isNeighbour })
     }
-    if (this.#awaited === undefined && this.isMember) {
+    if (this.#awaitedPeers === undefined && this.isMember) {
       const isAwaited = (key: string): boolean =>
-        !this.#sentAll.has(key) && this.#members.get(key)?.status !== 'WeaklyUp'
-      this.#awaited = new Set([...this.#taking.keys()].filter(isAwaited))
+        !this.#syncedFrom.has(key) && this.#members.get(key)?.status !== 'WeaklyUp'
+      this.#awaitedPeers = new Set([...this.#replicatingPeers.keys()].filter(isAwaited))
     }
-    this.#judgeClock()
+    this.#checkClockSkew()
     return changes
   }
 
@@ -96,48 +95,49 @@ export class MemberView {
       status !== 'Leaving' && (this.#members.get(key)?.status ?? 'Down') === 'Down'
     if (!voters.some(isEvicted)) return
     const majority = Math.max(Math.floor(voters.length / 2) + 1, this.#formerMajority(now))
-    this.#beforeEviction = { majority, until: now + REPAIR_MS }
+    this.#majorityBeforeEviction = { majority, until: now + REPAIR_MS }
   }
 
   #formerMajority(now: number): number {
-    return now < this.#beforeEviction.until ? this.#beforeEviction.majority : 0
+    return now < this.#majorityBeforeEviction.until ? this.#majorityBeforeEviction.majority : 0
   }
 
   /** Whether to accept messages from `node`: any member that is not Down, even a joining one. */
-  accepts(node: string): boolean {
+  acceptsMessagesFrom(node: string): boolean {
     const status = this.#members.get(node)?.status
     return status !== undefined && status !== 'Down' && status !== 'Removed'
   }
 
   /** Records that `node` has sent all its data. */
-  gotAllFrom(node: string): void {
-    this.#sentAll.add(node)
-    this.#awaited?.delete(node)
-    if (this.#refused.get(node)?.isAskedAgain === true) this.#refused.delete(node)
-    this.#judgeClock()
+  syncFinishedFrom(node: string): void {
+    this.#syncedFrom.add(node)
+    this.#awaitedPeers?.delete(node)
+    if (this.#peersWithFutureStamps.get(node)?.isAskedAgain === true)
+      this.#peersWithFutureStamps.delete(node)
+    this.#checkClockSkew()
   }
 
   /** Records that a timestamp from `node` was too far ahead of this node's clock. */
-  refusedStampOf(node: string, now: number): void {
-    this.#refused.delete(node)
-    this.#refused.set(node, { at: now, isAskedAgain: false })
-    if (this.#hasCaughtUp && !this.#isClockBehind) {
+  futureStampReceived(node: string, now: number): void {
+    this.#peersWithFutureStamps.delete(node)
+    this.#peersWithFutureStamps.set(node, { at: now, isAskedAgain: false })
+    if (this.#hasEverSynced && !this.#isClockBehind) {
       // Refusals that are far apart in time are no evidence that this node's clock is behind.
-      for (const [other, { at }] of this.#refused) {
-        if (now - at > TOGETHER_MS) this.#refused.delete(other)
+      for (const [other, { at }] of this.#peersWithFutureStamps) {
+        if (now - at > TOGETHER_MS) this.#peersWithFutureStamps.delete(other)
       }
     }
-    this.#judgeClock()
+    this.#checkClockSkew()
   }
 
   /** Records that `node` refused one of this node's timestamps as too far ahead. */
-  stampRefusedBy(node: string, now: number): void {
-    if (this.#taking.has(node)) this.#refusedBy.set(node, now)
+  ownStampRefusedBy(node: string, now: number): void {
+    if (this.#replicatingPeers.has(node)) this.#stampRefusedAtByPeer.set(node, now)
   }
 
   /** Whether `node` has ever refused one of this node's timestamps, and so may lack a write that is no longer queued. */
-  hasRefusedStamp(node: string): boolean {
-    return this.#refusedBy.has(node)
+  hasRefusedOwnStamp(node: string): boolean {
+    return this.#stampRefusedAtByPeer.has(node)
   }
 
   /**
@@ -145,18 +145,20 @@ export class MemberView {
    * wrong. Refused changes are resent every few seconds, so old refusals are ignored.
    */
   isClockAhead(now: number): boolean {
-    const refusing = [...this.#refusedBy.values()].filter((at) => now - at <= STILL_REFUSED_MS)
-    return refusing.length * 2 > this.#taking.size + 1
+    const refusing = [...this.#stampRefusedAtByPeer.values()].filter(
+      (at) => now - at <= STILL_REFUSED_MS,
+    )
+    return refusing.length * 2 > this.#replicatingPeers.size + 1
   }
 
-  #judgeClock(): void {
-    if (!this.hasAllOfOthers) return
+  #checkClockSkew(): void {
+    if (!this.hasSyncedFromAll) return
     // Blame this node's clock only if it disagrees with a majority. A new node leaves itself out of the count, so a
     // single peer can be that majority.
-    const all = this.#hasCaughtUp ? this.#taking.size + 1 : this.#sentAll.size
-    if (this.#refused.size === 0) this.#isClockBehind = false
-    else if (this.#refused.size * 2 > all) this.#isClockBehind = true
-    if (!this.#isClockBehind) this.#hasCaughtUp = true
+    const all = this.#hasEverSynced ? this.#replicatingPeers.size + 1 : this.#syncedFrom.size
+    if (this.#peersWithFutureStamps.size === 0) this.#isClockBehind = false
+    else if (this.#peersWithFutureStamps.size * 2 > all) this.#isClockBehind = true
+    if (!this.#isClockBehind) this.#hasEverSynced = true
   }
 
   /**
@@ -169,58 +171,58 @@ export class MemberView {
 
   /** Whether a clock that is behind has kept this node from ever finishing its initial sync. */
   get wasClockBehind(): boolean {
-    return this.#isClockBehind && !this.#hasCaughtUp
+    return this.#isClockBehind && !this.#hasEverSynced
   }
 
   /**
    * While this node's clock is behind, it rejects peers' writes for their future timestamps. Returns those peers in
    * rotation, so that the caller can request their data again in case the clock was corrected.
    */
-  nextToAskAgain(now: number): string | undefined {
-    const [node] = this.isClockBehind ? this.#refused.keys() : []
+  nextPeerToResync(now: number): string | undefined {
+    const [node] = this.isClockBehind ? this.#peersWithFutureStamps.keys() : []
     if (node === undefined) return undefined
-    this.#refused.delete(node)
-    this.#refused.set(node, { at: now, isAskedAgain: true })
+    this.#peersWithFutureStamps.delete(node)
+    this.#peersWithFutureStamps.set(node, { at: now, isAskedAgain: true })
     return node
   }
 
   /** Whether the initial sync from `node` has finished. */
-  hasAllOf(node: string): boolean {
-    return this.#sentAll.has(node)
+  hasSyncedFrom(node: string): boolean {
+    return this.#syncedFrom.has(node)
   }
 
   /** Whether this node lacks some data of `node`, because it has refused a timestamp as too far ahead. */
   hasRefusedDataOf(node: string): boolean {
-    return this.#refused.has(node)
+    return this.#peersWithFutureStamps.has(node)
   }
 
   /** Whether any peer has sent all its data. */
-  get hasSomeState(): boolean {
-    return this.#sentAll.size > 0
+  get hasSyncedFromAny(): boolean {
+    return this.#syncedFrom.size > 0
   }
 
-  get isComplete(): boolean {
-    return this.hasAllOfOthers && this.hasRecovered
+  get isSynced(): boolean {
+    return this.hasSyncedFromAll && this.hasRecovered
   }
 
   /** Whether all awaited members have sent their data. */
-  get hasAllOfOthers(): boolean {
-    return this.#awaited?.size === 0
+  get hasSyncedFromAll(): boolean {
+    return this.#awaitedPeers?.size === 0
   }
 
   /** Nodes whose state this one still waits for. */
-  get awaited(): readonly string[] {
-    return [...(this.#awaited ?? [])]
+  get awaitedPeers(): readonly string[] {
+    return [...(this.#awaitedPeers ?? [])]
   }
 
   /** Whether this node has been admitted to the cluster, and so knows the members that form a quorum. */
   get hasJoined(): boolean {
-    return this.#awaited !== undefined || this.status === 'WeaklyUp'
+    return this.#awaitedPeers !== undefined || this.status === 'WeaklyUp'
   }
 
   /** Whether this node counts for majorities. */
   get isMember(): boolean {
-    return counts(this.#members.get(this.#self))
+    return isVoter(this.#members.get(this.#self))
   }
 
   get status(): Member['status'] | undefined {
@@ -228,27 +230,27 @@ export class MemberView {
   }
 
   /** Whether this node has the lowest address of the voting members, and so runs `enforceOnce` callbacks. */
-  get isFirst(): boolean {
-    return this.isMember && this.counted.every((other) => compareText(this.#self, other) < 0)
+  get hasLowestAddress(): boolean {
+    return this.isMember && this.otherVoters.every((other) => compareText(this.#self, other) < 0)
   }
 
   /** How many replicas count for majorities, this one included; 0 until this node is a member itself. */
-  get count(): number {
-    return this.isMember ? this.counted.length + 1 : 0
+  get voterCount(): number {
+    return this.isMember ? this.otherVoters.length + 1 : 0
   }
 
   /** The other nodes that count for majorities, by node key. */
-  get counted(): readonly string[] {
+  get otherVoters(): readonly string[] {
     const others: string[] = []
     for (const [key, member] of this.#members) {
-      if (key !== this.#self && counts(member)) others.push(key)
+      if (key !== this.#self && isVoter(member)) others.push(key)
     }
     return others
   }
 
   /**
    * Returns the peers to contact, and how many must reply. The local replica counts for a read only once this node is
-   * complete. Reads order peers randomly, reachable ones first. Restarting members (`KeptPlaces`) come last: they never
+   * synced. Reads order peers randomly, reachable ones first. Restarting members (`RestartingVoters`) come last: they never
    * reply, but make the call time out rather than fail immediately.
    */
   quorumFor(
@@ -257,13 +259,12 @@ export class MemberView {
     now: number,
   ): { readonly others: readonly string[]; readonly needed: number } {
     const isWrite = consistency.type.startsWith('Write')
-    const others = isWrite ? this.counted : this.#bestFirst(below)
+    const others = isWrite ? this.otherVoters : this.#shuffledReachableFirst(below)
     const { isMember } = this
-    const hasOwnAnswer =
-      consistency.type === 'WriteTo' || (isMember && (isWrite || this.isComplete))
-    const kept = 'minCap' in consistency ? this.#keptPlaces.at(now) : []
+    const hasOwnAnswer = consistency.type === 'WriteTo' || (isMember && (isWrite || this.isSynced))
+    const kept = 'minCap' in consistency ? this.#restartingVoters.addressesAt(now) : []
     const replicas = { others: others.length, isMember, hasOwnAnswer, kept: kept.length }
-    const needed = Math.max(neededAnswers(consistency, replicas), 0)
+    const needed = Math.max(requiredReplies(consistency, replicas), 0)
     return { others: kept.length === 0 ? others : [...others, ...kept], needed }
   }
 
@@ -273,14 +274,14 @@ export class MemberView {
    * If three of five members have a write and two of those are evicted, a majority of the remaining three may lack it.
    * So reads keep the former quorum size until anti-entropy has spread the write.
    */
-  repliesAfterEviction(now: number): number {
+  repliesWantedAfterEviction(now: number): number {
     const majority = this.#formerMajority(now)
     if (majority === 0) return 0
-    return Math.min(majority - Number(this.isMember && this.isComplete), this.counted.length)
+    return Math.min(majority - Number(this.isMember && this.isSynced), this.otherVoters.length)
   }
 
-  #bestFirst(below: (bound: number) => number): readonly string[] {
-    const others = [...this.counted]
+  #shuffledReachableFirst(below: (bound: number) => number): readonly string[] {
+    const others = [...this.otherVoters]
     for (let left = others.length; left > 1; left--) {
       const [drawn = ''] = others.splice(below(left), 1)
       others.push(drawn)
@@ -290,21 +291,21 @@ export class MemberView {
   }
 
   /** The other nodes that take part in replication. */
-  get others(): readonly UniqueAddress[] {
-    return [...this.#taking.values()]
+  get peers(): readonly UniqueAddress[] {
+    return [...this.#replicatingPeers.values()]
   }
 
   addressOf(node: string): UniqueAddress | undefined {
-    return this.#taking.get(node)
+    return this.#replicatingPeers.get(node)
   }
 }
 
-function counts(member: Member | undefined): boolean {
+function isVoter(member: Member | undefined): boolean {
   return member !== undefined && isVoting(member)
 }
 
-function takesPart(member: Member | undefined): boolean {
-  return counts(member) || member?.status === 'WeaklyUp' || member?.status === 'Exiting'
+function isReplicating(member: Member | undefined): boolean {
+  return isVoter(member) || member?.status === 'WeaklyUp' || member?.status === 'Exiting'
 }
 
 /** How long reads keep the former majority after an eviction: five anti-entropy rounds at the default interval. */
@@ -320,41 +321,41 @@ const STILL_REFUSED_MS = 30_000
  * without it would form a majority. A place is released when its member or successor leaves gracefully or is downed
  * without replacement, or when no successor tries to join within `SUCCESSOR_MS`.
  */
-export class KeptPlaces {
+export class RestartingVoters {
   /** The addresses of the voting members. */
-  #filled: ReadonlySet<string> = new Set()
-  #leaving: readonly string[] = []
+  #voterAddresses: ReadonlySet<string> = new Set()
+  #leavingAddresses: readonly string[] = []
   /** Since when no process has been joining at each former voter's address; Infinity while one is. */
-  readonly #emptySince = new Map<string, number>()
+  readonly #vacantSince = new Map<string, number>()
 
   update(members: readonly Member[], now: number): void {
     const filled = new Set<string>()
     const awaited = new Set<string>()
     // Treat members last seen as Leaving as gone: they can be removed before this node sees them as Exiting.
-    const ended = new Set(this.#leaving)
-    this.#leaving = members.flatMap(({ status, node }) =>
+    const ended = new Set(this.#leavingAddresses)
+    this.#leavingAddresses = members.flatMap(({ status, node }) =>
       status === 'Leaving' ? node.address : [],
     )
     for (const member of members) {
       const { address } = member.node
       if (isVoting(member)) filled.add(address)
-      else if (isFollowed(member)) awaited.add(address)
+      else if (hasJoiningSuccessor(member)) awaited.add(address)
       else ended.add(address)
     }
-    for (const address of this.#filled) this.#emptySince.set(address, Infinity)
-    for (const [address, since] of this.#emptySince) {
-      if (filled.has(address)) this.#emptySince.delete(address)
-      else if (awaited.has(address)) this.#emptySince.set(address, Infinity)
-      else if (ended.has(address)) this.#emptySince.delete(address)
-      else this.#emptySince.set(address, Math.min(since, now))
+    for (const address of this.#voterAddresses) this.#vacantSince.set(address, Infinity)
+    for (const [address, since] of this.#vacantSince) {
+      if (filled.has(address)) this.#vacantSince.delete(address)
+      else if (awaited.has(address)) this.#vacantSince.set(address, Infinity)
+      else if (ended.has(address)) this.#vacantSince.delete(address)
+      else this.#vacantSince.set(address, Math.min(since, now))
     }
-    this.#filled = filled
+    this.#voterAddresses = filled
   }
 
   /** Returns the addresses of restarting members, which still count for majorities. */
-  at(now: number): readonly string[] {
-    if (this.#emptySince.size === 0) return NONE
-    return [...this.#emptySince].flatMap(([address, since]) =>
+  addressesAt(now: number): readonly string[] {
+    if (this.#vacantSince.size === 0) return NONE
+    return [...this.#vacantSince].flatMap(([address, since]) =>
       now - since < SUCCESSOR_MS ? [address] : [],
     )
   }
@@ -363,7 +364,7 @@ export class KeptPlaces {
 const NONE: readonly string[] = []
 
 /** Whether a new process is joining, or about to join, at this member's address. */
-function isFollowed({ status, isReplaced }: Member): boolean {
+function hasJoiningSuccessor({ status, isReplaced }: Member): boolean {
   return isReplaced || status === 'Joining' || status === 'WeaklyUp'
 }
 

@@ -1,7 +1,7 @@
 import type { UniqueAddress } from '@troupe/cluster'
 
 /** A sent message: the changes of key `name` after `from`, up to `upTo`. A `Complete` message has no name. */
-export interface Sent {
+export interface SentMessage {
   readonly name: string | undefined
   readonly from: number
   readonly upTo: number
@@ -10,7 +10,7 @@ export interface Sent {
 }
 
 /** A peer's backlog for one key, in this replica's change numbers. */
-interface Lag {
+interface KeyBacklog {
   /** The peer has acknowledged all changes up to this number. */
   from: number
   /** Changes up to this number are acknowledged or in flight. */
@@ -48,7 +48,7 @@ export interface PeerSettings {
  *
  * A responsive peer may have `windowBytes` in flight. An unresponsive one gets a few messages at growing intervals.
  *
- * Invariant of each `Lag`: `from <= next` and `from < until`. It is due if `next < until`.
+ * Invariant of each `KeyBacklog`: `from <= next` and `from < until`. It is due if `next < until`.
  */
 export class Peer {
   readonly node: UniqueAddress
@@ -58,26 +58,26 @@ export class Peer {
   readonly addedAt: number
   readonly #settings: PeerSettings
   readonly #now: () => number
-  readonly #lags = new Map<string, Lag>()
-  readonly #due = new Set<string>()
-  readonly #inFlight = new Map<number, Sent>()
+  readonly #backlogs = new Map<string, KeyBacklog>()
+  readonly #keysToSend = new Set<string>()
+  readonly #inFlight = new Map<number, SentMessage>()
   #bytesInFlight = 0
-  #numbers = 0
-  #isSilent = false
-  #backoff = 1
+  #lastMessageNumber = 0
+  #isUnresponsive = false
+  #backoffFactor = 1
   #roundTripMs = 0
-  #initialLeft = 0
-  /** Keys queued for the initial sync, in reverse order. Creating all their `Lag`s at once would be slow. */
-  #queued: string[] = []
+  #initialSyncKeysLeft = 0
+  /** Keys queued for the initial sync, in reverse order. Creating all their `KeyBacklog`s at once would be slow. */
+  #initialSyncQueue: string[] = []
   #changesOf: (name: string) => number | undefined = () => undefined
   /** When due changes were last flushed to the peer. */
-  #toldAt = -Infinity
-  #mayWait = false
-  #hasBacklog = false
+  #lastFlushAt = -Infinity
+  #mayDelaySend = false
+  #hadUnsentAfterFlush = false
   /**
    * The status of the `Complete` message that ends the peer's initial sync. `Unknown` until the replicas are compared.
    */
-  #announcement: 'Unknown' | 'Waiting' | 'Sent' | 'Done' = 'Unknown'
+  #syncStatus: 'Unknown' | 'Waiting' | 'Sent' | 'Done' = 'Unknown'
 
   constructor(node: UniqueAddress, settings: PeerSettings, now: () => number, isNeighbour = true) {
     this.node = node
@@ -88,14 +88,14 @@ export class Peer {
   }
 
   /** The number of keys with unacknowledged changes. */
-  get behind(): number {
-    return this.#lags.size + this.#queued.length
+  get keysBehind(): number {
+    return this.#backlogs.size + this.#initialSyncQueue.length
   }
 
   /** Approximately when the oldest unacknowledged change was queued, or Infinity. Scans the whole backlog. */
   get behindSince(): number {
     let oldest = Infinity
-    for (const { since } of this.#lags.values()) oldest = Math.min(oldest, since)
+    for (const { since } of this.#backlogs.values()) oldest = Math.min(oldest, since)
     return oldest
   }
 
@@ -104,54 +104,54 @@ export class Peer {
     return this.#roundTripMs
   }
 
-  get inFlight(): number {
+  get inFlightCount(): number {
     return this.#inFlight.size
   }
 
   /** Whether the peer has acknowledged the end of its initial sync. */
-  get isUpToDate(): boolean {
-    return this.#announcement === 'Done'
+  get hasFinishedSync(): boolean {
+    return this.#syncStatus === 'Done'
   }
 
   /** Whether the first comparison with the peer has yet to finish. */
-  get isNew(): boolean {
-    return this.#announcement === 'Unknown'
+  get awaitsFirstComparison(): boolean {
+    return this.#syncStatus === 'Unknown'
   }
 
   /** Whether the peer's initial sync is queued, but not fully acknowledged. */
-  get isCatchingUp(): boolean {
-    return !this.isNew && !this.isUpToDate
+  get isSyncing(): boolean {
+    return !this.awaitsFirstComparison && !this.hasFinishedSync
   }
 
   /** Records that everything the peer lacks has been queued. */
-  wasCompared(): void {
-    if (this.isNew) this.#announcement = 'Waiting'
+  comparisonFinished(): void {
+    if (this.awaitsFirstComparison) this.#syncStatus = 'Waiting'
   }
 
   /** Restarts a finished initial sync, at the peer's request. */
-  startOver(): void {
-    if (this.isUpToDate) this.#announcement = 'Unknown'
+  restartInitialSync(): void {
+    if (this.hasFinishedSync) this.#syncStatus = 'Unknown'
   }
 
   // ---- backlog ----
 
   /** Queues the key's new changes after `from`, up to `until`. */
-  needs(name: string, from: number, until: number): void {
-    const lag = this.#lags.get(name)
-    if (lag === undefined) this.#open(name, from, until)
+  queueChanges(name: string, from: number, until: number): void {
+    const lag = this.#backlogs.get(name)
+    if (lag === undefined) this.#createBacklog(name, from, until)
     else if (until > lag.until) lag.until = until
     else return
-    this.#due.add(name)
+    this.#keysToSend.add(name)
   }
 
   /** Records that these changes came from the peer, to avoid sending them back. */
-  brought(name: string, from: number, until: number): void {
-    const lag = this.#lags.get(name)
+  changesReceived(name: string, from: number, until: number): void {
+    const lag = this.#backlogs.get(name)
     if (lag === undefined) return
     lag.until = until
     // The peer gets these changes back anyway, because the delta for earlier, unsent changes will include them.
     if (lag.next < from) {
-      this.#due.add(name)
+      this.#keysToSend.add(name)
       return
     }
     lag.next = until
@@ -159,260 +159,275 @@ export class Peer {
   }
 
   /** Extends the key's backlog, if any, to `until`, because a repair may have given its pending changes new numbers. */
-  hasMoved(name: string, until: number): void {
-    if (this.#lags.has(name)) this.needs(name, until, until)
+  extendBacklog(name: string, until: number): void {
+    if (this.#backlogs.has(name)) this.queueChanges(name, until, until)
   }
 
   /** Queues the changes after `from`, even if already acknowledged. A `from` of 0 queues the whole value. */
-  lacks(name: string, from: number, until: number, isInitial: boolean = this.isNew): void {
-    let lag = this.#lags.get(name)
-    if (lag === undefined) lag = this.#open(name, from, until)
+  requeueChanges(
+    name: string,
+    from: number,
+    until: number,
+    isInitial: boolean = this.awaitsFirstComparison,
+  ): void {
+    let lag = this.#backlogs.get(name)
+    if (lag === undefined) lag = this.#createBacklog(name, from, until)
     else {
       lag.from = Math.min(lag.from, from)
       lag.next = Math.min(lag.next, from)
       lag.until = Math.max(lag.until, until)
       lag.ahead = NONE
     }
-    this.#due.add(name)
+    this.#keysToSend.add(name)
     if (!isInitial) return
-    if (lag.initial === 0) this.#initialLeft++
+    if (lag.initial === 0) this.#initialSyncKeysLeft++
     lag.initial = lag.until
   }
 
   /** Queues these keys in full, for a new peer without data. */
-  lacksAll(names: readonly string[], changesOf: (name: string) => number | undefined): void {
-    this.#queued = names.toReversed()
+  queueAllKeys(names: readonly string[], changesOf: (name: string) => number | undefined): void {
+    this.#initialSyncQueue = names.toReversed()
     this.#changesOf = changesOf
   }
 
   /** Drops the backlog of a key that was refused by the peer, dropped locally, or cannot be encoded. */
-  forget(name: string): void {
-    const lag = this.#lags.get(name)
-    if (lag !== undefined) this.#close(name, lag)
+  dropBacklog(name: string): void {
+    const lag = this.#backlogs.get(name)
+    if (lag !== undefined) this.#removeBacklog(name, lag)
   }
 
   /**
    * Whether the peer has acknowledged the key's changes up to `upTo`. If nothing is queued for the key, that is assumed
    * only for a neighbour that has finished its initial sync.
    */
-  has(name: string, upTo: number): boolean {
-    const lag = this.#lags.get(name)
-    return lag === undefined ? this.isNeighbour && this.isUpToDate : lag.from >= upTo
+  hasAcknowledged(name: string, upTo: number): boolean {
+    const lag = this.#backlogs.get(name)
+    return lag === undefined ? this.isNeighbour && this.hasFinishedSync : lag.from >= upTo
   }
 
   /** Returns the change number where the key's backlog starts, or 0. */
-  hasUpTo(name: string): number {
-    return this.#lags.get(name)?.from ?? 0
+  acknowledgedUpTo(name: string): number {
+    return this.#backlogs.get(name)?.from ?? 0
   }
 
   /** Whether the key's changes up to `upTo` are acknowledged or in flight. */
-  isOnItsWay(name: string, upTo: number): boolean {
-    const lag = this.#lags.get(name)
-    return lag === undefined ? this.isNeighbour && this.#queued.length === 0 : lag.next >= upTo
+  isAckedOrInFlight(name: string, upTo: number): boolean {
+    const lag = this.#backlogs.get(name)
+    return lag === undefined
+      ? this.isNeighbour && this.#initialSyncQueue.length === 0
+      : lag.next >= upTo
   }
 
   /** The round-trip time in milliseconds, or `Number.MAX_VALUE` for an unresponsive peer. */
-  get slowness(): number {
-    return this.#isSilent ? Number.MAX_VALUE : this.#roundTripMs
+  get expectedLatencyMs(): number {
+    return this.#isUnresponsive ? Number.MAX_VALUE : this.#roundTripMs
   }
 
   // ---- sending ----
 
   /** Allows delaying the next send, because the write's quorum does not need this peer. */
-  mayWait(): void {
-    this.#mayWait = true
+  allowSendDelay(): void {
+    this.#mayDelaySend = true
   }
 
   /**
-   * Whether to delay sending in order to batch changes: `mayWait` was called, and the last send was within `REST_MS`.
+   * Whether to delay sending in order to batch changes: `allowSendDelay` was called, and the last send was within `REST_MS`.
    */
-  isResting(now: number): boolean {
-    return this.#mayWait && now - this.#toldAt < REST_MS
+  isSendDelayed(now: number): boolean {
+    return this.#mayDelaySend && now - this.#lastFlushAt < REST_MS
   }
 
   /** Records the start of a flush to this peer. */
-  told(now: number): void {
-    this.#toldAt = now
-    this.#mayWait = false
+  flushStarted(now: number): void {
+    this.#lastFlushAt = now
+    this.#mayDelaySend = false
   }
 
   /** Records whether the flush has left changes unsent. */
-  flushed(): void {
-    this.#hasBacklog = this.hasDue
+  flushFinished(): void {
+    this.#hadUnsentAfterFlush = this.hasKeysToSend
   }
 
   /** Whether the peer has finished its initial sync, and the last flush left nothing unsent. */
-  get keepsUp(): boolean {
-    return this.isUpToDate && !this.#hasBacklog
+  get isKeepingUp(): boolean {
+    return this.hasFinishedSync && !this.#hadUnsentAfterFlush
   }
 
-  /** The keys with unsent changes, oldest first. Stop iterating when `hasRoom` is false. */
-  get due(): Iterable<string> {
-    while (this.#queued.length > 0 && this.#due.size < MESSAGES_MAX) {
-      const name = this.#queued.pop() as string
+  /** The keys with unsent changes, oldest first. Stop iterating when `hasWindowSpace` is false. */
+  get keysToSend(): Iterable<string> {
+    while (this.#initialSyncQueue.length > 0 && this.#keysToSend.size < MESSAGES_MAX) {
+      const name = this.#initialSyncQueue.pop() as string
       const changes = this.#changesOf(name)
-      if (changes !== undefined) this.lacks(name, 0, changes, true)
+      if (changes !== undefined) this.requeueChanges(name, 0, changes, true)
     }
-    return this.#due
+    return this.#keysToSend
   }
 
-  get hasDue(): boolean {
-    return this.#due.size + this.#queued.length > 0
+  get hasKeysToSend(): boolean {
+    return this.#keysToSend.size + this.#initialSyncQueue.length > 0
   }
 
-  get hasRoom(): boolean {
-    if (this.#isSilent) return this.#inFlight.size < PROBES
+  get hasWindowSpace(): boolean {
+    if (this.#isUnresponsive) return this.#inFlight.size < PROBES
     return this.#bytesInFlight < this.#settings.windowBytes && this.#inFlight.size < MESSAGES_MAX
   }
 
   /** Returns the change number to resume sending from, or undefined if the key is fully sent. */
-  nextOf(name: string): number | undefined {
-    const lag = this.#lags.get(name)
+  nextChangeToSend(name: string): number | undefined {
+    const lag = this.#backlogs.get(name)
     if (lag !== undefined && lag.next < lag.until) return lag.next
-    this.#due.delete(name)
+    this.#keysToSend.delete(name)
     return undefined
   }
 
   /** Whether the peer has acknowledged all initial data, so `Complete` is due. */
-  get wantsAnnouncement(): boolean {
-    return this.#announcement === 'Waiting' && this.#initialLeft + this.#queued.length === 0
+  get isSyncCompleteDue(): boolean {
+    return (
+      this.#syncStatus === 'Waiting' &&
+      this.#initialSyncKeysLeft + this.#initialSyncQueue.length === 0
+    )
   }
 
   /** Records a sent message, and returns its number. */
-  sent(name: string, from: number, upTo: number, bytes: number, now: number): number {
-    const lag = this.#lags.get(name)
+  deltaSent(name: string, from: number, upTo: number, bytes: number, now: number): number {
+    const lag = this.#backlogs.get(name)
     if (lag !== undefined && from <= lag.next && upTo > lag.next) {
       lag.next = upTo
-      if (lag.next >= lag.until) this.#due.delete(name)
+      if (lag.next >= lag.until) this.#keysToSend.delete(name)
     }
-    return this.#number({ name, from, upTo, bytes, at: now })
+    return this.#trackInFlight({ name, from, upTo, bytes, at: now })
   }
 
-  announced(now: number): number {
-    this.#announcement = 'Sent'
-    return this.#number({ name: undefined, from: 0, upTo: 0, bytes: 0, at: now })
+  syncCompleteSent(now: number): number {
+    this.#syncStatus = 'Sent'
+    return this.#trackInFlight({ name: undefined, from: 0, upTo: 0, bytes: 0, at: now })
   }
 
-  #number(sent: Sent): number {
-    this.#inFlight.set(++this.#numbers, sent)
+  #trackInFlight(sent: SentMessage): number {
+    this.#inFlight.set(++this.#lastMessageNumber, sent)
     this.#bytesInFlight += sent.bytes
-    return this.#numbers
+    return this.#lastMessageNumber
   }
 
   // ---- acknowledgements and timeouts ----
 
   /** Applies an acknowledgement. Returns the message, or undefined if it was not in flight. */
-  acknowledged(number: number, now: number): Sent | undefined {
-    const sent = this.#answered(number)
+  ackReceived(number: number, now: number): SentMessage | undefined {
+    const sent = this.#takeInFlight(number)
     if (sent === undefined) return undefined
     this.#roundTripMs += (now - sent.at - this.#roundTripMs) / 8
     if (sent.name === undefined) {
-      this.#announcement = 'Done'
+      this.#syncStatus = 'Done'
       return sent
     }
-    const lag = this.#lags.get(sent.name)
+    const lag = this.#backlogs.get(sent.name)
     if (lag !== undefined && sent.upTo > lag.from) {
       if (sent.from <= lag.from) lag.from = sent.upTo
       else lag.ahead = [...lag.ahead, sent]
-      if (lag.ahead.length > 0) this.#catchUp(lag)
+      if (lag.ahead.length > 0) this.#advanceOverAckedRanges(lag)
       if (lag.next < lag.from) lag.next = lag.from
-      if (lag.from >= lag.initial) this.#initialDone(lag)
-      if (lag.from >= lag.until) this.#close(sent.name, lag)
+      if (lag.from >= lag.initial) this.#initialSyncKeyDone(lag)
+      if (lag.from >= lag.until) this.#removeBacklog(sent.name, lag)
       else if (lag.from >= lag.mark) [lag.since, lag.mark, lag.at] = [lag.at, lag.until, now]
     }
     return sent
   }
 
   /** Returns the in-flight message with this number. */
-  sentAs(number: number): Sent | undefined {
+  inFlightMessage(number: number): SentMessage | undefined {
     return this.#inFlight.get(number)
   }
 
   /** Drops the backlog of a refused message's key, since resending would not help. */
-  refused(number: number): Sent | undefined {
-    const sent = this.#answered(number)
-    if (sent?.name !== undefined) this.forget(sent.name)
+  refusalReceived(number: number): SentMessage | undefined {
+    const sent = this.#takeInFlight(number)
+    if (sent?.name !== undefined) this.dropBacklog(sent.name)
     return sent
   }
 
   /** Marks overdue messages as lost. Returns whether there were any. */
-  overdue(now: number): boolean {
+  requeueOverdue(now: number): boolean {
     // Wait longer for a busy peer, since resending would slow it further.
-    const patienceMs = Math.max(this.#settings.resendMs, this.#roundTripMs * 4)
-    const latest = now - patienceMs * this.#backoff
+    const retryAfterMs = Math.max(this.#settings.resendMs, this.#roundTripMs * 4)
+    const latest = now - retryAfterMs * this.#backoffFactor
     let isAny = false
     for (const [number, sent] of this.#inFlight) {
       if (sent.at > latest) break
       isAny = true
       this.#inFlight.delete(number)
       this.#bytesInFlight -= sent.bytes
-      this.#lost(sent)
+      this.#requeueLost(sent)
     }
     if (isAny) {
-      this.#isSilent = true
-      this.#backoff = Math.min(this.#backoff * 2, BACKOFF_MAX)
+      this.#isUnresponsive = true
+      this.#backoffFactor = Math.min(this.#backoffFactor * 2, BACKOFF_MAX)
     }
     return isAny
   }
 
   /** Ends the backoff of a peer that is reachable again, and requeues its unacknowledged changes. */
-  reachable(): void {
-    if (!this.#isSilent) return
-    this.#backoff = 1
-    this.#isSilent = false
-    for (const sent of this.#inFlight.values()) this.#lost(sent)
+  becameReachable(): void {
+    if (!this.#isUnresponsive) return
+    this.#backoffFactor = 1
+    this.#isUnresponsive = false
+    for (const sent of this.#inFlight.values()) this.#requeueLost(sent)
     this.#inFlight.clear()
     this.#bytesInFlight = 0
   }
 
-  #lost(sent: Sent): void {
+  #requeueLost(sent: SentMessage): void {
     if (sent.name === undefined) {
-      this.#announcement = 'Waiting'
+      this.#syncStatus = 'Waiting'
       return
     }
-    const lag = this.#lags.get(sent.name)
+    const lag = this.#backlogs.get(sent.name)
     if (lag === undefined) return
     lag.next = lag.from
-    this.#due.add(sent.name)
+    this.#keysToSend.add(sent.name)
   }
 
-  #answered(number: number): Sent | undefined {
+  #takeInFlight(number: number): SentMessage | undefined {
     const sent = this.#inFlight.get(number)
     if (sent === undefined) return undefined
     this.#inFlight.delete(number)
     this.#bytesInFlight -= sent.bytes
-    this.#isSilent = false
-    this.#backoff = 1
+    this.#isUnresponsive = false
+    this.#backoffFactor = 1
     return sent
   }
 
   /** Advances `lag.from` over the contiguous ranges in `lag.ahead`. */
-  #catchUp(lag: Lag): void {
-    for (let range = nextOf(lag); range !== undefined; range = nextOf(lag)) lag.from = range.upTo
+  #advanceOverAckedRanges(lag: KeyBacklog): void {
+    for (
+      let range = nextContiguousRange(lag);
+      range !== undefined;
+      range = nextContiguousRange(lag)
+    )
+      lag.from = range.upTo
     lag.ahead = lag.ahead.filter(({ upTo }) => upTo > lag.from)
   }
 
-  #open(name: string, from: number, until: number): Lag {
+  #createBacklog(name: string, from: number, until: number): KeyBacklog {
     const since = this.#now()
     const lag = { from, next: from, until, initial: 0, ahead: NONE, since, mark: until, at: since }
-    this.#lags.set(name, lag)
+    this.#backlogs.set(name, lag)
     return lag
   }
 
-  #close(name: string, lag: Lag): void {
-    this.#lags.delete(name)
-    this.#due.delete(name)
-    this.#initialDone(lag)
+  #removeBacklog(name: string, lag: KeyBacklog): void {
+    this.#backlogs.delete(name)
+    this.#keysToSend.delete(name)
+    this.#initialSyncKeyDone(lag)
   }
 
-  #initialDone(lag: Lag): void {
+  #initialSyncKeyDone(lag: KeyBacklog): void {
     if (lag.initial === 0) return
     lag.initial = 0
-    this.#initialLeft--
+    this.#initialSyncKeysLeft--
   }
 }
 
-function nextOf({ from, ahead }: Lag): Range | undefined {
+function nextContiguousRange({ from, ahead }: KeyBacklog): Range | undefined {
   return ahead.find((range) => range.from <= from && range.upTo > from)
 }
 

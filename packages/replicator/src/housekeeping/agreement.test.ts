@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { Agreement, type StepTaken } from './agreement.ts'
+import { Agreement, type StepReply } from './agreement.ts'
 
 const others = ['b', 'c']
 
@@ -9,13 +9,13 @@ function agreement(pace: 'AtOnce' | 'AtNextTick' = 'AtNextTick'): Agreement<stri
 }
 
 /** The steps of one tick, in which all members give the same reply. */
-function tick(steps: Agreement<string>, names: readonly string[], reply: Partial<StepTaken> = {}) {
+function tick(steps: Agreement<string>, names: readonly string[], reply: Partial<StepReply> = {}) {
   const sent: string[] = []
   steps.tick(others, names)
-  for (let step = steps.next(); step !== undefined; step = steps.next()) {
+  for (let step = steps.nextRequest(); step !== undefined; step = steps.nextRequest()) {
     sent.push([step.step, ...step.names].join(' '))
     for (const node of others)
-      steps.answered(node, { round: step.round, refused: [], leftOver: [], ...reply })
+      steps.replyReceived(node, { round: step.round, refused: [], leftOver: [], ...reply })
   }
   return sent
 }
@@ -51,8 +51,8 @@ it('Agreement sends 20,000 key names in one tick, split into messages of bounded
 it('Agreement repeats the first cleanup step when a member does not reply, and ignores replies to an earlier round', () => {
   const steps = agreement()
   steps.tick(others, ['x'])
-  const round = steps.next()?.round ?? 0
-  steps.answered('b', { round, refused: [], leftOver: [] })
+  const round = steps.nextRequest()?.round ?? 0
+  steps.replyReceived('b', { round, refused: [], leftOver: [] })
 
   expect([tick(steps, ['x'], { round }), tick(steps, ['x'])]).toEqual([['Ask x'], ['Ask x']])
 })

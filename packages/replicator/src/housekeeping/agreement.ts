@@ -1,4 +1,4 @@
-import { pagesOf } from './ages.ts'
+import { splitIntoPages } from '../wire/facts.ts'
 
 /**
  * One phase of a cluster-wide agreement, such as expiring the keys in `names`. The leader applies it, and sends it to
@@ -11,7 +11,7 @@ export interface AgreedStep<Step extends string> {
 }
 
 /** A member's reply to the leader's `Step` message. */
-export interface StepTaken {
+export interface StepReply {
   readonly round: number
   /** The proposed items, such as keys to expire, that the member vetoes. */
   readonly refused: readonly string[]
@@ -35,20 +35,20 @@ export class Agreement<Step extends string> {
   readonly #steps: readonly Step[]
   readonly #nextRound: () => number
   readonly #pace: 'AtOnce' | 'AtNextTick'
-  #others: readonly string[] = []
-  #ready: Batch[] = []
-  #paused: Batch[] = []
-  #sent:
+  #peers: readonly string[] = []
+  #readyBatches: Batch[] = []
+  #pausedBatches: Batch[] = []
+  #outstandingRequest:
     | { readonly round: number; readonly batch: Batch; readonly awaited: Set<string> }
     | undefined
   #hasProgressed = false
-  readonly #leftOver = new Set<string>()
-  readonly #inProgress = new Set<string>()
+  readonly #namesFromInterruptedRounds = new Set<string>()
+  readonly #namesInProgress = new Set<string>()
   /**
    * Whether the cleanup of deleted keys may have been interrupted, so that some member still refuses to reuse their
    * names.
    */
-  #mayHaveLeftOver = true
+  #mayHaveInterruptedRound = true
 
   /**
    * `nextRound` supplies request ids, which must be unique across agreements. `pace` sets when a batch takes its next
@@ -65,66 +65,70 @@ export class Agreement<Step extends string> {
    * a request has stalled. If the members in `others` have changed, call `stop` first.
    */
   tick(others: readonly string[], names: Iterable<string>): void {
-    if (this.#sent !== undefined && !this.#hasProgressed) this.stop()
+    if (this.#outstandingRequest !== undefined && !this.#hasProgressed) this.stop()
     this.#hasProgressed = false
-    this.#others = others
-    this.#ready.push(...this.#paused.splice(0))
-    const proposed = [...pagesOf(this.#admit([this.#leftOver, names]), String)]
-    this.#leftOver.clear()
+    this.#peers = others
+    this.#readyBatches.push(...this.#pausedBatches.splice(0))
+    const proposed = [
+      ...splitIntoPages(this.#admitNames([this.#namesFromInterruptedRounds, names]), String),
+    ]
+    this.#namesFromInterruptedRounds.clear()
     // An interrupted cleanup can leave members that still refuse to reuse a deleted key's name. They report such names
     // only in their reply to `Ask`, so send it even with nothing to propose.
-    if (this.#mayHaveLeftOver && proposed.length === 0 && this.#steps[0] === 'Ask')
+    if (this.#mayHaveInterruptedRound && proposed.length === 0 && this.#steps[0] === 'Ask')
       proposed.push([])
-    this.#mayHaveLeftOver = false
-    for (const page of proposed) this.#ready.push({ index: 0, names: page })
+    this.#mayHaveInterruptedRound = false
+    for (const page of proposed) this.#readyBatches.push({ index: 0, names: page })
   }
 
   /**
    * Returns the next request for all members, if one is ready. The leader applies it too, and passes its result to
-   * `answered`.
+   * `replyReceived`.
    */
-  next(): AgreedStep<Step> | undefined {
-    const batch = this.#sent === undefined ? this.#ready.shift() : undefined
+  nextRequest(): AgreedStep<Step> | undefined {
+    const batch = this.#outstandingRequest === undefined ? this.#readyBatches.shift() : undefined
     if (batch === undefined) return undefined
     const round = this.#nextRound()
-    this.#sent = { round, batch, awaited: new Set(this.#others) }
+    this.#outstandingRequest = { round, batch, awaited: new Set(this.#peers) }
     return { round, step: this.#steps[batch.index] as Step, names: batch.names }
   }
 
-  answered(node: string, { round, refused, leftOver }: StepTaken): void {
-    if (this.#sent?.round !== round) return
-    const { batch, awaited } = this.#sent
-    this.#mayHaveLeftOver ||= leftOver.length > 0
-    for (const name of leftOver) if (!this.#inProgress.has(name)) this.#leftOver.add(name)
-    for (const name of refused) this.#inProgress.delete(name)
-    if (refused.length > 0) batch.names = batch.names.filter((name) => this.#inProgress.has(name))
+  replyReceived(node: string, { round, refused, leftOver }: StepReply): void {
+    if (this.#outstandingRequest?.round !== round) return
+    const { batch, awaited } = this.#outstandingRequest
+    this.#mayHaveInterruptedRound ||= leftOver.length > 0
+    for (const name of leftOver)
+      if (!this.#namesInProgress.has(name)) this.#namesFromInterruptedRounds.add(name)
+    for (const name of refused) this.#namesInProgress.delete(name)
+    if (refused.length > 0)
+      batch.names = batch.names.filter((name) => this.#namesInProgress.has(name))
     awaited.delete(node)
     if (awaited.size > 0) return
-    this.#sent = undefined
+    this.#outstandingRequest = undefined
     this.#hasProgressed = true
     const next = { index: batch.index + 1, names: batch.names }
     if (next.index === this.#steps.length || next.names.length === 0)
-      for (const name of next.names) this.#inProgress.delete(name)
-    else if (this.#pace === 'AtOnce') this.#ready.unshift(next)
-    else this.#paused.push(next)
+      for (const name of next.names) this.#namesInProgress.delete(name)
+    else if (this.#pace === 'AtOnce') this.#readyBatches.unshift(next)
+    else this.#pausedBatches.push(next)
   }
 
   /** Abandons all batches, as after a change of leader or members. */
   stop(): void {
-    this.#sent = undefined
-    this.#ready = []
-    this.#paused = []
-    this.#inProgress.clear()
-    this.#leftOver.clear()
-    this.#mayHaveLeftOver = true
+    this.#outstandingRequest = undefined
+    this.#readyBatches = []
+    this.#pausedBatches = []
+    this.#namesInProgress.clear()
+    this.#namesFromInterruptedRounds.clear()
+    this.#mayHaveInterruptedRound = true
   }
 
-  *#admit(lists: readonly Iterable<string>[]): Generator<string> {
+  *#admitNames(lists: readonly Iterable<string>[]): Generator<string> {
     for (const names of lists) {
       for (const name of names) {
-        if (this.#inProgress.size >= IN_PROGRESS_MAX) return
-        if (this.#inProgress.has(name)) continue
-        this.#inProgress.add(name)
+        if (this.#namesInProgress.size >= IN_PROGRESS_MAX) return
+        if (this.#namesInProgress.has(name)) continue
+        this.#namesInProgress.add(name)
         yield name
       }
     }

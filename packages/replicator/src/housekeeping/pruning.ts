@@ -1,6 +1,6 @@
 import { BoundedCounter, PNCounterMap, ResettableCounter } from '@troupe/crdt'
-import type { Fact } from './ages.ts'
-import type { Unpruned } from './copy.ts'
+import type { Unpruned } from '../wire/copy-info.ts'
+import type { Fact } from '../wire/facts.ts'
 
 /** The replicas that still have counts, rights or live elements, by CRDT type name. */
 export type ActiveReplicas = ReadonlyMap<string, ReadonlySet<string>>
@@ -14,84 +14,94 @@ export type ActiveReplicas = ReadonlyMap<string, ReadonlySet<string>>
  */
 export class Pruning {
   readonly #pruneAfterMs: number
-  readonly #dropped: () => void
+  readonly #onRecordEvicted: () => void
   /** Milliseconds since each replica departed, counting only time with all members reachable. */
-  readonly #waitedMs = new Map<string, number>()
+  readonly #msSinceDeparture = new Map<string, number>()
   /**
    * For each pair of CRDT type and departed replica: since when no value of that type has depended on the replica.
    * Infinity while one does.
    */
-  readonly #inactiveAt = new Map<string, number>()
-  /** The member that called `retire` for each replica, kept until the replica's rights are transferred. */
-  readonly heirs: Map<string, string> = new Map()
+  readonly #unreferencedSince = new Map<string, number>()
+  /** The member that called `data.retire` for each replica, kept until the replica's rights are transferred. */
+  readonly heirByRetiredReplica: Map<string, string> = new Map()
 
   /** `dropped` is called whenever a departed replica's record is evicted to stay within `RECORDS_MAX`. */
   constructor(pruneAfterMs: number, dropped: () => void) {
     this.#pruneAfterMs = pruneAfterMs
-    this.#dropped = dropped
+    this.#onRecordEvicted = dropped
   }
 
-  departed(replica: string, waitedMs: number = 0): void {
-    this.#set(this.#waitedMs, replica, Math.max(this.#waitedMs.get(replica) ?? 0, waitedMs))
+  replicaDeparted(replica: string, waitedMs: number = 0): void {
+    this.#setBounded(
+      this.#msSinceDeparture,
+      replica,
+      Math.max(this.#msSinceDeparture.get(replica) ?? 0, waitedMs),
+    )
   }
 
   /**
    * Marks `replica` as departed, unless it is a member. Its counter rights will go to `heir`, unless an earlier call
    * named a current member.
    */
-  retired(replica: string, heir: string, isMember: (replica: string) => boolean): void {
+  replicaRetired(replica: string, heir: string, isMember: (replica: string) => boolean): void {
     if (isMember(replica)) return
-    this.departed(replica)
-    if (!isMember(this.heirs.get(replica) ?? '')) this.heirs.set(replica, heir)
+    this.replicaDeparted(replica)
+    if (!isMember(this.heirByRetiredReplica.get(replica) ?? ''))
+      this.heirByRetiredReplica.set(replica, heir)
   }
 
   /** Clears a new member's departure, which a peer may have listed before this node saw the join. */
-  joined(replica: string): void {
-    this.#waitedMs.delete(replica)
+  memberJoined(replica: string): void {
+    this.#msSinceDeparture.delete(replica)
   }
 
-  inherit(remnant: string, inactiveAt: number): void {
-    const known = this.#inactiveAt.get(remnant) ?? Infinity
-    this.#set(this.#inactiveAt, remnant, Math.min(known, inactiveAt))
+  trackRemnant(remnant: string, inactiveAt: number): void {
+    const known = this.#unreferencedSince.get(remnant) ?? Infinity
+    this.#setBounded(this.#unreferencedSince, remnant, Math.min(known, inactiveAt))
   }
 
   /** Adds time during which all members were reachable to each departed replica's wait. */
-  waited(elapsedMs: number): void {
-    for (const [replica, ms] of this.#waitedMs) this.#waitedMs.set(replica, ms + elapsedMs)
+  addElapsedTime(elapsedMs: number): void {
+    for (const [replica, ms] of this.#msSinceDeparture)
+      this.#msSinceDeparture.set(replica, ms + elapsedMs)
   }
 
   get hasWork(): boolean {
-    return this.#inactiveAt.size > 0 || Math.max(...this.#waitedMs.values()) >= this.#pruneAfterMs
+    return (
+      this.#unreferencedSince.size > 0 ||
+      Math.max(...this.#msSinceDeparture.values()) >= this.#pruneAfterMs
+    )
   }
 
   /**
    * Updates which departed replicas each CRDT type still depends on, from a scan of all values. Returns whether
    * anything changed.
    */
-  scanned(active: ActiveReplicas, now: number): boolean {
+  applyScanResult(active: ActiveReplicas, now: number): boolean {
     let hasChanged = false
-    for (const [replica, ms] of this.#waitedMs) {
+    for (const [replica, ms] of this.#msSinceDeparture) {
       if (ms < this.#pruneAfterMs) continue
-      this.#waitedMs.delete(replica)
+      this.#msSinceDeparture.delete(replica)
       hasChanged = true
-      for (const type of active.keys()) this.inherit(JSON.stringify([type, replica]), Infinity)
+      for (const type of active.keys()) this.trackRemnant(JSON.stringify([type, replica]), Infinity)
     }
-    for (const [remnant, at] of this.#inactiveAt) {
-      const [type, replica] = partsOf(remnant)
+    for (const [remnant, at] of this.#unreferencedSince) {
+      const [type, replica] = parseTypeAndReplica(remnant)
       const isActive = active.get(type)?.has(replica) === true
-      this.#inactiveAt.set(remnant, isActive ? Infinity : Math.min(at, now))
+      this.#unreferencedSince.set(remnant, isActive ? Infinity : Math.min(at, now))
       hasChanged ||= isActive !== (at === Infinity)
     }
-    const holders = replicasIn([this.unpruned], RIGHTS)
-    for (const replica of this.heirs.keys()) if (!holders.has(replica)) this.heirs.delete(replica)
+    const holders = unprunedReplicasIn([this.unprunedReplicas], RIGHTS)
+    for (const replica of this.heirByRetiredReplica.keys())
+      if (!holders.has(replica)) this.heirByRetiredReplica.delete(replica)
     return hasChanged
   }
 
   /** Schedules these replicas for pruning from all `types` except bounded counters. */
-  departedInDoubt(replicas: Iterable<string>, types: Iterable<string>): void {
+  pruneExceptRights(replicas: Iterable<string>, types: Iterable<string>): void {
     for (const type of types)
       if (type !== RIGHTS)
-        for (const id of replicas) this.inherit(JSON.stringify([type, id]), Infinity)
+        for (const id of replicas) this.trackRemnant(JSON.stringify([type, id]), Infinity)
   }
 
   /**
@@ -99,36 +109,43 @@ export class Pruning {
    * that write repeats the counts that the replica had taken over. They count once only while the members still know
    * whose they were. So those ids stay until the copy has returned, or is too old.
    */
-  mayReturn(replica: string, now: number): void {
-    if (this.remnants.some(isOfResettable)) this.inherit(JSON.stringify([UNSENT, replica]), now)
+  holdUntilCopyReturns(replica: string, now: number): void {
+    if (this.remnants.some(involvesResettableCounter))
+      this.trackRemnant(JSON.stringify([UNSENT, replica]), now)
   }
 
-  /** Ends the wait of `mayReturn`. The earliest time wins on all members, so it uses one in the distant past. */
-  returned(replica: string, now: number): void {
+  /** Ends the wait of `holdUntilCopyReturns`. The earliest time wins on all members, so it uses one in the distant past. */
+  copyReturned(replica: string, now: number): void {
     const remnant = JSON.stringify([UNSENT, replica])
-    if (this.#inactiveAt.has(remnant)) this.inherit(remnant, now - LONG_AGO_MS)
+    if (this.#unreferencedSince.has(remnant)) this.trackRemnant(remnant, now - LONG_AGO_MS)
   }
 
   /**
    * Whether a copy that was stored after `at` may return, and repeat the counts of `remnant`. Until the takeover of the
    * copy's replica is near, those counts are folded into its own, which its later write replaces.
    */
-  mayBeRepeated(remnant: string, at: number): boolean {
-    if (!isOfResettable(remnant)) return false
-    for (const [each, inactiveAt] of this.#inactiveAt) {
+  mayBeCountedTwice(remnant: string, at: number): boolean {
+    if (!involvesResettableCounter(remnant)) return false
+    for (const [each, inactiveAt] of this.#unreferencedSince) {
       if (inactiveAt <= at || !each.startsWith(`["${UNSENT}"`)) continue
-      if ((this.#waitedMs.get(partsOf(each)[1]) ?? Infinity) >= this.#pruneAfterMs / 2) return true
+      if (
+        (this.#msSinceDeparture.get(parseTypeAndReplica(each)[1]) ?? Infinity) >=
+        this.#pruneAfterMs / 2
+      )
+        return true
     }
     return false
   }
 
-  get unpruned(): Unpruned {
-    const active = this.remnants.filter((remnant) => this.#inactiveAt.get(remnant) === Infinity)
-    return { departed: [...this.#waitedMs.keys()], active }
+  get unprunedReplicas(): Unpruned {
+    const active = this.remnants.filter(
+      (remnant) => this.#unreferencedSince.get(remnant) === Infinity,
+    )
+    return { departed: [...this.#msSinceDeparture.keys()], active }
   }
 
   get remnants(): readonly string[] {
-    return [...this.#inactiveAt.keys()]
+    return [...this.#unreferencedSince.keys()]
   }
 
   /**
@@ -136,41 +153,44 @@ export class Pruning {
    * untracked pair qualifies, unless its replica is still waiting for `pruneAfterMs`.
    */
   isInactiveSince(remnant: string, at: number): boolean {
-    const inactiveAt = this.#inactiveAt.get(remnant)
-    return inactiveAt === undefined ? !this.#waitedMs.has(partsOf(remnant)[1]) : inactiveAt <= at
+    const inactiveAt = this.#unreferencedSince.get(remnant)
+    return inactiveAt === undefined
+      ? !this.#msSinceDeparture.has(parseTypeAndReplica(remnant)[1])
+      : inactiveAt <= at
   }
 
-  forgotten(remnant: string): void {
-    this.#inactiveAt.delete(remnant)
+  remnantForgotten(remnant: string): void {
+    this.#unreferencedSince.delete(remnant)
   }
 
   *facts(now: number): Generator<Fact> {
-    for (const [name, ms] of this.#waitedMs) yield { kind: 'Departed', name, at: now - ms }
-    for (const [replica, heir] of this.heirs) yield { kind: 'Retired', replica, heir, at: now }
-    for (const [name, at] of this.#inactiveAt)
+    for (const [name, ms] of this.#msSinceDeparture) yield { kind: 'Departed', name, at: now - ms }
+    for (const [replica, heir] of this.heirByRetiredReplica)
+      yield { kind: 'Retired', replica, heir, at: now }
+    for (const [name, at] of this.#unreferencedSince)
       yield { kind: at === Infinity ? 'Active' : 'Inactive', name, at }
   }
 
-  #set(records: Map<string, number>, name: string, value: number): void {
+  #setBounded(records: Map<string, number>, name: string, value: number): void {
     if (records.set(name, value).size <= RECORDS_MAX) return
     const [oldest = ''] = records.keys()
     records.delete(oldest)
-    this.#dropped()
+    this.#onRecordEvicted()
   }
 }
 
 /** Decodes pairs of CRDT type and departed replica, and groups the replica ids by type. */
 export function replicasByType(remnants: readonly string[]): ActiveReplicas {
   const byType = new Map<string, Set<string>>()
-  for (const [type, replica] of remnants.map(partsOf))
+  for (const [type, replica] of remnants.map(parseTypeAndReplica))
     byType.set(type, (byType.get(type) ?? new Set<string>()).add(replica))
   return byType
 }
 
 /** Returns the replicas still unpruned in `type`, or by default in any type. */
-export function replicasIn(all: readonly Unpruned[], type?: string): Set<string> {
+export function unprunedReplicasIn(all: readonly Unpruned[], type?: string): Set<string> {
   const replicas = new Set(all.flatMap(({ departed }) => departed))
-  for (const [each, replica] of all.flatMap(({ active }) => active.map(partsOf)))
+  for (const [each, replica] of all.flatMap(({ active }) => active.map(parseTypeAndReplica)))
     if (each === (type ?? each)) replicas.add(replica)
   return replicas
 }
@@ -179,24 +199,24 @@ export function replicasIn(all: readonly Unpruned[], type?: string): Set<string>
  * Whether a fact is safe to load from a stale store, because it cannot make the leader take over a replica's counts or
  * rights twice.
  */
-export function isSettled(fact: Fact): boolean {
-  return fact.kind === 'Inactive' && partsOf(fact.name)[0] !== RIGHTS
+export function isSafeToRestore(fact: Fact): boolean {
+  return fact.kind === 'Inactive' && parseTypeAndReplica(fact.name)[0] !== RIGHTS
 }
 
 /** Whether the remnant's type is, or contains, a `ResettableCounter`. */
-function isOfResettable(remnant: string): boolean {
-  const [type] = partsOf(remnant)
+function involvesResettableCounter(remnant: string): boolean {
+  const [type] = parseTypeAndReplica(remnant)
   return type.includes(ResettableCounter.typeName) || type.includes(PNCounterMap.typeName)
 }
 
-function partsOf(remnant: string): readonly [type: string, replica: string] {
+function parseTypeAndReplica(remnant: string): readonly [type: string, replica: string] {
   return JSON.parse(remnant) as [string, string]
 }
 
 /** The only CRDT type in which taking over a departed replica's share from stale data is unsafe. */
 export const RIGHTS: string = BoundedCounter.typeName
 /**
- * The type of the remnants that `mayReturn` creates. No value has it, so earlier releases store, forward and forget
+ * The type of the remnants that `holdUntilCopyReturns` creates. No value has it, so earlier releases store, forward and forget
  * them like any other.
  */
 const UNSENT = 'troupe/unsent'

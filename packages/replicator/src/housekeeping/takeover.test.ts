@@ -11,8 +11,8 @@ it.each([
   'Takeover.isDue is true only after the cluster has run for pruneAfterMs and this node has been leader for 20 s: %j',
   ({ runningSince, leadingSince, isDue }) => {
     const takeover = new Takeover()
-    for (const at of [runningSince, 100_000]) takeover.running(at)
-    for (const at of [leadingSince, 100_000]) takeover.leading(at)
+    for (const at of [runningSince, 100_000]) takeover.recordClusterStart(at)
+    for (const at of [leadingSince, 100_000]) takeover.recordLeadership(at)
 
     expect(takeover.isDue(100_000, 60_000)).toBe(isDue)
   },
@@ -20,7 +20,7 @@ it.each([
 
 it("Takeover.replied returns true only once, when the last member replies to the leader's current roll call", () => {
   const takeover = new Takeover()
-  takeover.callRoll(2, ['b', 'c'])
+  takeover.startRollCall(2, ['b', 'c'])
   const replies = [
     ['b', 2],
     ['c', 1],
@@ -29,17 +29,20 @@ it("Takeover.replied returns true only once, when the last member replies to the
     ['c', 2],
   ] as const
 
-  expect(replies.map(([member, round]) => takeover.replied(member, round)).map(Number)).toEqual([
-    0, 0, 0, 1, 0,
-  ])
+  expect(
+    replies.map(([member, round]) => takeover.rollCallReplyReceived(member, round)).map(Number),
+  ).toEqual([0, 0, 0, 1, 0])
 })
 
 it("Takeover.stop ignores later replies to the leader's roll call, and makes isDue false again", () => {
   const takeover = new Takeover()
-  takeover.running(0)
-  takeover.leading(0)
-  takeover.callRoll(1, ['b'])
+  takeover.recordClusterStart(0)
+  takeover.recordLeadership(0)
+  takeover.startRollCall(1, ['b'])
   takeover.stop()
 
-  expect([takeover.replied('b', 1), takeover.isDue(100_000, 1)]).toEqual([false, false])
+  expect([takeover.rollCallReplyReceived('b', 1), takeover.isDue(100_000, 1)]).toEqual([
+    false,
+    false,
+  ])
 })

@@ -4,43 +4,45 @@
  */
 export class Takeover {
   /** The time since which the cluster has run continuously; Infinity until this node has synced with it. */
-  runningSince: number = Infinity
+  clusterRunningSince: number = Infinity
   /** Since when this node has been leader with all members unchanged and reachable. */
-  #settledSince = Infinity
+  #stableLeaderSince = Infinity
   #rollCall: { readonly round: number; readonly awaited: Set<string> } | undefined
 
-  running(since: number): void {
-    this.runningSince = Math.min(this.runningSince, since)
+  recordClusterStart(since: number): void {
+    this.clusterRunningSince = Math.min(this.clusterRunningSince, since)
   }
 
-  leading(now: number): void {
-    this.#settledSince = Math.min(this.#settledSince, now)
+  recordLeadership(now: number): void {
+    this.#stableLeaderSince = Math.min(this.#stableLeaderSince, now)
   }
 
   stop(): void {
-    this.#settledSince = Infinity
+    this.#stableLeaderSince = Infinity
     this.#rollCall = undefined
   }
 
   isDue(now: number, pruneAfterMs: number): boolean {
-    return now - this.#settledSince >= SETTLE_MS && now - this.runningSince >= pruneAfterMs
+    return (
+      now - this.#stableLeaderSince >= SETTLE_MS && now - this.clusterRunningSince >= pruneAfterMs
+    )
   }
 
   /** Whether the cluster started so recently that no leader can be about to take over departed replicas' rights. */
-  isEarly(now: number, pruneAfterMs: number): boolean {
-    return now - this.runningSince < Math.max(pruneAfterMs, SETTLE_MS) / 2
+  isClusterYoung(now: number, pruneAfterMs: number): boolean {
+    return now - this.clusterRunningSince < Math.max(pruneAfterMs, SETTLE_MS) / 2
   }
 
   /**
    * Starts a roll call: all `members` must reply before the leader takes over counts and rights. Otherwise a
    * partitioned leader could store a takeover that the next leader repeats.
    */
-  callRoll(round: number, members: Iterable<string>): void {
+  startRollCall(round: number, members: Iterable<string>): void {
     this.#rollCall = { round, awaited: new Set(members) }
   }
 
   /** Records a member's reply to the request with id `round`. Returns true if it was the last one awaited. */
-  replied(member: string, round: number): boolean {
+  rollCallReplyReceived(member: string, round: number): boolean {
     if (round !== this.#rollCall?.round) return false
     this.#rollCall.awaited.delete(member)
     if (this.#rollCall.awaited.size > 0) return false

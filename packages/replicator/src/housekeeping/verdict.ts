@@ -1,4 +1,4 @@
-import type { HousekeepingStep } from '../protocol.ts'
+import type { HousekeepingStep } from '../wire/protocol.ts'
 
 /** The garbage collection steps that a member accepts or refuses through `verdictOn`. */
 export type JudgedStep = Exclude<HousekeepingStep, 'Forget' | 'Forgotten' | 'Spent' | 'Drop'>

@@ -4,14 +4,14 @@ import type { UniqueAddress } from '@troupe/cluster'
 import { type Digest, isSameDigest } from '@troupe/crdt'
 import type { Environment } from '../environment.ts'
 import type { MemberView } from '../exchange/member-view.ts'
-import type { MessageOf } from '../protocol.ts'
 import {
   type Entry,
   isRefusal,
   type MergeOutcome,
   NO_CONTENT,
   type ReplicaTable,
-} from '../replica-table.ts'
+} from '../table/replica-table.ts'
+import type { MessageOf } from '../wire/protocol.ts'
 import { type Outcome, PendingQuorum } from './quorum.ts'
 import { RoundTrips } from './round-trips.ts'
 
@@ -40,9 +40,9 @@ export class PendingReads {
   readonly #table: ReplicaTable
   readonly #members: MemberView
   readonly #merge: Merge
-  readonly #questions = new Map<number, Question>()
+  readonly #requests = new Map<number, ReadRequest>()
   readonly #roundTrips = new RoundTrips()
-  #ids = 0
+  #lastRequestId = 0
 
   constructor(env: Environment, table: ReplicaTable, members: MemberView, merge: Merge) {
     this.#env = env
@@ -58,17 +58,17 @@ export class PendingReads {
     const now = this.#env.now()
     // Evicted members may have held a confirmed write, so shortly after an eviction, aim for the former, larger
     // majority. Settle for the current one after a fifth of the timeout, in case another node has failed.
-    const wanted = plan.isMajority ? this.#members.repliesAfterEviction(now) : 0
+    const wanted = plan.isMajority ? this.#members.repliesWantedAfterEviction(now) : 0
     const mustWait = (replies: number): boolean =>
       this.#env.isCutOff() || (replies < wanted && this.#env.now() < now + timeoutMs / 5)
-    const patienceMs = this.#roundTrips.patienceMs(others, needed)
-    const hedges = needed < others.length && patienceMs < timeoutMs / 5
+    const hedgeAfterMs = this.#roundTrips.hedgeAfterMs(others, needed)
+    const hedges = needed < others.length && hedgeAfterMs < timeoutMs / 5
     const askAnother = (slow: string): void => {
-      this.#roundTrips.avoid(slow, this.#env.now())
-      quorum.askAnother()
+      this.#roundTrips.avoidSlowPeer(slow, this.#env.now())
+      quorum.contactAnotherPeer()
     }
     const quorum = new PendingQuorum(this.#env.timers, {
-      others: hedges ? this.#roundTrips.avoidedLast(others, now) : others,
+      others: hedges ? this.#roundTrips.sortAvoidedLast(others, now) : others,
       needed,
       // Contact as few peers as possible, since each may send the whole value.
       atOnce: Math.max(needed, wanted),
@@ -76,20 +76,19 @@ export class PendingReads {
       mustWait: plan.isMajority ? mustWait : undefined,
       ask: (node) => {
         const hedge = hedges ? timerTask(() => askAnother(node)) : undefined
-        if (hedge !== undefined) this.#env.timers.start(hedge, patienceMs)
+        if (hedge !== undefined) this.#env.timers.start(hedge, hedgeAfterMs)
         const silence = { node, since: this.#env.now(), hedge }
-        const question = { read, digest: digest(), parts: new Set<number>(), total: -1, silence }
-        const id = ++this.#ids
-        this.#questions.set(id, question)
+        const request = { read, digest: digest(), parts: new Set<number>(), total: -1, silence }
+        const id = ++this.#lastRequestId
+        this.#requests.set(id, request)
         ids.push(id)
         const to = this.#members.addressOf(node)
-        if (to !== undefined)
-          this.#env.post(to, { type: 'Read', id, name, digest: question.digest })
+        if (to !== undefined) this.#env.post(to, { type: 'Read', id, name, digest: request.digest })
       },
       done: (outcome) => {
         for (const id of ids) {
-          this.#endSilence(this.#questions.get(id) as Question, 'silent')
-          this.#questions.delete(id)
+          this.#recordRoundTrip(this.#requests.get(id) as ReadRequest, 'silent')
+          this.#requests.delete(id)
         }
         plan.done(outcome)
       },
@@ -98,60 +97,60 @@ export class PendingReads {
     quorum.start()
   }
 
-  answered(
+  replyReceived(
     node: string,
     { id, answer }: MessageOf<'ReadAnswer'>,
     isRevoked?: (name: string) => boolean,
   ): void {
-    const question = this.#questions.get(id)
-    if (question === undefined) return
-    this.#endSilence(question, 'replied')
-    const { read, digest } = question
+    const request = this.#requests.get(id)
+    if (request === undefined) return
+    this.#recordRoundTrip(request, 'replied')
+    const { read, digest } = request
     if (answer === 'Deleted' && !isRevoked?.(read.name))
       this.#table.delete(read.name, this.#env.now())
     if (answer === 'Same') read.same.set(node, digest)
-    count(read, node)
+    countReply(read, node)
   }
 
   partReceived(node: string, message: MessageOf<'ReadPart'>): void {
-    const question = this.#questions.get(message.id)
-    if (question === undefined) return
-    this.#endSilence(question, 'replied')
-    const { read, parts } = question
+    const request = this.#requests.get(message.id)
+    if (request === undefined) return
+    this.#recordRoundTrip(request, 'replied')
+    const { read, parts } = request
     const outcome = this.#merge(read.name, message)
     if (isRefusal(outcome)) {
-      read.quorum.refused(node)
+      read.quorum.refusalReceived(node)
       return
     }
     parts.add(message.part)
-    if (message.parts > 0) question.total = message.parts
-    if (parts.size === question.total) count(read, node)
+    if (message.parts > 0) request.total = message.parts
+    if (parts.size === request.total) countReply(read, node)
   }
 
-  #endSilence(question: Question, outcome: 'replied' | 'silent'): void {
-    if (question.silence === undefined) return
-    const { node, since, hedge } = question.silence
-    question.silence = undefined
+  #recordRoundTrip(request: ReadRequest, outcome: 'replied' | 'silent'): void {
+    if (request.silence === undefined) return
+    const { node, since, hedge } = request.silence
+    request.silence = undefined
     if (hedge !== undefined) this.#env.timers.cancel(hedge)
     this.#roundTrips[outcome](node, this.#env.now() - since)
   }
 
   nodeRemoved(node: string): void {
-    this.#roundTrips.removed(node)
-    const reads = new Set([...this.#questions.values()].map(({ read }) => read))
-    for (const { quorum } of reads) quorum.refused(node)
+    this.#roundTrips.nodeRemoved(node)
+    const reads = new Set([...this.#requests.values()].map(({ read }) => read))
+    for (const { quorum } of reads) quorum.refusalReceived(node)
   }
 }
 
 /** Counts the reply of `node`, and repeats the request to peers whose `Same` reply is now outdated. */
-function count({ quorum, same, digest }: Pending, node: string): void {
+function countReply({ quorum, same, digest }: Pending, node: string): void {
   const now = digest()
   const outdated = [...same].flatMap(([other, then]) => (isSameDigest(then, now) ? [] : [other]))
   for (const other of outdated) {
     same.delete(other)
-    quorum.outdated(other)
+    quorum.discardReply(other)
   }
-  if (!outdated.includes(node)) quorum.answered(node)
+  if (!outdated.includes(node)) quorum.replyReceived(node)
 }
 
 /**
@@ -161,14 +160,14 @@ function count({ quorum, same, digest }: Pending, node: string): void {
 export class ReadReplies {
   readonly #env: Environment
   readonly #table: ReplicaTable
-  readonly #waiting = new Set<Reply>()
+  readonly #unfinishedReplies = new Set<Reply>()
 
   constructor(env: Environment, table: ReplicaTable) {
     this.#env = env
     this.#table = table
   }
 
-  start(to: UniqueAddress, { id, name, digest }: MessageOf<'Read'>): void {
+  replyTo(to: UniqueAddress, { id, name, digest }: MessageOf<'Read'>): void {
     const entry = this.#table.find(name)
     if (entry === undefined || entry.isDeleted || isSameDigest(entry.digest, digest)) {
       // `ReadAnswer` lacks the deletion time, which the reader needs to validate and store the deletion.
@@ -178,19 +177,19 @@ export class ReadReplies {
       this.#env.post(to, { type: 'ReadAnswer', id, answer })
       return
     }
-    const waitMs = this.#waiting.size < WAITING_MAX ? WAIT_MS : 0
+    const waitMs = this.#unfinishedReplies.size < WAITING_MAX ? WAIT_MS : 0
     this.#send({ to, id, entry, part: 0, upTo: 0, until: this.#env.now() + waitMs })
-    if (this.#waiting.size > 0) this.#env.soon()
+    if (this.#unfinishedReplies.size > 0) this.#env.requestFlush()
   }
 
   /** Sends the waiting parts that now fit. Returns whether any remain. */
   flush(): boolean {
-    for (const reply of Array.from(this.#waiting)) {
-      this.#waiting.delete(reply)
+    for (const reply of Array.from(this.#unfinishedReplies)) {
+      this.#unfinishedReplies.delete(reply)
       // Abandon the reply for a deleted key. The reader's retry finds the deletion.
       if (!reply.entry.isDeleted) this.#send(reply)
     }
-    return this.#waiting.size > 0
+    return this.#unfinishedReplies.size > 0
   }
 
   #send(reply: Reply): void {
@@ -204,7 +203,7 @@ export class ReadReplies {
       this.#env.post(to, { type: 'ReadPart', id, part, parts, valueType, state, layout })
       if (parts > 0) return
     }
-    this.#waiting.add(reply)
+    this.#unfinishedReplies.add(reply)
   }
 }
 
@@ -230,7 +229,7 @@ interface Pending {
   readonly same: Map<string, Digest>
 }
 
-interface Question {
+interface ReadRequest {
   readonly read: Pending
   /** The local value's digest when the request was sent. */
   readonly digest: Digest

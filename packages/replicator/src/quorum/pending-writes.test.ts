@@ -2,7 +2,7 @@ import type { TimerTask } from '@troupe/actor'
 import { describe, expect, it } from 'vitest'
 import type { Environment } from '../environment.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
-import type { Entry } from '../replica-table.ts'
+import type { Entry } from '../table/replica-table.ts'
 import { PendingWrites } from './pending-writes.ts'
 
 /** Starts `count` writes to each key, for the peers `a` and `b`, which stay silent. A message holds 100 changes. */
@@ -18,8 +18,8 @@ function pendingWrites(names: readonly string[], count: number) {
   const dissemination = {
     fastestFirst: (others: string[]) => others,
     peer: () => undefined,
-    hasArrived: () => false,
-    hurry(node: string, { name }: Entry, { from }: { from: number }) {
+    hasAcknowledged: () => false,
+    sendAheadOfBacklog(node: string, { name }: Entry, { from }: { from: number }) {
       sent.push(`${name} ${from} to ${node}`)
       return from + 100
     },
@@ -74,7 +74,9 @@ describe('PendingWrites', () => {
   it('completes all writes that a shared retry included, once a peer acknowledges it', () => {
     const { writes, retry, outcomes } = pendingWrites(['x'], 150)
     retry(200)
-    writes.arrived('a', { name: 'x', from: 0, upTo: 100 } as Parameters<typeof writes.arrived>[1])
+    writes.ackReceived('a', { name: 'x', from: 0, upTo: 100 } as Parameters<
+      typeof writes.ackReceived
+    >[1])
 
     expect(outcomes).toEqual(Array.from({ length: 100 }, () => 'Success'))
   })

@@ -1,7 +1,7 @@
 import type { Environment } from '../environment.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
-import type { Sent } from '../exchange/peer.ts'
-import type { Entry } from '../replica-table.ts'
+import type { SentMessage } from '../exchange/peer.ts'
+import type { Entry } from '../table/replica-table.ts'
 import { type Outcome, PendingQuorum } from './quorum.ts'
 
 /** A write that is done when enough other nodes have it. */
@@ -28,10 +28,10 @@ export interface WritePlan {
 export class PendingWrites {
   readonly #env: Environment
   readonly #dissemination: Dissemination
-  readonly #byName = new Map<string, Set<Pending>>()
+  readonly #writesByKey = new Map<string, Set<Pending>>()
   /** The latest retry to each peer, for each key's pending writes. */
-  readonly #resent = new WeakMap<Set<Pending>, Map<string, Resent>>()
-  #fresh: Pending[] = []
+  readonly #lastRetries = new WeakMap<Set<Pending>, Map<string, Resent>>()
+  #unsentWrites: Pending[] = []
 
   constructor(env: Environment, dissemination: Dissemination) {
     this.#env = env
@@ -39,14 +39,14 @@ export class PendingWrites {
   }
 
   get isEmpty(): boolean {
-    return this.#byName.size === 0
+    return this.#writesByKey.size === 0
   }
 
   start(plan: WritePlan): void {
     const { entry, from, upTo, needed, timeoutMs } = plan
     const others = this.#dissemination.fastestFirst(plan.others)
-    for (const node of others.slice(needed)) this.#dissemination.peer(node)?.mayWait()
-    const writes = this.#byName.get(entry.name) ?? new Set()
+    for (const node of others.slice(needed)) this.#dissemination.peer(node)?.allowSendDelay()
+    const writes = this.#writesByKey.get(entry.name) ?? new Set()
     const quorum = new PendingQuorum(this.#env.timers, {
       others,
       needed,
@@ -59,17 +59,17 @@ export class PendingWrites {
       },
       done: (outcome) => {
         writes.delete(pending)
-        if (writes.size === 0) this.#byName.delete(entry.name)
+        if (writes.size === 0) this.#writesByKey.delete(entry.name)
         plan.done(outcome === 'Failure' && pending.isNotStored ? 'StoreFailure' : outcome)
       },
     })
     const pending: Pending = { entry, from, upTo, needed, quorum, isNotStored: false }
-    this.#byName.set(entry.name, writes.add(pending))
+    this.#writesByKey.set(entry.name, writes.add(pending))
     quorum.start()
     for (const node of others) {
-      if (this.#hasArrived(node, pending)) quorum.answered(node)
+      if (this.#hasAcknowledged(node, pending)) quorum.replyReceived(node)
     }
-    if (!quorum.isDone) this.#fresh.push(pending)
+    if (!quorum.isDone) this.#unsentWrites.push(pending)
   }
 
   /**
@@ -77,42 +77,42 @@ export class PendingWrites {
    * changes, so one message for each of many writes would take quadratic time.
    */
   #resend(node: string, { entry, from, upTo, timeoutMs }: WritePlan, writes: Set<Pending>): void {
-    const resent = this.#resent.get(writes) ?? new Map<string, Resent>()
+    const resent = this.#lastRetries.get(writes) ?? new Map<string, Resent>()
     const last = resent.get(node)
     const now = this.#env.now()
     if (last && last.from <= from && last.upTo >= upTo && now - last.at < timeoutMs * SHARED_RETRY)
       return
-    const sentUpTo = this.#dissemination.hurry(node, entry, { from, upTo }, now, true)
-    this.#resent.set(writes, resent.set(node, { from, upTo: sentUpTo, at: now }))
+    const sentUpTo = this.#dissemination.sendAheadOfBacklog(node, entry, { from, upTo }, now, true)
+    this.#lastRetries.set(writes, resent.set(node, { from, upTo: sentUpTo, at: now }))
   }
 
   /** Sends new writes that the last flush left out. Skips peers beyond the quorum whose sends are being batched. */
-  hurryFresh(now: number): void {
-    const fresh = this.#fresh
-    this.#fresh = []
+  sendUnsentWrites(now: number): void {
+    const fresh = this.#unsentWrites
+    this.#unsentWrites = []
     for (const { entry, from, upTo, needed, quorum } of fresh) {
       if (quorum.isDone) continue
-      for (const [place, node] of quorum.others.entries()) {
-        if (place >= needed && this.#dissemination.peer(node)?.isResting(now)) continue
-        this.#dissemination.hurry(node, entry, { from, upTo }, now, false)
+      for (const [place, node] of quorum.peers.entries()) {
+        if (place >= needed && this.#dissemination.peer(node)?.isSendDelayed(now)) continue
+        this.#dissemination.sendAheadOfBacklog(node, entry, { from, upTo }, now, false)
       }
     }
   }
 
-  arrived(node: string, sent: Sent): void {
+  ackReceived(node: string, sent: SentMessage): void {
     const { name } = sent
     if (name === undefined) {
-      this.#hasCaughtUp(node)
+      this.#peerSynced(node)
       return
     }
-    const writes = this.#byName.get(name)
+    const writes = this.#writesByKey.get(name)
     if (writes === undefined) return
     for (const pending of writes) {
       const { from, upTo, quorum } = pending
       const reached = pending.reached?.get(node) ?? from
       const goesOn = sent.from <= reached
       const isIncluded = goesOn && sent.upTo >= upTo
-      if (isIncluded || this.#hasArrived(node, pending)) quorum.answered(node)
+      if (isIncluded || this.#hasAcknowledged(node, pending)) quorum.replyReceived(node)
       else if (goesOn && sent.upTo > reached) {
         pending.reached ??= new Map()
         pending.reached.set(node, sent.upTo)
@@ -120,37 +120,37 @@ export class PendingWrites {
     }
   }
 
-  #hasCaughtUp(node: string): void {
-    for (const writes of this.#byName.values()) {
+  #peerSynced(node: string): void {
+    for (const writes of this.#writesByKey.values()) {
       for (const pending of writes)
-        if (this.#hasArrived(node, pending)) pending.quorum.answered(node)
+        if (this.#hasAcknowledged(node, pending)) pending.quorum.replyReceived(node)
     }
   }
 
-  #hasArrived(node: string, { entry, from, upTo }: Pending): boolean {
+  #hasAcknowledged(node: string, { entry, from, upTo }: Pending): boolean {
     // During a peer's initial sync, its backlog may begin after older changes that it still lacks.
-    if (from === 0 && this.#dissemination.peer(node)?.isUpToDate !== true) return false
-    return this.#dissemination.hasArrived(node, entry.name, upTo)
+    if (from === 0 && this.#dissemination.peer(node)?.hasFinishedSync !== true) return false
+    return this.#dissemination.hasAcknowledged(node, entry.name, upTo)
   }
 
   /** Excludes `node` from the key's pending quorums after a refusal. */
-  refused(node: string, name: string): void {
-    for (const { quorum } of this.#byName.get(name) ?? []) quorum.refused(node)
+  refusalReceived(node: string, name: string): void {
+    for (const { quorum } of this.#writesByKey.get(name) ?? []) quorum.refusalReceived(node)
   }
 
   /** Excludes `node` from the quorums of the writes that it failed to store. */
-  notStored(node: string, { name, from, upTo }: Sent): void {
-    for (const pending of (name !== undefined && this.#byName.get(name)) || []) {
+  storeFailureReceived(node: string, { name, from, upTo }: SentMessage): void {
+    for (const pending of (name !== undefined && this.#writesByKey.get(name)) || []) {
       if (pending.upTo <= from || pending.from >= upTo) continue
       pending.isNotStored = true
-      pending.quorum.refused(node)
+      pending.quorum.refusalReceived(node)
     }
   }
 
   /** Excludes a removed node from all quorums, even if it has acknowledged. */
   nodeRemoved(node: string): void {
-    for (const writes of this.#byName.values()) {
-      for (const { quorum } of writes) quorum.refused(node)
+    for (const writes of this.#writesByKey.values()) {
+      for (const { quorum } of writes) quorum.refusalReceived(node)
     }
   }
 }

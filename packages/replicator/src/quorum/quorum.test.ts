@@ -8,25 +8,29 @@ describe('a Quorum that needs replies from two of four nodes', () => {
     const quorum = new Quorum(others, 2, 4)
 
     expect(quorum.start()).toEqual(others.map((to) => ({ type: 'Send', to })))
-    expect(quorum.answered('b')).toEqual([])
-    expect(quorum.answered('d')).toEqual([{ type: 'Done', outcome: 'Success' }])
+    expect(quorum.replyReceived('b')).toEqual([])
+    expect(quorum.replyReceived('d')).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
   it('counts repeated replies from a node once, and ignores replies from unknown nodes', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
 
-    expect([...quorum.answered('b'), ...quorum.answered('b'), ...quorum.answered('x')]).toEqual([])
-    expect(quorum.answered('c')).toEqual([{ type: 'Done', outcome: 'Success' }])
+    expect([
+      ...quorum.replyReceived('b'),
+      ...quorum.replyReceived('b'),
+      ...quorum.replyReceived('x'),
+    ]).toEqual([])
+    expect(quorum.replyReceived('c')).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
   it('resends only to the nodes that have neither replied nor refused', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
-    quorum.answered('b')
-    quorum.refused('c')
+    quorum.replyReceived('b')
+    quorum.refusalReceived('c')
 
-    expect(quorum.again()).toEqual([
+    expect(quorum.retry()).toEqual([
       { type: 'Send', to: 'd' },
       { type: 'Send', to: 'e' },
     ])
@@ -35,32 +39,32 @@ describe('a Quorum that needs replies from two of four nodes', () => {
   it('fails as soon as three nodes have refused', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
-    quorum.refused('b')
-    quorum.refused('c')
+    quorum.refusalReceived('b')
+    quorum.refusalReceived('c')
 
-    expect(quorum.refused('d')).toEqual([{ type: 'Done', outcome: 'Failure' }])
+    expect(quorum.refusalReceived('d')).toEqual([{ type: 'Done', outcome: 'Failure' }])
   })
 
   it('stops counting the reply of a node that is removed afterwards', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
-    quorum.answered('b')
-    quorum.refused('b')
+    quorum.replyReceived('b')
+    quorum.refusalReceived('b')
 
-    expect(quorum.answered('c')).toEqual([])
-    expect(quorum.answered('b')).toEqual([])
-    expect(quorum.answered('d')).toEqual([{ type: 'Done', outcome: 'Success' }])
+    expect(quorum.replyReceived('c')).toEqual([])
+    expect(quorum.replyReceived('b')).toEqual([])
+    expect(quorum.replyReceived('d')).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
   it('resends to a node whose reply is outdated, and does not count that node until it replies again', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
-    quorum.answered('b')
+    quorum.replyReceived('b')
 
-    expect(quorum.outdated('b')).toEqual([{ type: 'Send', to: 'b' }])
-    expect(quorum.answered('c')).toEqual([])
-    expect(quorum.answered('b')).toEqual([{ type: 'Done', outcome: 'Success' }])
-    expect(quorum.outdated('c')).toEqual([])
+    expect(quorum.discardReply('b')).toEqual([{ type: 'Send', to: 'b' }])
+    expect(quorum.replyReceived('c')).toEqual([])
+    expect(quorum.replyReceived('b')).toEqual([{ type: 'Done', outcome: 'Success' }])
+    expect(quorum.discardReply('c')).toEqual([])
   })
 
   it('produces no further effects after it has timed out', () => {
@@ -69,10 +73,10 @@ describe('a Quorum that needs replies from two of four nodes', () => {
 
     expect(quorum.timedOut()).toEqual([{ type: 'Done', outcome: 'Timeout' }])
     expect([
-      ...quorum.answered('b'),
-      ...quorum.answered('c'),
-      ...quorum.refused('d'),
-      ...quorum.again(),
+      ...quorum.replyReceived('b'),
+      ...quorum.replyReceived('c'),
+      ...quorum.refusalReceived('d'),
+      ...quorum.retry(),
       ...quorum.timedOut(),
     ]).toEqual([])
   })
@@ -88,18 +92,18 @@ describe('a Quorum that first contacts only as many nodes as it needs', () => {
       )
 
     expect(askedBy(quorum.start())).toEqual(['n0', 'n1'])
-    quorum.answered('n1')
-    expect(askedBy(quorum.again())).toEqual(['n0', ...many.slice(2, 12)])
-    expect(askedBy(quorum.again())).toEqual(['n0', ...many.slice(2)])
+    quorum.replyReceived('n1')
+    expect(askedBy(quorum.retry())).toEqual(['n0', ...many.slice(2, 12)])
+    expect(askedBy(quorum.retry())).toEqual(['n0', ...many.slice(2)])
   })
 
   it('contacts another node at once after each refusal, and fails when too few are left', () => {
     const quorum = new Quorum(others, 2, 2)
     quorum.start()
 
-    expect(quorum.refused('b')).toEqual([{ type: 'Send', to: 'd' }])
-    expect(quorum.refused('d')).toEqual([{ type: 'Send', to: 'e' }])
-    expect(quorum.refused('e')).toEqual([{ type: 'Done', outcome: 'Failure' }])
+    expect(quorum.refusalReceived('b')).toEqual([{ type: 'Send', to: 'd' }])
+    expect(quorum.refusalReceived('d')).toEqual([{ type: 'Send', to: 'e' }])
+    expect(quorum.refusalReceived('e')).toEqual([{ type: 'Done', outcome: 'Failure' }])
   })
 })
 
@@ -119,27 +123,27 @@ describe('a Quorum that has enough replies but delays its success while this nod
     const node = { isCutOff: true }
     const quorum = new Quorum(['b', 'c', 'd', 'e'], 2, 4, () => node.isCutOff)
     quorum.start()
-    quorum.answered('b')
-    expect(quorum.answered('c')).toEqual([{ type: 'Held' }])
+    quorum.replyReceived('b')
+    expect(quorum.replyReceived('c')).toEqual([{ type: 'Held' }])
     node.isCutOff = false
     return quorum
   }
 
   it('succeeds once this node is no longer cut off', () => {
-    expect(held().check()).toEqual([{ type: 'Done', outcome: 'Success' }])
+    expect(held().checkReached()).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
   it('resends to the nodes that have not replied only after a node that did reply is removed', () => {
     const quorum = held()
-    expect(quorum.again()).toEqual([])
-    quorum.refused('c')
-    expect(quorum.again()).toEqual(['d', 'e'].map((to) => ({ type: 'Send', to })))
+    expect(quorum.retry()).toEqual([])
+    quorum.refusalReceived('c')
+    expect(quorum.retry()).toEqual(['d', 'e'].map((to) => ({ type: 'Send', to })))
   })
 
   it('needs another reply if a node that replied was removed meanwhile', () => {
     const quorum = held()
-    quorum.refused('c')
-    expect(quorum.check()).toEqual([])
-    expect(quorum.answered('d')).toEqual([{ type: 'Done', outcome: 'Success' }])
+    quorum.refusalReceived('c')
+    expect(quorum.checkReached()).toEqual([])
+    expect(quorum.replyReceived('d')).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 })

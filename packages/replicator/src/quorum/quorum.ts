@@ -3,7 +3,7 @@ import { timerTask } from '@troupe/actor/spi'
 
 export type QuorumEffect =
   | { readonly type: 'Send'; readonly to: string }
-  /** Enough peers have replied, but `mustWait` delays the success. Call `check` later. */
+  /** Enough peers have replied, but `mustWait` delays the success. Call `checkReached` later. */
   | { readonly type: 'Held' }
   | { readonly type: 'Done'; readonly outcome: 'Success' | 'Timeout' | 'Failure' }
 
@@ -15,12 +15,12 @@ export type QuorumEffect =
  * cannot form a majority. Emits `Done` exactly once.
  */
 export class Quorum {
-  readonly #others: readonly string[]
-  readonly #needed: number
+  readonly #peers: readonly string[]
+  readonly #repliesNeeded: number
   readonly #mustWait: ((replies: number) => boolean) | undefined
-  #asked: number
-  readonly #answered = new Set<string>()
-  readonly #refused = new Set<string>()
+  #contactedCount: number
+  readonly #repliedPeers = new Set<string>()
+  readonly #refusingPeers = new Set<string>()
   #isDone = false
 
   /**
@@ -34,75 +34,76 @@ export class Quorum {
     mustWait?: (replies: number) => boolean,
   ) {
     this.#mustWait = mustWait
-    this.#others = others
-    this.#needed = needed
-    this.#asked = Math.min(atOnce, others.length)
+    this.#peers = others
+    this.#repliesNeeded = needed
+    this.#contactedCount = Math.min(atOnce, others.length)
   }
 
   start(): readonly QuorumEffect[] {
-    if (this.#needed === 0) return this.#done('Success')
-    const asked = this.#others.slice(0, this.#asked).map(send)
-    return this.#needed > this.#others.length ? [...asked, ...this.#done('Failure')] : asked
+    if (this.#repliesNeeded === 0) return this.#finish('Success')
+    const asked = this.#peers.slice(0, this.#contactedCount).map(sendEffect)
+    return this.#repliesNeeded > this.#peers.length ? [...asked, ...this.#finish('Failure')] : asked
   }
 
-  answered(by: string): readonly QuorumEffect[] {
-    if (this.#isDone || !this.#others.includes(by) || this.#refused.has(by)) return []
-    this.#answered.add(by)
-    return this.check()
+  replyReceived(by: string): readonly QuorumEffect[] {
+    if (this.#isDone || !this.#peers.includes(by) || this.#refusingPeers.has(by)) return []
+    this.#repliedPeers.add(by)
+    return this.checkReached()
   }
 
   /** Checks whether the quorum is met, without the replies of nodes removed meanwhile. */
-  check(): readonly QuorumEffect[] {
-    if (this.#isDone || this.#answered.size < this.#needed) return []
-    return this.#mustWait?.(this.#answered.size) === true
+  checkReached(): readonly QuorumEffect[] {
+    if (this.#isDone || this.#repliedPeers.size < this.#repliesNeeded) return []
+    return this.#mustWait?.(this.#repliedPeers.size) === true
       ? [{ type: 'Held' }]
-      : this.#done('Success')
+      : this.#finish('Success')
   }
 
   /** Discards the reply from `by`, and repeats the request. */
-  outdated(by: string): readonly QuorumEffect[] {
-    if (this.#isDone || !this.#others.includes(by) || this.#refused.has(by)) return []
-    this.#answered.delete(by)
-    return [send(by)]
+  discardReply(by: string): readonly QuorumEffect[] {
+    if (this.#isDone || !this.#peers.includes(by) || this.#refusingPeers.has(by)) return []
+    this.#repliedPeers.delete(by)
+    return [sendEffect(by)]
   }
 
   /** Replaces a peer that refused or was removed. Fails if too few peers remain. */
-  refused(by: string): readonly QuorumEffect[] {
-    if (this.#isDone || !this.#others.includes(by)) return []
-    this.#answered.delete(by)
-    this.#refused.add(by)
-    if (this.#others.length - this.#refused.size < this.#needed) return this.#done('Failure')
-    return this.#others.slice(this.#asked, ++this.#asked).map(send)
+  refusalReceived(by: string): readonly QuorumEffect[] {
+    if (this.#isDone || !this.#peers.includes(by)) return []
+    this.#repliedPeers.delete(by)
+    this.#refusingPeers.add(by)
+    if (this.#peers.length - this.#refusingPeers.size < this.#repliesNeeded)
+      return this.#finish('Failure')
+    return this.#peers.slice(this.#contactedCount, ++this.#contactedCount).map(sendEffect)
   }
 
   /** Contacts one more peer, because another is slow. */
-  askAnother(): readonly QuorumEffect[] {
-    if (this.#isDone || this.#answered.size >= this.#needed) return []
-    return this.#others.slice(this.#asked, ++this.#asked).map(send)
+  contactAnotherPeer(): readonly QuorumEffect[] {
+    if (this.#isDone || this.#repliedPeers.size >= this.#repliesNeeded) return []
+    return this.#peers.slice(this.#contactedCount, ++this.#contactedCount).map(sendEffect)
   }
 
   /** Resends the request to peers that have not replied, and adds some new ones. */
-  again(): readonly QuorumEffect[] {
+  retry(): readonly QuorumEffect[] {
     // While `mustWait` delays the success, resending would only encode the write again.
-    if (this.#isDone || this.#answered.size >= this.#needed) return []
-    this.#asked = Math.min(this.#asked + SECONDARIES_MAX, this.#others.length)
-    return this.#others
-      .slice(0, this.#asked)
-      .filter((to) => !this.#answered.has(to) && !this.#refused.has(to))
-      .map(send)
+    if (this.#isDone || this.#repliedPeers.size >= this.#repliesNeeded) return []
+    this.#contactedCount = Math.min(this.#contactedCount + SECONDARIES_MAX, this.#peers.length)
+    return this.#peers
+      .slice(0, this.#contactedCount)
+      .filter((to) => !this.#repliedPeers.has(to) && !this.#refusingPeers.has(to))
+      .map(sendEffect)
   }
 
   timedOut(): readonly QuorumEffect[] {
-    return this.#isDone ? [] : this.#done('Timeout')
+    return this.#isDone ? [] : this.#finish('Timeout')
   }
 
-  #done(outcome: 'Success' | 'Timeout' | 'Failure'): readonly QuorumEffect[] {
+  #finish(outcome: 'Success' | 'Timeout' | 'Failure'): readonly QuorumEffect[] {
     this.#isDone = true
     return [{ type: 'Done', outcome }]
   }
 }
 
-function send(to: string): QuorumEffect {
+function sendEffect(to: string): QuorumEffect {
   return { type: 'Send', to }
 }
 
@@ -139,7 +140,7 @@ export class PendingQuorum implements TimerTask {
   readonly #plan: QuorumPlan
   readonly #quorum: Quorum
   /** Rechecks the quorum while `mustWait` delays success. */
-  #poll: TimerTask | undefined
+  #pollTimer: TimerTask | undefined
   #attempt = 1
   #isDone = false
 
@@ -149,7 +150,7 @@ export class PendingQuorum implements TimerTask {
     this.#quorum = new Quorum(plan.others, plan.needed, plan.atOnce, plan.mustWait)
   }
 
-  get others(): readonly string[] {
+  get peers(): readonly string[] {
     return this.#plan.others
   }
 
@@ -158,52 +159,52 @@ export class PendingQuorum implements TimerTask {
   }
 
   start(): void {
-    this.#perform(this.#quorum.start())
+    this.#performEffects(this.#quorum.start())
     if (!this.#isDone) this.#timers.start(this, this.#plan.timeoutMs / ATTEMPTS)
   }
 
-  answered(node: string): void {
-    this.#perform(this.#quorum.answered(node))
+  replyReceived(node: string): void {
+    this.#performEffects(this.#quorum.replyReceived(node))
   }
 
-  outdated(node: string): void {
-    this.#perform(this.#quorum.outdated(node))
+  discardReply(node: string): void {
+    this.#performEffects(this.#quorum.discardReply(node))
   }
 
-  refused(node: string): void {
-    this.#perform(this.#quorum.refused(node))
+  refusalReceived(node: string): void {
+    this.#performEffects(this.#quorum.refusalReceived(node))
   }
 
-  askAnother(): void {
-    this.#perform(this.#quorum.askAnother())
+  contactAnotherPeer(): void {
+    this.#performEffects(this.#quorum.contactAnotherPeer())
   }
 
   fire(): void {
-    this.#perform(this.#quorum.check())
+    this.#performEffects(this.#quorum.checkReached())
     if (this.#isDone) return
     if (this.#attempt === ATTEMPTS) {
-      this.#perform(this.#quorum.timedOut())
+      this.#performEffects(this.#quorum.timedOut())
       return
     }
     this.#attempt++
-    this.#perform(this.#quorum.again())
+    this.#performEffects(this.#quorum.retry())
     if (!this.#isDone) this.#timers.start(this, this.#plan.timeoutMs / ATTEMPTS)
   }
 
-  #perform(effects: readonly QuorumEffect[]): void {
+  #performEffects(effects: readonly QuorumEffect[]): void {
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
           this.#plan.ask(effect.to, this.#attempt)
           break
         case 'Held':
-          this.#poll ??= timerTask(() => this.#perform(this.#quorum.check()))
-          this.#timers.cancel(this.#poll)
-          this.#timers.start(this.#poll, POLL_MS)
+          this.#pollTimer ??= timerTask(() => this.#performEffects(this.#quorum.checkReached()))
+          this.#timers.cancel(this.#pollTimer)
+          this.#timers.start(this.#pollTimer, POLL_MS)
           break
         case 'Done':
           this.#isDone = true
-          if (this.#poll !== undefined) this.#timers.cancel(this.#poll)
+          if (this.#pollTimer !== undefined) this.#timers.cancel(this.#pollTimer)
           this.#timers.cancel(this)
           this.#plan.done(effect.outcome)
           break

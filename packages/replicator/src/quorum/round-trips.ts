@@ -4,37 +4,40 @@
  * Estimates rise immediately and fall slowly, so jitter causes few extra requests.
  */
 export class RoundTrips {
-  readonly #byNode = new Map<string, number>()
+  readonly #estimateMsByNode = new Map<string, number>()
   readonly #avoidedUntil = new Map<string, number>()
 
   replied(node: string, afterMs: number): void {
-    const before = this.#byNode.get(node) ?? afterMs
-    this.#byNode.set(node, Math.max(afterMs, before + (afterMs - before) / 8))
+    const before = this.#estimateMsByNode.get(node) ?? afterMs
+    this.#estimateMsByNode.set(node, Math.max(afterMs, before + (afterMs - before) / 8))
   }
 
   /** Raises the peer's estimate, if it has one, to at least `forMs`, after a read has ended without its reply. */
   silent(node: string, forMs: number): void {
-    if (forMs > (this.#byNode.get(node) ?? Infinity)) this.#byNode.set(node, forMs)
+    if (forMs > (this.#estimateMsByNode.get(node) ?? Infinity))
+      this.#estimateMsByNode.set(node, forMs)
   }
 
-  /** Makes `avoidedLast` order this slow peer last, for `AVOID_MS`. */
-  avoid(node: string, now: number): void {
+  /** Makes `sortAvoidedLast` order this slow peer last, for `AVOID_MS`. */
+  avoidSlowPeer(node: string, now: number): void {
     this.#avoidedUntil.set(node, now + AVOID_MS)
   }
 
-  avoidedLast(nodes: readonly string[], now: number): readonly string[] {
+  sortAvoidedLast(nodes: readonly string[], now: number): readonly string[] {
     const avoided = this.#avoidedUntil
     for (const [node, until] of avoided) if (until <= now) avoided.delete(node)
     return nodes.toSorted((a, b) => Number(avoided.has(a)) - Number(avoided.has(b)))
   }
 
-  removed(node: string): void {
-    this.#byNode.delete(node)
+  nodeRemoved(node: string): void {
+    this.#estimateMsByNode.delete(node)
   }
 
   /** Returns twice the time that the fastest `needed` peers take, plus a margin. Infinity until measured. */
-  patienceMs(nodes: readonly string[], needed: number): number {
-    const times = nodes.flatMap((node) => this.#byNode.get(node) ?? []).toSorted((a, b) => a - b)
+  hedgeAfterMs(nodes: readonly string[], needed: number): number {
+    const times = nodes
+      .flatMap((node) => this.#estimateMsByNode.get(node) ?? [])
+      .toSorted((a, b) => a - b)
     return 2 * (times[needed - 1] ?? Infinity) + MARGIN_MS
   }
 }

@@ -1,7 +1,7 @@
 import { GCounter, HybridClock, LWWMap } from '@troupe/crdt'
 import { expect, it, vi } from 'vitest'
-import { Entry } from '../replica-table.ts'
-import { type Hear, heardOf, Subscriptions } from './subscriptions.ts'
+import { Entry } from '../table/replica-table.ts'
+import { type Listener, notificationOf, Subscriptions } from './subscriptions.ts'
 
 function counter(name: string): Entry {
   return new Entry(
@@ -21,7 +21,7 @@ function fixture() {
   const change = (entry: Entry): void => {
     const since = entry.changes
     count(entry)
-    subscriptions.changed(entry, since)
+    subscriptions.entryChanged(entry, since)
   }
   return { subscriptions, errors, change }
 }
@@ -31,12 +31,12 @@ it('Subscriptions notifies a subscriber once per flush, with all entries of the 
   const clock = new HybridClock('A', { wallMs: () => 1_000_000 })
   const prices = LWWMap.create<string, number>(clock)
   const entry = new Entry('prices', LWWMap, prices)
-  const hear = vi.fn<Hear>()
+  const hear = vi.fn<Listener>()
   subscriptions.subscribe('prices', hear)
   for (const name of ['apple', 'pear', 'apple', 'plum']) {
     const since = entry.changes
     prices.put(name, since)
-    subscriptions.changed(entry, since)
+    subscriptions.entryChanged(entry, since)
   }
   subscriptions.flush()
   subscriptions.flush()
@@ -64,7 +64,7 @@ it('Subscriptions notifies the subscribers of every prefix of a key name, includ
 
 it('Subscriptions does not notify a key or prefix subscriber that has unsubscribed', () => {
   const { subscriptions, change } = fixture()
-  const hear = vi.fn<Hear>()
+  const hear = vi.fn<Listener>()
   const ends = [subscriptions.subscribe('k', hear), subscriptions.subscribePrefix('k', hear)]
   for (const end of ends) end()
   for (const end of ends) end()
@@ -76,7 +76,7 @@ it('Subscriptions does not notify a key or prefix subscriber that has unsubscrib
 
 it('Subscriptions keeps notifying a prefix subscriber after another subscriber of that prefix unsubscribes twice', () => {
   const { subscriptions, change } = fixture()
-  const hear = vi.fn<Hear>()
+  const hear = vi.fn<Listener>()
   const end = subscriptions.subscribePrefix('k', () => {})
   subscriptions.subscribePrefix('k', hear)
   end()
@@ -89,7 +89,7 @@ it('Subscriptions keeps notifying a prefix subscriber after another subscriber o
 
 it('Subscriptions reports the error of a subscriber that throws, and still notifies the other subscribers', () => {
   const { subscriptions, errors, change } = fixture()
-  const hear = vi.fn<Hear>()
+  const hear = vi.fn<Listener>()
   const failure = new Error('listener failed')
   subscriptions.subscribe('k', () => {
     throw failure
@@ -102,10 +102,10 @@ it('Subscriptions reports the error of a subscriber that throws, and still notif
   expect(errors).toEqual([failure])
 })
 
-it('heardOf lists no changed entries for a deleted key', () => {
+it('notificationOf lists no changed entries for a deleted key', () => {
   const entry = counter('k')
   count(entry)
   entry.delete(0)
 
-  expect([...heardOf(entry, 0).changed]).toEqual([])
+  expect([...notificationOf(entry, 0).changed]).toEqual([])
 })

@@ -1,8 +1,8 @@
-import type { Entry } from '../replica-table.ts'
+import type { Entry } from '../table/replica-table.ts'
 import { type ChangedNames, changedNames, type NameIn } from './changed-names.ts'
 
 /** An internal change notification for one key. */
-export interface Heard {
+export interface Notification {
   readonly name: string
   readonly entry: Entry
   /** The entries changed since the last notification. */
@@ -10,7 +10,7 @@ export interface Heard {
 }
 
 /** A listener. If it is async, a rejection is handled like an exception. */
-export type Hear = (heard: Heard) => unknown
+export type Listener = (notification: Notification) => unknown
 
 /**
  * Tracks listeners by key and prefix. Each is notified once per turn and key, with all changes combined.
@@ -20,14 +20,14 @@ export type Hear = (heard: Heard) => unknown
 export class Subscriptions {
   /** True while a listener is called with the stored value of a key that is not restored yet. */
   isPreviewing = false
-  /** The functions that subscribe again after `endAll`, for listeners that run no code of the app. */
-  readonly kept: Set<() => void> = new Set()
-  readonly #byName = new Map<string, Set<Hear>>()
-  readonly #byPrefix = new Map<string, Set<Hear>>()
+  /** The functions that subscribe again after `unsubscribeAll`, for listeners that run no code of the app. */
+  readonly resubscribeAfterEnd: Set<() => void> = new Set()
+  readonly #byName = new Map<string, Set<Listener>>()
+  readonly #byPrefix = new Map<string, Set<Listener>>()
   /** How many prefixes of each length are in use. */
-  readonly #lengths = new Map<number, number>()
+  readonly #prefixCountByLength = new Map<number, number>()
   readonly #onError: (error: unknown) => void
-  #changed = new Map<Entry, number>()
+  #pendingChanges = new Map<Entry, number>()
   /** Stored values shown to listeners before `Recovery` has restored their keys. */
   readonly #previews = new Map<string, Entry>()
 
@@ -37,29 +37,30 @@ export class Subscriptions {
   }
 
   /** Returns a function that unsubscribes. */
-  subscribe(name: string, hear: Hear): () => void {
-    return add(this.#byName, name, hear)
+  subscribe(name: string, listener: Listener): () => void {
+    return addListener(this.#byName, name, listener)
   }
 
-  subscribePrefix(prefix: string, hear: Hear): () => void {
+  subscribePrefix(prefix: string, listener: Listener): () => void {
     const { length } = prefix
-    if (!this.#byPrefix.has(prefix)) this.#lengths.set(length, (this.#lengths.get(length) ?? 0) + 1)
-    const remove = add(this.#byPrefix, prefix, hear)
+    if (!this.#byPrefix.has(prefix))
+      this.#prefixCountByLength.set(length, (this.#prefixCountByLength.get(length) ?? 0) + 1)
+    const remove = addListener(this.#byPrefix, prefix, listener)
     return () => {
       if (!this.#byPrefix.has(prefix)) return
       remove()
       if (this.#byPrefix.has(prefix)) return
-      const left = (this.#lengths.get(length) ?? 0) - 1
-      if (left === 0) this.#lengths.delete(length)
-      else this.#lengths.set(length, left)
+      const left = (this.#prefixCountByLength.get(length) ?? 0) - 1
+      if (left === 0) this.#prefixCountByLength.delete(length)
+      else this.#prefixCountByLength.set(length, left)
     }
   }
 
-  /** Notifies the listeners of pending changes, and then ends all subscriptions but `kept`. New ones remain possible. */
-  endAll(): void {
+  /** Notifies the listeners of pending changes, and then ends all subscriptions but `resubscribeAfterEnd`. New ones remain possible. */
+  unsubscribeAll(): void {
     this.flush()
-    for (const all of [this.#byName, this.#byPrefix, this.#lengths]) all.clear()
-    for (const subscribe of this.kept) subscribe()
+    for (const all of [this.#byName, this.#byPrefix, this.#prefixCountByLength]) all.clear()
+    for (const subscribe of this.resubscribeAfterEnd) subscribe()
   }
 
   /** Yields each subscription's name or prefix. */
@@ -78,7 +79,7 @@ export class Subscriptions {
     const entry = listeners.length > 0 ? load() : undefined
     if (entry === undefined) return
     this.#previews.set(name, entry)
-    for (const hear of listeners) this.tell(hear, heardOf(entry, 0))
+    for (const listener of listeners) this.notify(listener, notificationOf(entry, 0))
   }
 
   /**
@@ -91,30 +92,31 @@ export class Subscriptions {
       this.#previews.delete(name)
       if (isInTable(name)) continue
       entry.delete('Expired')
-      for (const hear of this.#listenersOf(name)) this.tell(hear, heardOf(entry, 0))
+      for (const listener of this.#listenersOf(name))
+        this.notify(listener, notificationOf(entry, 0))
     }
   }
 
   /** Whether the key has a listener, including a threshold read. */
-  isHeard(name: string): boolean {
+  hasListeners(name: string): boolean {
     return this.#listenersOf(name).length > 0
   }
 
   /** Queues a notification of the changes after `since`. Returns false if there are no subscriptions at all. */
-  changed(entry: Entry, since: number): boolean {
+  entryChanged(entry: Entry, since: number): boolean {
     if (this.#byName.size === 0 && this.#byPrefix.size === 0) {
       entry.value?.nameRemovalsSince?.(Infinity)
       return false
     }
-    if (!this.#changed.has(entry)) this.#changed.set(entry, since)
+    if (!this.#pendingChanges.has(entry)) this.#pendingChanges.set(entry, since)
     return true
   }
 
   /** Notifies listeners of the changes since the last flush. */
   flush(): void {
-    if (this.#changed.size === 0) return
-    const changed = this.#changed
-    this.#changed = new Map()
+    if (this.#pendingChanges.size === 0) return
+    const changed = this.#pendingChanges
+    this.#pendingChanges = new Map()
     for (const [entry, since] of changed) {
       const preview = this.#previews.get(entry.name)
       if (preview !== undefined) this.#previews.delete(entry.name)
@@ -123,19 +125,19 @@ export class Subscriptions {
         entry.value?.nameRemovalsSince?.(Infinity)
         continue
       }
-      const heard = heardOf(entry, since, preview)
-      for (const hear of listeners) this.tell(hear, heard)
+      const notification = notificationOf(entry, since, preview)
+      for (const listener of listeners) this.notify(listener, notification)
     }
   }
 
   /** Calls one listener, and makes the value track removals for the next notification. */
-  tell(hear: Hear, heard: Heard): void {
-    const { entry } = heard
-    entry.value?.nameRemovalsSince?.(this.#changed.get(entry) ?? entry.changes)
+  notify(listener: Listener, notification: Notification): void {
+    const { entry } = notification
+    entry.value?.nameRemovalsSince?.(this.#pendingChanges.get(entry) ?? entry.changes)
     const wasPreviewing = this.isPreviewing
     this.isPreviewing ||= this.#previews.size > 0 && this.#previews.get(entry.name) === entry
     try {
-      const done = hear(heard)
+      const done = listener(notification)
       if (done instanceof Promise) done.catch(this.#onError)
     } catch (error) {
       this.#onError(error)
@@ -144,9 +146,9 @@ export class Subscriptions {
     }
   }
 
-  #listenersOf(name: string): readonly Hear[] {
+  #listenersOf(name: string): readonly Listener[] {
     const listeners = [...(this.#byName.get(name) ?? [])]
-    for (const length of this.#lengths.keys()) {
+    for (const length of this.#prefixCountByLength.keys()) {
       if (length <= name.length)
         listeners.push(...(this.#byPrefix.get(name.slice(0, length)) ?? []))
     }
@@ -154,17 +156,21 @@ export class Subscriptions {
   }
 }
 
-export function heardOf(entry: Entry, since: number, preview?: Entry): Heard {
+export function notificationOf(entry: Entry, since: number, preview?: Entry): Notification {
   return { name: entry.name, entry, changed: changedNames(entry.value, since, preview?.value) }
 }
 
-function add(all: Map<string, Set<Hear>>, name: string, hear: Hear): () => void {
+function addListener(
+  all: Map<string, Set<Listener>>,
+  name: string,
+  listener: Listener,
+): () => void {
   const listeners = all.get(name)
-  if (listeners === undefined) all.set(name, new Set([hear]))
-  else listeners.add(hear)
+  if (listeners === undefined) all.set(name, new Set([listener]))
+  else listeners.add(listener)
   return () => {
     const left = all.get(name)
-    left?.delete(hear)
+    left?.delete(listener)
     if (left?.size === 0) all.delete(name)
   }
 }
@@ -185,11 +191,11 @@ export interface ListenerOptions {
   readonly onDeleted?: (name: string) => void
 }
 
-/** Adapts an application's listener to the internal `Hear` signature. */
-export function hearing<View>(
+/** Adapts an application's listener to the internal `Listener` signature. */
+export function adaptListener<View>(
   listener: (change: Change<View>) => unknown,
   { onDeleted }: ListenerOptions,
-): Hear {
+): Listener {
   return ({ name, entry, changed }): unknown =>
     entry.value === undefined
       ? onDeleted?.(name)

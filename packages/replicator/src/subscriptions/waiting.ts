@@ -13,7 +13,7 @@ export interface WaitOptions {
  * Returns a promise that `begin` settles, unless it times out with `late()` or is aborted first. The cleanup function
  * that `begin` returns runs in all three cases.
  */
-export function waiting<T>(
+export function waitWithTimeout<T>(
   timers: TimerService,
   { timeoutMs, signal }: WaitOptions,
   late: () => Error,

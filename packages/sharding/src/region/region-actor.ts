@@ -693,7 +693,7 @@ class RegionDriver<M> implements LeaveFacts {
     if (this.#region.awaitsApp) return
     const awaited = cluster.state.members
       .map(({ node }) => node)
-      .filter((node) => replicatorOf(data).members.awaited.includes(nodeKey(node)))
+      .filter((node) => replicatorOf(data).members.awaitedPeers.includes(nodeKey(node)))
     if (!this.#awaitsSetup && (data.isComplete || standby.awaitsNoHost(awaited))) {
       this.#standby = undefined
       this.#region.endStandby()

@@ -59,7 +59,7 @@ function disposersOf(
   const prepare = async (): Promise<void> => {
     await node.taskRuns.whenAbortedHaveReturned()
     // Changes keep arriving until the node has left, and a listener may use a dependency.
-    if (runsAppAsMember) replicatorOf(node.data).subscriptions.endAll()
+    if (runsAppAsMember) replicatorOf(node.data).subscriptions.unsubscribeAll()
   }
   return (index, name, disposer) => {
     let hasRun = false

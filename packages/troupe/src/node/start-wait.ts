@@ -29,7 +29,7 @@ function missingForApp({ cluster, data }: Node): Missing | undefined {
   if (problem !== undefined) return { what: JOIN, reason: problem }
   if (data.isComplete)
     return lacksServices.has(cluster.system) ? { what: 'the services of its peers' } : undefined
-  const awaited = replicatorOf(data).members.awaited.join(', ') || 'its stored copy'
+  const awaited = replicatorOf(data).members.awaitedPeers.join(', ') || 'its stored copy'
   const reason = data.health.reason ?? `the state of ${awaited} has not arrived`
   return { what: 'the replicated data', reason }
 }

@@ -1,0 +1,64 @@
+import type { UniqueAddress } from '@troupe/cluster'
+import { nodeKey } from '@troupe/cluster/spi'
+import type { Environment } from '../environment.ts'
+import { encodeFact, type Fact, factNameOf, splitIntoPages } from '../wire/facts.ts'
+
+interface Outbox {
+  readonly to: UniqueAddress
+  readonly pages: Fact[][]
+  /** The message number of `pages[0]`, the only batch in flight. */
+  number: number
+}
+
+/** Delivers housekeeping facts to other members in ordered batches, and resends each until it is acknowledged. */
+export class FactSender {
+  readonly #env: Environment
+  readonly #outboxes = new Map<string, Outbox>()
+  #lastMessageNumber = 0
+
+  constructor(env: Environment) {
+    this.#env = env
+  }
+
+  /** Queues facts for a peer, unless it lacks the `ReplicaAges` feature. */
+  send(to: UniqueAddress, facts: Iterable<Fact>): void {
+    if (!this.#env.supportsFacts(to)) return
+    const pages = [...splitIntoPages(facts, factNameOf)]
+    const outbox = this.#outboxes.get(nodeKey(to))
+    if (outbox === undefined) this.#sendNext({ to, pages, number: 0 })
+    else outbox.pages.push(...pages)
+  }
+
+  isSendingTo(node: string): boolean {
+    return this.#outboxes.has(node)
+  }
+
+  ackReceived(node: string, number: number): void {
+    const outbox = this.#outboxes.get(node)
+    if (outbox?.number !== number) return
+    outbox.pages.shift()
+    this.#outboxes.delete(node)
+    this.#sendNext(outbox)
+    this.#env.requestFlush()
+  }
+
+  resend(): void {
+    for (const outbox of this.#outboxes.values()) this.#post(outbox)
+  }
+
+  nodeRemoved(node: string): void {
+    this.#outboxes.delete(node)
+  }
+
+  #sendNext(outbox: Outbox): void {
+    if (outbox.pages.length === 0) return
+    outbox.number = ++this.#lastMessageNumber
+    this.#outboxes.set(nodeKey(outbox.to), outbox)
+    this.#post(outbox)
+  }
+
+  #post({ to, number, pages: [page = []] }: Outbox): void {
+    const now = this.#env.now()
+    this.#env.post(to, { type: 'Ages', number, ages: page.map((fact) => encodeFact(fact, now)) })
+  }
+}

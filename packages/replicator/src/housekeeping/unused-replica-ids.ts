@@ -1,0 +1,107 @@
+import { formatDigest } from '@troupe/crdt'
+import { spentReplicas } from '@troupe/crdt/spi'
+import type { DurableKeys } from '../durable/durable-keys.ts'
+import type { ReplicatorSettings } from '../settings.ts'
+import { hashName, type ReplicaTable } from '../table/replica-table.ts'
+import type { Fact } from '../wire/facts.ts'
+import type { ActiveReplicas } from './pruning.ts'
+
+/**
+ * The id of a departed replica is *unused* (`Spent` on the wire) in a value of an `OR` type when all that it added there was removed.
+ * The id only keeps those additions from returning, so it can go once no copy of the value has one of them.
+ *
+ * Only the members can be asked. So in these cases, the id stays until `Pruning` forgets it in all values of the type:
+ *
+ * - A member stores the key.
+ * - A member that may have stored it has departed, and its copy is still valid.
+ * - The program has encoded a value or merged a state into one, so an addition can be in another key, or in a copy
+ *   outside the cluster.
+ */
+export class UnusedReplicaIds {
+  readonly #table: ReplicaTable
+  readonly #durable: DurableKeys | undefined
+  readonly #tombstoneMs: number
+  /** A fingerprint of the `durable.keys` setting. */
+  readonly #durableSettingHash: string
+  /** The members with a different `durable.keys` setting, or on an earlier release. They may store any key. */
+  readonly #membersStoringAnyKey = new Set<string>()
+  /** When a member of `#membersStoringAnyKey` last departed. */
+  #storingMemberLeftAt = -Infinity
+  #wasCopiedByApp = false
+
+  constructor(settings: ReplicatorSettings, table: ReplicaTable, durable: DurableKeys | undefined) {
+    this.#table = table
+    this.#durable = durable
+    this.#tombstoneMs = settings.tombstoneMs
+    this.#durableSettingHash = `stores ${formatDigest(hashName(settings.durable?.keys.toSorted().join('\n') ?? ''))}`
+  }
+
+  /** Yields the facts that peers need to decide whether dropping departed replicas' ids is safe. */
+  *facts(now: number): Generator<Fact> {
+    yield { kind: 'Ids', name: this.#durableSettingHash, at: now }
+    if (this.#wasCopiedByApp) yield { kind: 'Ids', name: 'merged', at: now }
+    if (this.#mayStoredCopyReturn(now))
+      yield { kind: 'Ids', name: 'other left', at: this.#storingMemberLeftAt }
+  }
+
+  factReceived(name: string, at: number, from: string): void {
+    if (name.startsWith('stores ') && name !== this.#durableSettingHash)
+      this.markAsStoringAnyKey(from)
+    if (name === 'merged') this.#wasCopiedByApp = true
+    if (name === 'other left') this.#storingMemberLeftAt = Math.max(this.#storingMemberLeftAt, at)
+  }
+
+  /**
+   * Records that the application encoded or merged a CRDT state itself, which makes dropping ids unsafe. Returns true
+   * the first time.
+   */
+  recordCopyByApp(): boolean {
+    return !this.#wasCopiedByApp && (this.#wasCopiedByApp = true)
+  }
+
+  /** Records that `member` may store any key. */
+  markAsStoringAnyKey(member: string): void {
+    this.#membersStoringAnyKey.add(member)
+  }
+
+  memberDeparted(member: string, at: number): void {
+    if (this.#membersStoringAnyKey.delete(member)) this.#storingMemberLeftAt = at
+  }
+
+  #mayStoredCopyReturn(now: number): boolean {
+    return now - this.#storingMemberLeftAt < this.#tombstoneMs
+  }
+
+  /** Yields an encoded pair of replica id and key wherever a `departed` id can be dropped. */
+  *droppableIds(departed: ActiveReplicas, now: number): Generator<string> {
+    if (this.#wasCopiedByApp || this.#mayStoredCopyReturn(now)) return
+    for (const { name, value } of this.#table.entries) {
+      const replicas = value && departed.get(value.typeName)
+      if (replicas === undefined || this.#durable?.isStored(name) === true) continue
+      for (const id of spentReplicas(value))
+        if (replicas.has(id)) yield `${JSON.stringify(id)}\n${name}`
+    }
+  }
+
+  /**
+   * Whether this node can drop a replica's id from a key, because nothing here could restore that replica's additions.
+   * `name` encodes both.
+   */
+  isDroppable(name: string, now: number): boolean {
+    if (this.#wasCopiedByApp || this.#mayStoredCopyReturn(now)) return false
+    const [id, key] = parseIdAndKey(name)
+    const active = this.#table.find(key)?.value?.activeReplicas?.() ?? []
+    return !active.includes(id) && this.#durable?.isStored(key) !== true
+  }
+
+  drop(name: string): void {
+    const [id, key] = parseIdAndKey(name)
+    const entry = this.#table.find(key)
+    if (entry?.value?.forget?.(id) === true) this.#table.replicaIdDropped(entry)
+  }
+}
+
+function parseIdAndKey(name: string): readonly [id: string, key: string] {
+  const end = name.indexOf('\n')
+  return [JSON.parse(name.slice(0, end)) as string, name.slice(end + 1)]
+}

@@ -1,0 +1,152 @@
+import type { UniqueAddress } from '@troupe/cluster'
+import { BoundedCounter } from '@troupe/crdt'
+import { takeOver } from '@troupe/crdt/spi'
+import type { DurableKeys } from '../durable/durable-keys.ts'
+import type { Environment } from '../environment.ts'
+import type { Dissemination } from '../exchange/dissemination.ts'
+import type { Entry, ReplicaTable } from '../table/replica-table.ts'
+import type { ActiveReplicas } from './pruning.ts'
+import type { RightsGranters } from './rights-granters.ts'
+
+/** Scans and modifies the values to prune departed replicas. These accesses do not delay a key's expiry. */
+export class ValuePruner {
+  readonly #env: Environment
+  readonly #table: ReplicaTable
+  readonly #dissemination: Dissemination
+  readonly #durable: DurableKeys | undefined
+  /** How many keys an unfinished takeover has passed. If keys are removed meanwhile, the next one finds what it skips. */
+  #takeoverCursor = 0
+
+  constructor(
+    env: Environment,
+    table: ReplicaTable,
+    dissemination: Dissemination,
+    durable: DurableKeys | undefined,
+  ) {
+    this.#env = env
+    this.#table = table
+    this.#dissemination = dissemination
+    this.#durable = durable
+  }
+
+  activeReplicas(): ActiveReplicas {
+    const byType = new Map<string, Set<string>>()
+    for (const { value } of this.#table.entries) {
+      if (value?.prune === undefined && value?.forget === undefined) continue
+      let active = byType.get(value.typeName)
+      if (active === undefined) byType.set(value.typeName, (active = new Set()))
+      for (const replica of value.activeReplicas?.() ?? []) active.add(replica)
+    }
+    return byType
+  }
+
+  /**
+   * Moves departed replicas' counts and rights to this node. If `heirs` maps a replica to a member, passes its rights
+   * on to that member. `isCompact` selects the format that keeps a counter's later deltas small.
+   *
+   * One call makes about `TAKEOVER_CHANGES_MAX` changes at most, and returns whether it has finished. Bounded
+   * counters are exempt, because an app cannot spend their rights until then.
+   */
+  takeOverDeparted(
+    departed: ActiveReplicas,
+    heirs: ReadonlyMap<string, string>,
+    isCompact: boolean,
+  ): boolean {
+    const { uid } = this.#env.self
+    const skipped = this.#takeoverCursor
+    let [left, position] = [TAKEOVER_CHANGES_MAX, 0]
+    for (const entry of this.#table.entries) {
+      const { value } = entry
+      const hasRights = value instanceof BoundedCounter
+      const isInBatch = position++ >= skipped && left > 0
+      if (isInBatch) this.#takeoverCursor = position - 1
+      else if (!hasRights) continue
+      const replicas = value && departed.get(value.typeName)
+      if (value?.prune === undefined || replicas === undefined) continue
+      for (const gone of value.activeReplicas?.() ?? replicas) {
+        if (!replicas.has(gone)) continue
+        const [heir, before, changes] = [heirs.get(gone), rightsIn(entry), entry.changes]
+        this.#write(entry, () =>
+          isCompact ? takeOver(value, gone, uid, left) : value.prune?.(gone, uid),
+        )
+        if (heir !== undefined) this.#transferRights(entry, heir, rightsIn(entry) - before)
+        if (!hasRights) left -= entry.changes - changes
+      }
+    }
+    if (left > 0) this.#takeoverCursor = 0
+    return left > 0
+  }
+
+  /** Takes over the rights that the store's previous process held in durable bounded counters. */
+  inheritRights(predecessor: string, entries: Iterable<Entry> = this.#table.entries): void {
+    for (const entry of entries)
+      if (entry.value instanceof BoundedCounter && this.#durable?.isDurable(entry.name) === true)
+        this.#write(entry, () => entry.value?.prune?.(predecessor, this.#env.self.uid))
+  }
+
+  /**
+   * Transfers this node's rights in each counter to one of `heirs`, preferably one that grants them. `heirs` is ordered
+   * youngest first, since a rolling deploy replaces those last.
+   */
+  giveRightsTo(heirs: readonly UniqueAddress[], granters: RightsGranters): void {
+    for (const entry of this.#table.entries) {
+      if (rightsIn(entry) === 0) continue
+      // A transfer of rights that is restored late from a store can duplicate them. Nodes of earlier releases cannot
+      // undo that (see `returnDuplicatedRights`), so they get no rights of a durable counter.
+      const isDurable = this.#durable?.isDurable(entry.name) === true
+      const safe = heirs.filter((node) => !isDurable || this.#env.supportsFacts(node))
+      const heir = granters.heirOf(entry.name, safe)
+      if (heir !== undefined) this.#transferRights(entry, heir.uid, rightsIn(entry))
+    }
+  }
+
+  /**
+   * Undoes a duplication of bounded counter rights, after a merge has raised this node's rights from `before`. It
+   * happens if a departed member's transfer is restored from a store after another node has taken over the same rights.
+   * That member's balance is then negative, so this node gives the excess back before it can be spent.
+   */
+  returnDuplicatedRights(
+    entry: Entry,
+    before: number,
+    isMember: (replica: string) => boolean,
+  ): void {
+    for (const [giver, amount] of (entry.value as BoundedCounter).overdrafts())
+      if (!isMember(giver))
+        this.#transferRights(entry, giver, Math.min(amount, rightsIn(entry) - before))
+  }
+
+  #transferRights(entry: Entry, to: string, amount: number): void {
+    if (amount > 0) this.#write(entry, () => (entry.value as BoundedCounter).transfer(to, amount))
+  }
+
+  forgetReplicas(replicasOf: (typeName: string) => Iterable<string> | undefined): void {
+    for (const entry of this.#table.entries) {
+      const { value } = entry
+      if (value?.forget === undefined) continue
+      let hasForgotten = false
+      for (const replica of replicasOf(value.typeName) ?? []) {
+        hasForgotten = value.forget(replica) || hasForgotten
+        hasForgotten = entry.counterIncarnation?.forgetReplica(replica) === true || hasForgotten
+      }
+      if (!hasForgotten) continue
+      this.#table.replicaIdDropped(entry)
+      this.#durable?.scheduleSnapshot(entry.name)
+    }
+  }
+
+  #write(entry: Entry, modify: () => unknown): void {
+    const { name, type, changes } = entry
+    if (type !== undefined) this.#table.update({ name, type }, modify, this.#env.now())
+    if (entry.changes === changes) return
+    this.#dissemination.queueLocalWrite(entry, changes)
+    this.#env.requestFlush()
+  }
+}
+
+/** Returns this node's rights in a bounded counter, otherwise 0. */
+export function rightsIn(entry: Entry | undefined): number {
+  return entry?.value instanceof BoundedCounter ? entry.value.rights : 0
+}
+
+/** About 4,000 counters. That keeps the turns of the leader, and of the peers that merge its writes, short. */
+const TAKEOVER_CHANGES_MAX = 12_000
