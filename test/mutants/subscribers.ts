@@ -60,7 +60,7 @@ export const subscriberMutants: readonly Mutant[] = [
   },
   {
     name: 'a change of a key cannot reach a sharded actor on another node',
-    file: 'packages/replicator/src/replicator-actor.ts',
+    file: 'packages/replicator/src/driver/actor-subscriptions.ts',
     search: 'toSerializableReply(reply) : reply',
     replacement: 'reply : reply',
     tests: ['test/troupe/app/sharded-subscribers'],

@@ -165,7 +165,7 @@ it("a durable key's stored records are compacted even if their size is mostly la
     close: async () => {},
   }
   const node = new Node('a', { durable: { keys: ['*'], store } })
-  await node.replicator.load()
+  await node.replicator.startup.load()
   for (let id = 0; id < 100; id++) {
     node.update(Values, (map) => map.put('k', sparse(id, 10_000)))
     node.flush()

@@ -369,7 +369,7 @@ describe('data that the replicator cannot accept or send', () => {
     expect(b.prices()).toEqual({ apple: 1 })
     expect(a.refused).toEqual(['broken: NotEncodable', 'broken: NotEncodable'])
     expect(a.replicator.counters.refusals.get('NotEncodable')).toBe(2)
-    expect(a.replicator.isDrained).toBe(true)
+    expect(a.replicator.parts.dissemination.isAllAcknowledged).toBe(true)
   })
 
   it('a message from a node that is not a member is ignored and counted as UnknownNode', () => {

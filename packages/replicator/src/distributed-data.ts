@@ -84,7 +84,7 @@ export class DistributedData {
   private constructor(system: ActorSystem, settings: ReplicatorSettings) {
     this.#replicatorActor = new ReplicatorActor(system, settings)
     this.replicator = this.#replicatorActor.actor
-    this.self = this.#replicatorActor.replicaId
+    this.self = this.#replicator.parts.env.self.uid
     MetricSources.get(system).add({
       counts: () => ({ ...this.metrics, ...this.health }),
       figures: REPLICATOR_FIGURES,
@@ -326,7 +326,7 @@ export class DistributedData {
     waits: readonly Passing<View>[],
     options: WaitOptions,
   ): Promise<Passed<View>> {
-    return waitForThreshold(this.#replicator, this.#replicatorActor.timers, waits, options)
+    return waitForThreshold(this.#replicator, this.#replicator.parts.env.timers, waits, options)
   }
 
   /**
@@ -334,7 +334,7 @@ export class DistributedData {
    * on demand. Rejects with NOT_NEEDED after `timeoutMs`, or with the reason of `signal`.
    */
   whenNeeded(key: AnyKey, options: WaitOptions): Promise<void> {
-    return this.#replicatorActor.when(
+    return this.#replicator.waitUntil(
       () => this.#replicator.subscriptions.hasListeners(key.name),
       options,
       () =>
@@ -415,7 +415,7 @@ export class DistributedData {
   whenComplete({ timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
     const { members } = this.#replicator
     return this.#replicatorActor.whenLoaded(() =>
-      this.#replicatorActor.when(
+      this.#replicator.waitUntil(
         () => this.isComplete,
         { timeoutMs },
         () =>

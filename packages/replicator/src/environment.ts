@@ -1,9 +1,17 @@
-import type { Logger, TimerService } from '@troupe/actor'
-import type { MessageTracer, MistakeLog, RateLimitedLog, ValueAudit } from '@troupe/actor/spi'
-import type { UniqueAddress } from '@troupe/cluster'
-import type { Replica } from '@troupe/crdt'
+import type { ActorSystem, Logger, TimerService } from '@troupe/actor'
+import {
+  type MessageTracer,
+  type MistakeLog,
+  mistakeLog,
+  RateLimitedLog,
+  tracerOf,
+  ValueAudit,
+} from '@troupe/actor/spi'
+import { Cluster, type UniqueAddress } from '@troupe/cluster'
+import { FEATURES } from '@troupe/cluster/spi'
+import { HybridClock, type Replica } from '@troupe/crdt'
 import type { ReplicatorSettings } from './settings.ts'
-import type { ReplicatorMessage } from './wire/protocol.ts'
+import { type ReplicatorMessage, replicatorProtocol } from './wire/protocol.ts'
 
 /** The node's services, shared by `Replicator` and all its components. */
 export interface Environment {
@@ -26,6 +34,7 @@ export interface Environment {
   /** Traces messages and writes. Set in tests and under `troupe dev`. */
   readonly tracer?: MessageTracer | undefined
   readonly counters: Counters
+  readonly hasArbiter?: boolean
   /** Milliseconds on the monotonic clock. */
   now(): number
   /** Milliseconds on the wall clock. */
@@ -52,6 +61,48 @@ export interface Environment {
   requestFlush(): void
   /** Calls `act` right after the running code, before the event loop polls sockets and timers. */
   queueMicrotask(act: () => void): void
+}
+
+export function createEnvironment(
+  system: ActorSystem,
+  settings: ReplicatorSettings,
+  hooks: Pick<Environment, 'hasLeft' | 'requestFlush'>,
+): Environment {
+  const cluster = Cluster.get(system)
+  const { platform, log } = system
+  const random = platform.random.fork('replicator')
+  const limitedLog = new RateLimitedLog(log, platform.clock)
+  return {
+    self: cluster.self,
+    replica: new HybridClock(cluster.self.uid, {
+      wallMs: () => platform.clock.wallMs(),
+      soon: (act) => platform.executor.soon(act),
+    }),
+    timers: platform.timers,
+    now: () => platform.clock.monotonicMs(),
+    wallMs: () => platform.clock.wallMs(),
+    randomBelow: (bound) => random.below(bound),
+    post: (to, message) => cluster.remoting.post(to, replicatorProtocol, message),
+    hasRoom: (to) => cluster.remoting.hasRoom(to.address, replicatorProtocol.stream),
+    supportsSpentIds: (node) =>
+      ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.SpentIds) !== 0,
+    supportsFacts: (node) =>
+      ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.ReplicaAges) !== 0,
+    isCutOff: () => cluster.isCutOff,
+    hasArbiter: cluster.settings.arbiter !== undefined,
+    ...hooks,
+    queueMicrotask: (act) => platform.executor.soon(act),
+    settings,
+    log,
+    limitedLog,
+    suspicionLog: mistakeLog(system, { log: null, isSuspicion: true }),
+    adviceLog: mistakeLog(system, { log: null, isSuspicion: true, isAdvice: true }),
+    callbackLog: mistakeLog(system, { log: limitedLog, mayFollowFault: true }),
+    impurityLog: mistakeLog(system, { log: limitedLog, isAdvice: true }),
+    audit: ValueAudit.get(system),
+    tracer: tracerOf(system),
+    counters: new Counters(),
+  }
 }
 
 /** Reports a value that could not encode its changes. They are neither sent nor stored. */

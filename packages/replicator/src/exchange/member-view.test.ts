@@ -163,8 +163,7 @@ describe('a majority read after two of five members are removed', () => {
   ] as const)(
     'needs extra replies for 10 s if the members were evicted rather than leaving gracefully: %s',
     (_, status, wanted) => {
-      const view = new MemberView(a)
-      view.countsRestartingVoters = false
+      const view = new MemberView(a, undefined, true)
       view.update([...three, member(d, status), member(e, status)], [], 0)
       for (const node of [b, c, d, e]) view.syncFinishedFrom(nodeKey(node))
       view.update([...three, member(e, status)], [], 1_000)

@@ -41,13 +41,18 @@ export class MemberView {
    * Whether restarting members count for majorities. False with an arbiter, which evicts a crashed node before it
    * restarts.
    */
-  countsRestartingVoters = true
+  readonly #countsRestartingVoters: boolean
   /** The majority size before the latest evictions, and the time until which reads still use it. */
   #majorityBeforeEviction = { majority: 0, until: -Infinity }
   /** The members whose data is still awaited. Undefined until this node is a member. */
   #awaitedPeers: Set<string> | undefined
 
-  constructor(self: UniqueAddress, areNeighbours: (a: Member, b: Member) => boolean = () => true) {
+  constructor(
+    self: UniqueAddress,
+    areNeighbours: (a: Member, b: Member) => boolean = () => true,
+    hasArbiter: boolean = false,
+  ) {
+    this.#countsRestartingVoters = !hasArbiter
     this.#self = nodeKey(self)
     this.#areNeighbours = areNeighbours
   }
@@ -58,10 +63,10 @@ export class MemberView {
     unreachable: readonly Member[],
     now: number,
   ): readonly MemberViewChange[] {
-    if (this.countsRestartingVoters) this.#restartingVoters.update(members, now)
+    if (this.#countsRestartingVoters) this.#restartingVoters.update(members, now)
     const before = this.#members
     this.#members = new Map(members.map((member) => [nodeKey(member.node), member]))
-    if (!this.countsRestartingVoters) this.#noteEvictions(before, now)
+    if (!this.#countsRestartingVoters) this.#noteEvictions(before, now)
     this.#unreachable = new Set(unreachable.map(({ node }) => nodeKey(node)))
     const changes: MemberViewChange[] = []
     for (const [key, { uid }] of this.#replicatingPeers) {

@@ -39,12 +39,12 @@ interface Incarnation {
  */
 export class CounterIncarnation {
   /**
-   * Set when `#metadata` changes. `Replicator` then clears it and rewrites the key on disk, because recovery expects the
+   * Set when `#metadata` changes. The driver then clears it and rewrites the key on disk, because recovery expects the
    * complete metadata in the key's first record.
    */
   hasMetadataChanged = false
   /**
-   * Set when a peer sent counts from before the key was recreated, and they were discarded. `Replicator` then clears
+   * Set when a peer sent counts from before the key was recreated, and they were discarded. The driver then clears
    * it, and sends the current value to all members.
    */
   hasDiscardedCounts = false

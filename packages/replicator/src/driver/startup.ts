@@ -1,0 +1,131 @@
+import type { Header } from '../durable/durable-record.ts'
+import type { FutureRecord } from '../recovery/future-records.ts'
+import { Recovery } from '../recovery/recovery.ts'
+import { SlotCopyMerger } from '../recovery/slot-copy-merger.ts'
+import type { Parts } from './parts.ts'
+
+type When = (isReached: () => boolean, resolve: () => void) => void
+
+/**
+ * Brings a starting node's durable keys back: loads its store, waits for the initial sync, merges the copies in other
+ * node slots, and then restores or discards the remaining records. Later, it merges the copies of a departed quorum.
+ */
+export class Startup {
+  /** Undefined without a durable store. */
+  readonly recovery: Recovery | undefined
+  readonly #slotCopies: SlotCopyMerger | undefined
+  readonly #parts: Parts
+  readonly #when: When
+
+  constructor(parts: Parts, when: When) {
+    const { env, table, members, dissemination, horizon, housekeeping, durable } = parts
+    const recovery =
+      durable && new Recovery(env, table, durable, dissemination, parts.staleDeletions)
+    const slots = durable?.store.troupeSlots
+    this.recovery = recovery
+    this.#slotCopies =
+      slots && recovery && new SlotCopyMerger(env, slots, members, housekeeping, horizon, recovery)
+    this.#parts = parts
+    this.#when = when
+  }
+
+  /**
+   * Loads durable keys. It must finish before writes, ticks and membership changes. Rejects with STORE_NOT_LOADED, and
+   * can then be retried.
+   */
+  async load(): Promise<void> {
+    const { members, housekeeping, horizon } = this.#parts
+    const [recovery, others] = [this.recovery, this.#slotCopies]
+    const before = await recovery?.load(others && (() => others.readSlotHeaders()))
+    housekeeping.storeLoaded(before)
+    if (recovery === undefined || (before === undefined && others === undefined)) return
+    if (before !== undefined) horizon.adoptStoreHorizon(before.aliveAt)
+    members.hasRecovered = false
+    // A node whose clock is behind has refused its peers' data. If they depart meanwhile, it needs their copies.
+    const hasSynced = (): boolean => members.hasSyncedFromAll && !(others && members.wasClockBehind)
+    this.#when(hasSynced, () => void this.#recover(recovery, before))
+  }
+
+  /** Restores or discards the remaining stored records, once the peers' data has arrived. */
+  async #recover(recovery: Recovery, before: Header | undefined): Promise<void> {
+    const { env, table, members, housekeeping, durable, horizon, startupQueue, subscriptions } =
+      this.#parts
+    // The other copies come first, because they show whether this node's own is outdated.
+    const hasMerged = this.#slotCopies && (await this.#slotCopies.mergeAtStart(before))
+    const outlivedMs = before && housekeeping.rejoinWithStoredCopy(before)
+    const forgottenBefore = Math.floor(horizon.forgottenBefore(env.wallMs()))
+    const outcome = await recovery.resolveDeferredRecords({ forgottenBefore, outlivedMs })
+    await recovery.futureRecords.restoreOrDiscard((record) => this.#mayDiscard(record))
+    // Store the merged data before the header says that this copy replaces theirs.
+    if (hasMerged) await durable?.drain()
+    durable?.markUpToDate()
+    if (members.hasSyncedFromAny) table.buildDigestTrees()
+    members.hasRecovered = true
+    subscriptions.endPreviews((name) => table.find(name) !== undefined)
+    housekeeping.recoveryFinished(before, outcome?.isTakenBack !== false)
+    if (housekeeping.rightsInheritance.hasPredecessorEnded) void this.#inheritPredecessorRights()
+    this.#watchDepartures(recovery)
+    startupQueue.runReadyCalls()
+    env.requestFlush()
+    if (outcome === undefined) return
+    for (const _ of outcome.lost) env.counters.countRefusal('AwayTooLong')
+    const { awayMs, isTakenBack, keys, lost } = outcome
+    const fields = { awayMs, keys, lost: lost.length, names: lost.slice(0, NAMES_MAX) }
+    if (isTakenBack) env.log.info(fields, 'durable keys restored after a long downtime')
+    else env.log.warn(fields, STALE_KEYS_REPLACED)
+  }
+
+  /**
+   * Whether to give up a record from the future instead of waiting for it: a cluster has kept running without it, or
+   * its key is no longer durable.
+   */
+  #mayDiscard({ key, writer }: FutureRecord): boolean {
+    const { members, housekeeping, durable } = this.#parts
+    if (durable?.isDurable(key) !== true) return true
+    const isOutlived =
+      this.#slotCopies?.hasSyncedWithRunningCluster === true ||
+      housekeeping.msSinceDeparture(writer) !== undefined
+    return isOutlived && !members.isClockBehind
+  }
+
+  /** Merges the copies of departed members whenever they may have formed a quorum without this node. */
+  #watchDepartures(recovery: Recovery): void {
+    const { housekeeping, durable } = this.#parts
+    const others = this.#slotCopies
+    if (others === undefined) return
+    const merge = async (): Promise<void> => {
+      if (await others.mergeDeparted()) {
+        await recovery.futureRecords.restoreOrDiscard((record) => this.#mayDiscard(record))
+        await durable?.drain()
+        housekeeping.announceRestoredCopies()
+      }
+      this.#watchDepartures(recovery)
+    }
+    others.whenQuorumDeparted(() => void merge())
+  }
+
+  async #inheritPredecessorRights(): Promise<void> {
+    const { housekeeping, durable } = this.#parts
+    await durable?.drain()
+    housekeeping.rightsInheritance.isHeaderReplaced = durable?.lastError === undefined
+    housekeeping.inheritRights()
+  }
+
+  /** Declares that the store's previous process has been terminated. A launcher calls this before the node joins. */
+  predecessorIsGone(): void {
+    this.#parts.housekeeping.rightsInheritance.isPredecessorGone = true
+  }
+
+  memberDeparted(uid: string): void {
+    this.#slotCopies?.memberDeparted(uid)
+  }
+
+  stop(): void {
+    this.recovery?.stop()
+    this.#slotCopies?.stop()
+  }
+}
+
+const STALE_KEYS_REPLACED =
+  'stale durable keys replaced by the state of the cluster after a long downtime'
+const NAMES_MAX = 20
