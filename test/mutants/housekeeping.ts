@@ -378,7 +378,7 @@ export const housekeepingMutants: readonly Mutant[] = [
     name: 'counter marks: a refused expiry leaves the state marked as stored',
     file: replicator('housekeeping/housekeeping'),
     search: 'of entries) life?.expiryVetoed()',
-    replacement: 'of entries) void counterIncarnation',
+    replacement: 'of entries) void life',
     tests: ['test/replicator/second-life.test'],
   },
   {
@@ -519,7 +519,7 @@ export const housekeepingMutants: readonly Mutant[] = [
     name: 'node slots: a starting node reads only its own copy',
     file: replicator('recovery/slot-copy-merger'),
     search: 'for (const { copy, outlivedMs } of wanted)',
-    replacement: 'for (const { copy, msSinceDeparture } of wanted.slice(0, 0))',
+    replacement: 'for (const { copy, outlivedMs } of wanted.slice(0, 0))',
     ...slots,
   },
   {
@@ -534,7 +534,7 @@ export const housekeepingMutants: readonly Mutant[] = [
     name: 'node slots: the survivors do not merge the copies of an evicted majority',
     file: replicator('recovery/slot-copy-merger'),
     search: 'this.#departureTimes.size > count',
-    replacement: 'this.#departureTimes.size > voterCount + 9',
+    replacement: 'this.#departureTimes.size > count + 9',
     ...slots,
   },
   {
@@ -576,7 +576,7 @@ export const housekeepingMutants: readonly Mutant[] = [
     name: 'node slots: ids are dropped although a node is missing after a cold start',
     file: replicator('housekeeping/housekeeping'),
     search: 'for (const id of survivors)',
-    replacement: 'for (const id of survivingMembers.slice(0, 0))',
+    replacement: 'for (const id of survivors.slice(0, 0))',
     ...slots,
   },
 ]

@@ -78,7 +78,7 @@ export const replicationMutants: readonly Mutant[] = [
     name: 'the acknowledgement of one change counts for those before it',
     file: replicator('exchange/peer'),
     search: 'if (sent.from <= lag.from) lag.from = sent.upTo\n',
-    replacement: 'if (deltaSent.from >= 0) lag.from = deltaSent.upTo\n',
+    replacement: 'if (sent.from >= 0) lag.from = sent.upTo\n',
     tests: writers,
     simulation: outlives,
   },

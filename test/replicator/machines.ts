@@ -63,7 +63,7 @@ export class Node implements TimerService {
       isCutOff: () => false,
       hasLeft: () => false,
       requestFlush: () => void (this.wantsFlush = true),
-      queueMicrotask: (act) => void this.#next.push(act),
+      runAsMicrotask: (act) => void this.#next.push(act),
       settings: replicatorSettings(settings),
       counters: new Counters(),
       log,

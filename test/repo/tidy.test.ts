@@ -169,6 +169,12 @@ describe('the repository rules in tidy-rules.ts', () => {
     ).toEqual([expect.stringContaining('actors is not below catalog')])
   })
 
+  it('report an import that violates the layering inside the replicator', () => {
+    expect(
+      at('packages/replicator/src/exchange/planted.ts', "import { a } from '../quorum/a.ts'"),
+    ).toEqual([expect.stringContaining('quorum is not below exchange')])
+  })
+
   it("report an app that imports a package's internal spi entry", () => {
     const found = at(
       'apps/ad-server/src/planted.ts',

@@ -31,6 +31,17 @@ const AD_SERVER_LAYERS: readonly (readonly string[])[] = [
   ['shared'],
 ]
 
+/** The folders of the replicator, under the same rule. `docs/internals/architecture.md` has the same table. */
+const REPLICATOR_LAYERS: readonly (readonly string[])[] = [
+  ['driver'],
+  ['recovery'],
+  ['housekeeping', 'quorum', 'dataflow'],
+  ['exchange', 'durable', 'subscriptions'],
+  ['environment'],
+  ['wire'],
+  ['table'],
+]
+
 interface Layered {
   readonly source: string
   readonly layers: readonly (readonly string[])[]
@@ -54,11 +65,23 @@ const AD_SERVER: Layered = {
     'settings-file.ts': 'node',
   },
 }
+const REPLICATOR: Layered = {
+  source: 'packages/replicator/src/',
+  layers: REPLICATOR_LAYERS,
+  entries: {
+    'environment.ts': 'environment',
+    ...Object.fromEntries(
+      'index spi distributed-data bounded-counters commands replies metrics replicator replicator-actor'
+        .split(' ')
+        .map((name) => [`${name}.ts`, 'driver']),
+    ),
+  },
+}
 const ROOT = 'the root'
 
 /** Why `from` must not import `to`, if the layers forbid it. Both are paths from the root of the repository. */
 export function layerViolation(from: string, to: string): string | undefined {
-  const project = from.startsWith(AD_SERVER.source) ? AD_SERVER : TROUPE
+  const project = [AD_SERVER, REPLICATOR].find(({ source }) => from.startsWith(source)) ?? TROUPE
   const [own, other] = [folderOf(project, from), folderOf(project, to)]
   if (own === undefined || other === undefined || own === other) return undefined
   const unknown = [own, other].find((folder) => rowOf(project, folder) < 0)

@@ -60,7 +60,7 @@ export interface Environment {
   /** Queues one `Replicator.flush` in the actor's mailbox. Further calls do nothing until it runs. */
   requestFlush(): void
   /** Calls `act` right after the running code, before the event loop polls sockets and timers. */
-  queueMicrotask(act: () => void): void
+  runAsMicrotask(act: () => void): void
 }
 
 export function createEnvironment(
@@ -91,7 +91,7 @@ export function createEnvironment(
     isCutOff: () => cluster.isCutOff,
     hasArbiter: cluster.settings.arbiter !== undefined,
     ...hooks,
-    queueMicrotask: (act) => platform.executor.soon(act),
+    runAsMicrotask: (act) => platform.executor.soon(act),
     settings,
     log,
     limitedLog,

@@ -139,6 +139,11 @@ const VALUE_BYTES_LEAST = 1_024
 /** The hard limit on the bytes of state in one message, which the wire codec enforces. */
 export const MESSAGE_BYTES_LIMIT: number = 1_024 * 1_024
 
+/** Returns the part of `tombstoneMs` that allows for joining, syncing and clock skew. */
+export function tombstoneMarginMsOf({ tombstoneMs }: ReplicatorSettings): number {
+  return tombstoneMs / 10
+}
+
 /**
  * Whether the key is internal to Troupe: shard allocations, remembered entities or the convergence probe. These are
  * exempt from expiry and `keysMax`.

@@ -54,7 +54,7 @@ export class SendScheduler {
   sendNow(): void {
     if (this.#isSendQueued) return
     this.#isSendQueued = true
-    this.#env.queueMicrotask(() => {
+    this.#env.runAsMicrotask(() => {
       this.#isSendQueued = false
       this.#send()
     })

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { type Granted, RightsGranters } from './rights-granters.ts'
+import { RightsGranters } from './rights-granters.ts'
+import type { Granted } from '../wire/facts.ts'
 
 const names = Array.from({ length: 1_000 }, (_, index) => `k${index}`)
 

@@ -1,7 +1,5 @@
 import type { UniqueAddress } from '@troupe/cluster'
-
-/** The names of the bounded counters whose rights a node grants. `true` stands for more than `NAMES_MAX`. */
-export type Granted = readonly string[] | true
+import type { Granted } from '../wire/facts.ts'
 
 /**
  * Tracks which members grant the rights of which bounded counters, so that a leaving node can pass its rights to one of

@@ -11,10 +11,11 @@ import {
 import type { Environment } from '../environment.ts'
 import { ReplicatorError } from '../errors.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
+import { tombstoneMarginMsOf } from '../settings.ts'
 import { Entry, isRefusal, ReplicaTable } from '../table/replica-table.ts'
 import { FutureRecords } from './future-records.ts'
 import { Pacer } from './pacer.ts'
-import { type Absence, RestoreRules, tombstoneMarginMsOf } from './restore-rules.ts'
+import { type Absence, RestoreRules } from './restore-rules.ts'
 import type { StaleDeletions } from './stale-deletions.ts'
 
 /** The outcome of loading durable keys after the node was down for about `tombstoneMs` or longer. */

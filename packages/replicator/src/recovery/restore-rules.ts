@@ -1,6 +1,6 @@
 import type { DurableRecord, Header } from '../durable/durable-record.ts'
 import { shortestExpiry } from '../housekeeping/expiry.ts'
-import type { ReplicatorSettings } from '../settings.ts'
+import { type ReplicatorSettings, tombstoneMarginMsOf } from '../settings.ts'
 import type { ReplicaTable } from '../table/replica-table.ts'
 import { decodeFact } from '../wire/facts.ts'
 
@@ -51,9 +51,4 @@ export class RestoreRules {
     if (this.#unsentKeys?.has(name) === false) return true
     return outlivedMs >= this.#recentExpiryMsOf(name) && !this.#table.find(name)
   }
-}
-
-/** Returns the part of `tombstoneMs` that allows for joining, syncing and clock skew. */
-export function tombstoneMarginMsOf({ tombstoneMs }: ReplicatorSettings): number {
-  return tombstoneMs / 10
 }

@@ -1,5 +1,7 @@
-import type { Granted } from '../housekeeping/rights-granters.ts'
 import type { CopyInfo } from './copy-info.ts'
+
+/** The names of the bounded counters whose rights a node grants. `true` stands for too many to list. */
+export type Granted = readonly string[] | true
 
 /** A timestamped event that housekeeping must remember across processes. `at` is on this node's monotonic clock. */
 export type Fact = { readonly at: number } & (
