@@ -107,6 +107,19 @@ describe('npm start -- --tour', () => {
     )
     expect(code).toBe(1)
   })
+
+  it('fails at step 4 if the entity loses its spend', { timeout: 180_000 }, async () => {
+    const { code, stdout } = await tourOfMutant(
+      'actors/campaign/campaign-entity.js',
+      'id: `campaign|',
+      'id: process.pid + `campaign|',
+    )
+
+    expect(unwrapped(stdout)).toMatch(
+      /FAILED: waited .* for the new entity to know the spend[^]*FAILED: 3 of 4/,
+    )
+    expect(code).toBe(1)
+  })
 })
 
 describe('the tour on the page', () => {

@@ -138,7 +138,7 @@ class Run {
       targets: () => this.#nodes.urls,
     })
     this.#tour = new Tour({
-      cluster: new TourCluster(this.#nodes, folder, () => this.#load.nextPath()),
+      cluster: new TourCluster(this.#nodes, folder, this.#load),
       unavailable:
         tourObstacle(config) ?? (drive.scenario.name === 'built-in' ? undefined : OWN_CATALOG),
       isAutomatic: config.tour,

@@ -32,6 +32,8 @@ interface Answer {
  */
 export class HttpLoad {
   readonly tally = new LoadTally()
+  /** While true, the page views that fall due are not sent. */
+  isSuspended = false
   readonly #settings: LoadSettings
   /** Two connections per node, so that an ad request never queues behind beacons. */
   readonly #connections = new Map<string, { ads: Connection; beacons: Connection }>()
@@ -66,6 +68,7 @@ export class HttpLoad {
     this.#timer = setInterval(() => {
       const { skipped } = due
       const views = due.take(performance.now())
+      if (this.isSuspended) return
       const sent = Math.min(views, OPEN_VIEWS_MAX - this.#openViews)
       this.#openViews += sent
       for (let i = 0; i < sent; i++)

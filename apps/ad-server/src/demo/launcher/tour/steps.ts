@@ -162,16 +162,19 @@ async function killOwner(run: Run): Promise<Outcome> {
     })
   const owner = await ownerOtherThan(victim)
   const movedMs = performance.now() - killedAt
-  const after = await wait({
-    what: `the new entity to know the spend of ${dollarText(before.spentMicros)}`,
-    // The budget day may have ended meanwhile.
-    read: () =>
-      readSpend().then(
-        (now) => [now, ...now.history].find(({ date }) => date === before.date)?.spentMicros ?? 0,
-      ),
-    isMet: (micros) => micros >= before.spentMicros,
-    show: dollarText,
-  })
+  // Under traffic, an entity that had lost its spend would soon reach the same amount again.
+  const after = await cluster.withoutTraffic(() =>
+    wait({
+      what: `the new entity to know the spend of ${dollarText(before.spentMicros)}`,
+      // The budget day may have ended meanwhile.
+      read: () =>
+        readSpend().then(
+          (now) => [now, ...now.history].find(({ date }) => date === before.date)?.spentMicros ?? 0,
+        ),
+      isMet: (micros) => micros >= before.spentMicros,
+      show: dollarText,
+    }),
+  )
   await cluster.endFault()
   const entries = await untilReplicated(run)
   const saw = [

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type { NodeStats } from '../../../admin/node-stats.ts'
 import type { ServeAnswer } from '../../../serving/routes/ad-answer.ts'
 import { campaignIdOf } from '../../../shared/campaign-record.ts'
+import type { HttpLoad } from '../../load/http-load.ts'
 import type { LocalNodes } from '../local-nodes.ts'
 
 /** The fields of a timeline entry that the tour reads. */
@@ -34,13 +35,13 @@ export class TourCluster {
   readonly #nodes: LocalNodes
   /** Names the campaign that the tour has paused. A file outlives a killed launcher, as the pause does. */
   readonly #pausedFile: string
-  readonly #nextPath: () => string
+  readonly #load: HttpLoad
   #fault: { readonly node: string; readonly cure: 'heal' | 'restart' } | undefined
 
-  constructor(nodes: LocalNodes, folder: string, nextPath: () => string) {
+  constructor(nodes: LocalNodes, folder: string, load: HttpLoad) {
     this.#nodes = nodes
     this.#pausedFile = join(folder, 'paused-by-tour')
-    this.#nextPath = nextPath
+    this.#load = load
   }
 
   get names(): string[] {
@@ -110,8 +111,14 @@ export class TourCluster {
 
   /** Requests the ads of a random page from one node, and returns their campaigns. */
   async viewPage(node: string): Promise<string[]> {
-    const answer = await this.#request<ServeAnswer | undefined>(node, this.#nextPath())
+    const answer = await this.#request<ServeAnswer | undefined>(node, this.#load.nextPath())
     return answer?.ads.flatMap((ad) => ad?.campaignId ?? []) ?? []
+  }
+
+  /** Suspends the simulated traffic until `work` has settled. */
+  withoutTraffic<T>(work: () => Promise<T>): Promise<T> {
+    this.#load.isSuspended = true
+    return work().finally(() => (this.#load.isSuspended = false))
   }
 
   /** Asks the campaign's entity for its spend, through `node`. */
