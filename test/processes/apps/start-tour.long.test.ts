@@ -180,6 +180,19 @@ describe('the tour on the page', () => {
     expect(output).not.toMatch(/exit code|node-3 was evicted/)
   })
 
+  it('names the button that undoes a fault which would fail the step', async () => {
+    const { command, url, press } = await startDemo()
+    const fault = (name: string) =>
+      fetch(`${url}_troupe/nodes/${name}?node=node-2`, { method: 'POST' })
+
+    await fault('kill')
+    expect(await (await press(1)).text()).toContain('node-2 is down; press its Restart')
+    await fault('restart')
+    await fault('isolate')
+    await command.says(/nodes up .* node-2 isolated/)
+    expect(await (await press(1)).text()).toContain('node-2 is isolated; press its Heal')
+  })
+
   it('says why it does not run on fewer than three nodes', async () => {
     const { press } = await startDemo('--nodes', '1')
 

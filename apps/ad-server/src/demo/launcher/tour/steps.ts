@@ -206,7 +206,7 @@ async function untilReplicated(run: Run): Promise<string> {
     what: 'all nodes to be up',
     read: () => run.cluster.phases,
     isMet: (phases) => phases.every((phase) => phase === 'up'),
-    show: (phases) => phases.join(', '),
+    show: (phases) => phases.map((phase, i) => `${run.cluster.names[i]} ${phase}`).join(', '),
   })
   let previous = 0
   return untilEntries(run, 'to reach every replica', (counts) => {

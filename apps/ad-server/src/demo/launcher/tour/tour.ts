@@ -91,6 +91,11 @@ export class Tour {
     if (isAutomatic) return '--tour is running the steps'
     if (next === undefined) return 'a step is running, or the nodes are not up; retry in a moment'
     if (index !== next) return `the next step is step ${next + 1}`
+    // No step undoes a fault of the nodes' own buttons, so it would only wait until its time is up.
+    const { names, phases } = this.#settings.cluster
+    const [down, isolated] = [names[phases.indexOf('down')], names[phases.indexOf('isolated')]]
+    if (down) return `${down} is down; press its Restart button first`
+    if (isolated && index === 0) return `${isolated} is isolated; press its Heal button first`
     this.#start(index)
     return undefined
   }
