@@ -116,6 +116,7 @@ function showTour({ unavailable, isAutomatic, next, startsInMs, steps }) {
       waiting: '',
       running: 'Running…',
       passed: [...saw, took].join(' '),
+      interrupted: 'Interrupted.',
       failed: `Failed: ${saw.join(' ')}`,
     }
     say(outcome, texts[state], `saw ${state}`)

@@ -81,6 +81,17 @@ describe('npm start -- --tour', () => {
     expect(stdout.split('\n').filter(({ length }) => length > 80)).toEqual([])
   })
 
+  it('reports Ctrl-C as an interruption, and exits with 1', async () => {
+    const command = startBuilt(['--tour', ...FLAGS])
+    await command.says(/Step 3 of 4/)
+    command.process.kill('SIGINT')
+    const { code, stdout } = await command.ended
+
+    expect(stdout).toContain('The tour was interrupted: ')
+    expect(stdout).not.toContain('FAILED')
+    expect(code).toBe(1)
+  })
+
   it('fails at step 1 if the removal is only WriteLocal', async () => {
     const { code, stdout } = await tourOfMutant(
       'actors/serve-index/serve-index-actor.js',

@@ -25,7 +25,10 @@ export function tourPrinter(print: (line: string) => void): (event: PageEvent) =
     }
     if (phase !== 'over') return
     const passed = tour.steps.filter(({ state }) => state === 'passed').length
-    const verdict = passed === tour.steps.length ? 'passed' : 'FAILED'
+    const unfinished = tour.steps.some(({ state }) => state === 'failed')
+      ? 'FAILED'
+      : 'was interrupted'
+    const verdict = passed === tour.steps.length ? 'passed' : unfinished
     print(`\nThe tour ${verdict}: ${passed} of ${tour.steps.length} steps showed what they should.`)
   }
 }

@@ -19,7 +19,7 @@ export interface TourView {
 }
 
 interface StepResult {
-  readonly state: 'waiting' | 'running' | 'passed' | 'failed'
+  readonly state: 'waiting' | 'running' | 'passed' | 'failed' | 'interrupted'
   /** What the step has observed, or why it has failed. */
   readonly saw: readonly string[]
   readonly tookMs?: number
@@ -104,7 +104,7 @@ export class Tour {
   async stop(): Promise<void> {
     this.#stop.abort()
     clearTimeout(this.#timer)
-    // A failed step undoes the faults itself.
+    // An interrupted step undoes the faults itself.
     if (this.#state.type === 'Running') await this.#state.ended
     const isUnfinished = this.#results.at(-1)?.state === 'passed'
     this.#state = { type: 'Closed' }
@@ -151,7 +151,7 @@ export class Tour {
     const { isAutomatic } = this.#settings
     const result = (this.#results[index] = await this.#attempt(STEPS[index] as Step))
     this.#settings.onChange()
-    if (result.state === 'failed') await this.undoFaults()
+    if (result.state !== 'passed') await this.undoFaults()
     const next = result.state === 'passed' ? (index + 1) % STEPS.length : 0
     this.hasEnded = isAutomatic && next === 0
     const idleMs = next === 1 ? HOLD_MS - (result.tookMs ?? 0) : next === 2 ? PAUSE_MS : undefined
@@ -170,7 +170,7 @@ export class Tour {
       return { state: 'passed', ...outcome, tookMs: performance.now() - startedAt }
     } catch (error) {
       return {
-        state: 'failed',
+        state: this.#stop.signal.aborted ? 'interrupted' : 'failed',
         saw: [`${(error as Error).message}.`],
         tookMs: performance.now() - startedAt,
       }
