@@ -46,7 +46,7 @@ export const STEPS: readonly Step[] = [
   {
     title: 'Resume the campaign',
     does: (id) =>
-      `Resumes ${id}. Each AuctioneerEntity collects bids again. The next auction repairs a lost write, so ServeIndex adds the winners with WriteLocal.`,
+      `Resumes ${id}. Each AuctioneerEntity collects bids again. ServeIndex adds the winners with WriteLocal, since a later auction would repair a lost write.`,
     withinMs: 30_000,
     run: resume,
   },
