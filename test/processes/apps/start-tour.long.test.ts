@@ -92,6 +92,17 @@ describe('npm start -- --tour', () => {
     expect(code).toBe(1)
   })
 
+  it('passes step 3 if only auctions with reused bids have written', async () => {
+    const { code, stdout } = await tourOfMutant(
+      'actors/auctioneer/auctioneer-entity.js',
+      "hasAsked ? 'BidsCollected' : 'BidsReused'",
+      "'BidsReused'",
+    )
+
+    expect(unwrapped(stdout)).toMatch(/The auction of .* and led to \d+ WriteLocal write/)
+    expect(code).toBe(0)
+  })
+
   it('fails at step 1 if the removal is only WriteLocal', async () => {
     const { code, stdout } = await tourOfMutant(
       'actors/serve-index/serve-index-actor.js',
@@ -148,7 +159,7 @@ describe('the tour on the page', () => {
       const expected = [
         [[none, none, some], /Pause.*WriteMajority takedowns.*RemoveCampaign.*\d+ × WriteMajority/],
         [[none, none, none], /node-3 was reconnected/],
-        [[some, some, some], /CampaignBidRequest.*WriteLocal/],
+        [[some, some, some], /(CampaignBidRequest|BidsReused).*WriteLocal/],
         [[some, some, some], /GetSpendInfo.*was killed.*GetSpendInfo/],
       ] as const
 

@@ -123,17 +123,29 @@ async function resume(run: Run): Promise<Outcome> {
   await readTimeline(run)
   await wait({ what: 'the resume to be stored', read: () => cluster.resume(), isMet: () => true })
   const entries = await untilReplicated(run)
+  const hasAsked = (all: readonly Entry[]): boolean =>
+    all.some(({ name, id }) => name === 'CampaignBidRequest' && id === campaign)
   const flow = await wait({
-    what: 'an auction that has asked the campaign for a bid, and written with WriteLocal',
-    read: () =>
-      latestFlow(run, { type: 'auctioneer', name: 'BidsCollected' }, (all) =>
-        all.some(({ name, id }) => name === 'CampaignBidRequest' && id === campaign),
-      ),
+    what: 'an auction that has added winners with WriteLocal',
+    // Only a node's first auction asks for the bid, and that one may write nothing. The others reuse the bid.
+    read: async () => {
+      const asking = await latestFlow(run, { type: 'auctioneer', name: 'BidsCollected' }, hasAsked)
+      if (asking.length > 0) return asking
+      return latestFlow(run, { type: 'auctioneer', name: 'BidsReused' }, (all) =>
+        all.some(({ name }) => name === 'Append'),
+      )
+    },
     isMet: (all) => indexWrites(all).some(({ name }) => name === 'WriteLocal'),
+    show: (all) => writesText(indexWrites(all)),
   })
-  const auction = flow.find(({ name }) => name === 'BidsCollected') as Entry
+  const auction = flow.find(
+    ({ name }) => name === 'BidsCollected' || name === 'BidsReused',
+  ) as Entry
+  const bidding = hasAsked(flow)
+    ? `asked ${campaignIdOf(campaign)} for a bid`
+    : "reused its node's latest bids"
   const saw = [
-    `The auction of ${auction.id} on ${auction.node} asked ${campaignIdOf(campaign)} for a bid, and led to ${writesText(indexWrites(flow))}.`,
+    `The auction of ${auction.id} on ${auction.node} ${bidding}, and led to ${writesText(indexWrites(flow))}.`,
     entries,
   ]
   return { saw, timeline: { flow: String(auction.seq) } }
