@@ -9,7 +9,7 @@ const orElse = 'packages/actor/src/cell/or-else.ts'
 const tap = 'packages/actor/src/system/tap.ts'
 const remoting = 'packages/cluster/src/remote/remoting.ts'
 const between = ['test/cluster/asks']
-const asking = ['test/actor/ask', 'test/actor/regressions']
+const asking = ['test/actor/ask', 'test/actor/edge-cases']
 const adapting = ['test/actor/adapters', 'test/actor/death-watch']
 const intercepting = ['test/actor/interceptors', 'test/actor/built-in']
 

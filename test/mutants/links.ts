@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.ts'
 const at = (file: string): string => `packages/cluster/src/${file}.ts`
 const streams = ['src/links/outbound-', 'test/cluster/link-streams']
 const halfOpen = ['src/links/link-pulse', 'test/cluster/half-open-links']
-const watches = ['src/death-watch/watch-channel', 'test/cluster/link-regressions']
+const watches = ['src/death-watch/watch-channel', 'test/cluster/link-edge-cases']
 const border = ['test/cluster/message-border', 'test/cluster/wire-compatibility']
 
 /** Links between nodes: streams, bounds, order, quarantine, and what crosses the border. */
@@ -132,7 +132,7 @@ export const linkMutants: readonly Mutant[] = [
     file: at('remote/remoting'),
     search: "this.#quarantineNow(peer, 'left', false)",
     replacement: "this.#quarantineNow(peer, 'left', true)",
-    tests: ['test/cluster/link-regressions', 'src/links/quarantine'],
+    tests: ['test/cluster/link-edge-cases', 'src/links/quarantine'],
   },
   {
     name: 'a node that has left and said everything is quarantined for harm',

@@ -38,7 +38,7 @@ export const mailboxMutants: readonly Mutant[] = [
     file: 'packages/actor/src/mailbox/bounded-queue.ts',
     search: '!isUserMessage(entry) ||',
     replacement: '',
-    tests: ['test/actor/regressions', ...mailbox],
+    tests: ['test/actor/edge-cases', ...mailbox],
   },
   {
     name: 'a full mailbox drops the runtime’s oldest entry',

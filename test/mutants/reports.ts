@@ -1,8 +1,8 @@
 import type { Mutant } from './mutant.ts'
 
 const at = (file: string): string => `packages/cluster/src/${file}.ts`
-const between = ['test/cluster/link-regressions']
-const members = ['test/cluster/membership-regressions']
+const between = ['test/cluster/link-edge-cases']
+const members = ['test/cluster/membership-edge-cases']
 const gossip = ['src/membership/gossip.test']
 const split = ['test/cluster/split-brain']
 

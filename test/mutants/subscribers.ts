@@ -77,7 +77,7 @@ export const subscriberMutants: readonly Mutant[] = [
     file: 'packages/cluster/src/remote/association.ts',
     search: '    this.#sendMore(channel, from.uid)\n',
     replacement: '',
-    tests: ['test/cluster/link-regressions'],
+    tests: ['test/cluster/link-edge-cases'],
   },
   {
     name: 'a node has caught up before the services have arrived',

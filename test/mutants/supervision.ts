@@ -107,7 +107,7 @@ export const supervisionMutants: readonly Mutant[] = [
     file: decision,
     search: 'return JSON.stringify(this.#strategy) === JSON.stringify(strategy)',
     replacement: 'return this.#strategy === strategy',
-    tests: ['test/actor/regressions', ...supervision],
+    tests: ['test/actor/edge-cases', ...supervision],
   },
   {
     name: 'a strategy wrapped again has its budget back',
@@ -221,7 +221,7 @@ export const supervisionMutants: readonly Mutant[] = [
     file: lifecycle,
     search: '  unwatchAll(cell, extras)\n',
     replacement: '',
-    tests: ['test/actor/regressions', 'test/actor/death-watch'],
+    tests: ['test/actor/edge-cases', 'test/actor/death-watch'],
   },
   {
     name: 'an adapter outlives its actor',

@@ -4,7 +4,7 @@ const timers = 'packages/actor/src/timers/actor-timers.ts'
 const wheel = 'packages/actor/src/timers/timer-wheel.ts'
 const silence = 'packages/actor/src/timers/silence.ts'
 const facilities = 'packages/actor/src/cell/actor-cell.ts'
-const ofActors = ['test/actor/timers.test', 'test/actor/timers-over', 'test/actor/regressions']
+const ofActors = ['test/actor/timers.test', 'test/actor/timers-over', 'test/actor/edge-cases']
 const ofWheel = ['src/timers/timer-wheel']
 
 /** Timers of actors, the wheel they lie in, and receive timeouts. */

@@ -42,7 +42,7 @@ export const FOR_RELEASES: readonly string[] = [
 ]
 
 /** Simulations that have only mutants. */
-export const ONLY_MUTANTS: readonly string[] = ['test/simulation/membership-planted.test.ts']
+export const ONLY_MUTANTS: readonly string[] = ['test/simulation/membership-mutants.test.ts']
 
 const USES_HOST =
   /'(ws|node:(async_hooks|child_process|http|https|module|net|tls|worker_threads))'|\b(real: true|virtualGlobals|HostGuard|SuppressedError)\b/

@@ -4,7 +4,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { ActorTestKit } from '../kits/actor.ts'
 
 // Defects of mailboxes, timers, watches, refs and types that users of other actor systems reported;
-// see regressions-of-others.test.ts.
+// see edge-cases-supervision.test.ts.
 
 /** Resolves when a test says so. */
 class Gate {

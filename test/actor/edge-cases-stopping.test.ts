@@ -9,7 +9,7 @@ import { manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 import { ActorTestKit } from '../kits/actor.ts'
 
-// Defects of stopping that users of other actor systems reported; see regressions-of-others.test.ts.
+// Defects of stopping that users of other actor systems reported; see edge-cases-supervision.test.ts.
 
 const failing: Behavior<string> = Behaviors.receive(() => {
   throw new Error('as told')
