@@ -68,7 +68,7 @@ function showNodes(nodes, campaign) {
     show('auctioneers', namesText(node.auctioneers))
     show('campaigns', namesText(node.campaigns.map(campaignIdOf)))
     show('entries', `${count(node.indexEntries)} entries`)
-    show('chosen', campaign ? `${campaignIdOf(campaign)}: ${count(entries)}` : '')
+    show('chosen', campaign ? `${campaignIdOf(campaign)}: ${count(entries)} entries` : '')
     show(
       'process',
       `${count(node.requestsPerSecond)} requests/s · port ${node.httpPort} · restarts ${node.restarts}`,

@@ -155,7 +155,7 @@ describe('the tour on the page', () => {
       page.on('pageerror', (error) => errors.push(error))
       await page.goto(url)
       const some = expect.stringMatching(/^coffee-club: [1-9]/)
-      const none = 'coffee-club: 0'
+      const none = 'coffee-club: 0 entries'
       const expected = [
         [[none, none, some], /Pause.*WriteMajority takedowns.*RemoveCampaign.*\d+ × WriteMajority/],
         [[none, none, none], /node-3 was reconnected/],
