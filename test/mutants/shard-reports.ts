@@ -44,9 +44,9 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'what waited for an entity is lost when its shard moves',
     report: 'akka #26957',
-    file: at('region/region-actor'),
-    search: '      this.entities.finish([first, ...others], epoch)\n',
-    replacement: '      void others\n',
+    file: at('region/hand-off'),
+    search: 'entities.finish([first, ...others], epoch)',
+    replacement: 'void others',
     tests: handOff,
   },
   {

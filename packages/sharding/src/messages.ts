@@ -32,14 +32,16 @@ export type HandOffMessage =
    */
   | { readonly type: 'BacklogFollows'; readonly shard: ShardId; readonly epoch: number }
   | { readonly type: 'BacklogAwaited'; readonly shard: ShardId; readonly epoch: number }
-  /** Requests the buffered asks that `admission` allows, followed by `Drained`. */
-  | {
-      readonly type: 'SendAsks'
-      readonly shard: ShardId
-      readonly epoch: number
-      readonly admission: Admission
-      readonly busy: readonly string[]
-    }
+  | SendAsks
+
+/** Requests the buffered asks that `admission` allows, followed by `Drained`. */
+export interface SendAsks {
+  readonly type: 'SendAsks'
+  readonly shard: ShardId
+  readonly epoch: number
+  readonly admission: Admission
+  readonly busy: readonly string[]
+}
 
 /** The state that a region reports to the coordinator. */
 export interface Registration {

@@ -7,34 +7,20 @@ import {
   type Logger,
   type Signal,
 } from '@troupe/actor'
-import { type EpochRefused, EpochRefusedEvents, RateLimitedLog } from '@troupe/actor/spi'
+import { type EpochRefused, EpochRefusedEvents } from '@troupe/actor/spi'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
-import {
-  type Isolated,
-  Isolation,
-  type LeaseAnswered,
-  nodeKey,
-  FEATURES,
-} from '@troupe/cluster/spi'
+import { type Isolated, Isolation, type LeaseAnswered, nodeKey } from '@troupe/cluster/spi'
 import { replicatorOf } from '@troupe/replicator/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
 import type { Environment } from '../environment.ts'
-import { hasSuccessor, hostingMembers, reachableByAge } from '../hosting-members.ts'
-import type {
-  CoordinatorMessage,
-  Envelope,
-  HandOffMessage,
-  RegionEffect,
-  StoppingShards,
-} from '../messages.ts'
-import { BUSY_IDS_MAX } from '../protocol.ts'
+import { hasSuccessor, reachableByAge } from '../hosting-members.ts'
+import type { CoordinatorMessage, HandOffMessage, RegionEffect, ShardHome } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
-import { AskTracker } from './ask-tracker.ts'
-import { CarriedTimer } from './carried-timer.ts'
+import { Backlogs } from './backlogs.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
 import type { EnvelopeRouter, Route } from './envelope-router.ts'
 import { askerOf } from './graceful-stop.ts'
-import { admits, HandOffAsks } from './hand-off-asks.ts'
+import { HandOffs, STOPPING_POLL_MS } from './hand-off.ts'
 import { Leave, type LeaveEffect, type LeaveFacts } from './leave.ts'
 import { leaveTimes } from './leave-times.ts'
 import type { Wake } from './parked-work.ts'
@@ -43,6 +29,7 @@ import type { CoordinatorTalk } from './registration.ts'
 import { ShardLeases } from './shard-leases.ts'
 import { Standby } from './standby.ts'
 import type { HostAnswered } from './stats-actor.ts'
+import { StopRequests, type StopShardsCommand } from './stop-requests.ts'
 
 /** A command for the region actor on the same node. */
 export type RegionCommand =
@@ -95,23 +82,6 @@ type RegionActorMessage =
   | { readonly type: 'StopShardsTick' }
   | { readonly type: 'LeaveTick' }
 
-/** A request to stop the currently running entities of these shards. */
-interface StopShardsCommand {
-  readonly type: 'StopShards'
-  readonly shards: readonly ShardId[]
-  readonly timeoutMs: number
-  /** Receives the shards still running at the timeout, or an empty list on success. */
-  readonly replyTo: ActorRef<readonly ShardId[]>
-}
-
-interface StopRequest {
-  shards: readonly ShardId[]
-  /** Shards allocated after this epoch are not stopped. 0 until the coordinator has replied. */
-  epoch: number
-  readonly until: number
-  readonly replyTo: ActorRef<readonly ShardId[]>
-}
-
 /**
  * Creates the region actor, the parent of a type's entities on this node. It handles what the router cannot do in the
  * sender's turn.
@@ -128,13 +98,13 @@ export function regionActor<M>(
     return Behaviors.receive(
       (message) => {
         driver.handle(message)
-        driver.pollWhileStopping()
+        driver.handOffs.schedulePoll()
         return Behaviors.same
       },
       (signal) => {
         if (signal.type === 'MessageAdaptionFailure') return Behaviors.unhandled
         driver.signal(signal)
-        driver.pollWhileStopping()
+        driver.handOffs.schedulePoll()
         return Behaviors.same
       },
     )
@@ -142,8 +112,8 @@ export function regionActor<M>(
 }
 
 /**
- * Feeds messages to the `Region` state machine, and performs its effects. It starts and stops entities, communicates
- * with the coordinator, follows membership, and hands off shards when the node leaves.
+ * Feeds messages to the `Region` state machine, and performs its effects. It communicates with the coordinator,
+ * follows membership, and drives `Standby` and `Leave`. `EntityHost` runs the entities, and `HandOffs` stops shards.
  *
  * Hosting pauses while the node is on a partition's losing side, and ends permanently with its membership.
  */
@@ -151,30 +121,21 @@ class RegionDriver<M> implements LeaveFacts {
   readonly #context: ActorContext<RegionActorMessage>
   readonly #env: Environment<M>
   readonly #log: Logger
-  readonly #limitedLog: RateLimitedLog
   readonly #region: Region
   readonly #router: EnvelopeRouter
   readonly #coordinator: CoordinatorTalk
   readonly entities: EntityHost<M>
   readonly #leases: ShardLeases | undefined
   readonly #isolation: Isolation
-  readonly #asks: HandOffAsks
+  readonly handOffs: HandOffs<M>
+  readonly #backlogs: Backlogs
+  readonly #stopRequests: StopRequests
   /** Undefined unless the region is on standby. */
   #standby: Standby | undefined
   #awaitsSetup: boolean
   #replicaPolls = 0
-  #isPollDue = false
-  #polledAt = -Infinity
-  /** The remaining retry ticks for which `AskTracker` stays on for another node's handoff. */
-  #trackingTicks = 0
   readonly #leave: Leave
   #handOver: HandOverAll | undefined
-  /** The stopped shards for which `BacklogFollows` was sent, with the uids of hosts that have not replied. */
-  readonly #announced = new Map<ShardId, { readonly peers: Set<string>; readonly until: number }>()
-  /** The uids of hosts that have ever replied to `BacklogFollows`. Nodes on the first release never do. */
-  readonly #takesBacklogs = new Set<string>()
-  readonly #stopRequests = new Map<number, StopRequest>()
-  #lastStopRequest = 0
 
   constructor(
     context: ActorContext<RegionActorMessage>,
@@ -187,12 +148,17 @@ class RegionDriver<M> implements LeaveFacts {
     this.#context = context
     this.#env = env
     this.#log = context.log.child({ entityType: type.name })
-    this.#limitedLog = new RateLimitedLog(this.#log, context.system.platform.clock)
     this.#region = region
     this.#router = router
     this.#coordinator = coordinator
-    this.entities = new EntityHost(context, env)
-    this.#asks = new HandOffAsks(settings.handOffTimeoutMs, env.finishing?.extraMs)
+    const entities = (this.entities = new EntityHost(context, env))
+    const backlogs = (this.#backlogs = new Backlogs(env, region, this.#log))
+    const onStopped = (shard: ShardId): void => {
+      this.#perform(region.shardStopped(shard))
+      this.#finishHandOverIfDone()
+    }
+    this.handOffs = new HandOffs({ context, env, region, router, entities, backlogs, onStopped })
+    this.#stopRequests = new StopRequests(context, coordinator)
     const times = leaveTimes(settings, env.finishing, cluster.system.settings.handlerTimeoutMs)
     this.#leave = new Leave(times, env.finishing !== undefined)
     this.#isolation = new Isolation(context, cluster)
@@ -247,69 +213,48 @@ class RegionDriver<M> implements LeaveFacts {
     switch (message.type) {
       case 'Route':
         this.#perform(this.#router.routed(message))
-        if (message.envelope.ask === 'Awaited') this.#serve(message.envelope.shard, isAwaited)
+        if (message.envelope.ask === 'Awaited') this.handOffs.serveAsks(message.envelope.shard)
         return
       case 'Drained':
-        this.#backlogEnded(message.shard, message.by, message.epoch)
+        this.#backlogEnded(message.shard, { node: message.by, epoch: message.epoch })
         this.#perform(this.#region.drained(message.by, message.shard, message.epoch))
-        if (!this.#asks.arrived(message.shard, message.by)) return
-        this.#serve(message.shard, (_, from) => from?.uid === message.by.uid)
-        this.#stoppedAfterAll(message.shard)
-        return
+        return this.handOffs.onDrained(message.shard, message.by)
       case 'AsksBuffered':
-        this.#requestAsks(message.from, message.shard, message.epoch)
-        return
+        return this.handOffs.onAsksBuffered(message.from, message.shard, message.epoch)
       case 'SendAsks':
-        this.#sendAsks(message)
-        return
+        return this.handOffs.onSendAsks(message.from, message)
       case 'BacklogFollows':
-        this.#expectBacklog(message.from, message.shard, message.epoch)
-        return
+        return this.#backlogs.onFollows(message.from, message.shard, message.epoch, this.#now())
       case 'BacklogAwaited':
-        this.#takesBacklogs.add(message.from.uid)
-        if (message.epoch !== this.#region.epochOf(message.shard)) return
-        this.#announced.get(message.shard)?.peers.delete(message.from.uid)
-        this.#stoppedAfterAll(message.shard)
-        return
+        if (!this.#backlogs.onAwaited(message.from, message.shard, message.epoch)) return
+        return this.handOffs.completeIfStopped(message.shard)
       case 'Wake':
         if (this.#region.isOpen(message.shard))
           this.entities.wake(message, this.#region.epochOf(message.shard) ?? 0)
         return
       case 'StoppingTick':
-        this.#isPollDue = false
-        if (!this.#mayPoll()) return
-        this.entities.stopOverdue()
-        for (const shard of this.#asks.shards) this.#serveLocalAsks(shard)
-        return
+        return this.handOffs.onStoppingTick()
       case 'Flushed':
-        this.#finishHandOverIfDone()
-        return
+        return this.#finishHandOverIfDone()
       case 'NotHere':
-        this.#region.notHere(message.node, message.shard)
-        return
+        return this.#region.notHere(message.node, message.shard)
       case 'FromCoordinator':
-        this.#fromCoordinator(message.from, message.message)
-        return
+        return this.#fromCoordinator(message.from, message.message)
       case 'Passivate':
-        this.entities.receive(message)
-        return
+        return this.entities.receive(message)
       case 'Remembering':
         this.entities.receive(message)
-        if ('shard' in message.message) this.#stoppedAfterAll(message.message.shard)
+        if ('shard' in message.message) this.handOffs.completeIfStopped(message.message.shard)
         return
       case 'Cluster':
-        this.#clusterEvent(message.event)
-        return
+        return this.#clusterEvent(message.event)
       case 'MemoryLoaded':
         this.#region.memoryLoaded(true)
-        this.#coordinator.register()
-        return
+        return this.#coordinator.register()
       case 'RetryTick':
-        this.#retry()
-        return
+        return this.#retry()
       case 'IdleTick':
-        this.entities.endIdle(IDLE_CHECKS)
-        return
+        return this.entities.endIdle(IDLE_CHECKS)
       case 'Isolated':
         this.#isolation.timeIsUp()
         if (!this.#isolation.mustPause) return
@@ -317,43 +262,32 @@ class RegionDriver<M> implements LeaveFacts {
           {},
           'node is on the losing side of a network partition; stopping its entities until the partition heals',
         )
-        this.#perform(this.#region.pauseHosting())
-        return
+        return this.#perform(this.#region.pauseHosting())
       case 'LeaseAnswered':
-        message.resume()
-        return
+        return message.resume()
       case 'EpochRefused':
-        this.#epochRefused(message)
-        return
+        return this.#epochRefused(message)
       case 'StopShards':
-        this.#stopShards(message)
-        return
+        return this.#stopRequests.add(message, this.#env.settings.retryMs)
       case 'StopShardsTick':
-        this.#repeatStopRequests()
-        return
+        return this.#stopRequests.sendPending()
       case 'HostAnswered':
         this.#standby?.answered(message.from, message.isReady)
         if (message.hasShards) this.#standby?.shardSeen()
-        this.#reviewStandby(false)
-        return
+        return this.#reviewStandby(false)
       case 'SetupEnded':
         this.#awaitsSetup = false
-        this.#reviewStandby(false)
-        return
+        return this.#reviewStandby(false)
       case 'ReplicaTick':
-        this.#reviewStandby(false)
-        return
+        return this.#reviewStandby(false)
       case 'HandOverAll':
         this.#handOver = message
-        this.#advanceLeave(this.#leave.begin(this.#now(), this.#hasSuccessor, this))
-        return
+        return this.#advanceLeave(this.#leave.begin(this.#now(), this.#hasSuccessor, this))
       case 'RelayBuffers':
-        this.#relayBuffers(message)
-        return
+        return this.#relayBuffers(message)
       case 'LeaveTick':
-        if (this.#mayPoll()) this.entities.stopOverdue()
-        this.#advanceLeave(this.#leave.tick(this.#now(), this))
-        return
+        this.handOffs.pollEntities()
+        return this.#advanceLeave(this.#leave.tick(this.#now(), this))
       default:
         return message satisfies never
     }
@@ -364,19 +298,10 @@ class RegionDriver<M> implements LeaveFacts {
     if (signal.type !== 'Terminated' && signal.type !== 'ChildFailed') return
     const ended = this.entities.ended(signal.ref)
     if (ended === undefined) return
-    const { shard, waiting, isStopped } = ended
+    const { shard, waiting } = ended
     if (this.#router.isClosed || !this.#region.isStopping(shard)) {
       for (const each of waiting) this.#perform(this.#router.dispatch(each, undefined))
-      return
-    }
-    const [first, ...others] = waiting
-    const epoch = this.#region.epochOf(shard)
-    if (first !== undefined && epoch !== undefined && !isStopped) {
-      this.entities.finish([first, ...others], epoch)
-      return
-    }
-    this.#region.keepInFront(shard, waiting)
-    this.#shardStoppedIfEmpty(shard)
+    } else this.handOffs.onEntityTerminated(ended)
   }
 
   #stopped(): void {
@@ -384,76 +309,12 @@ class RegionDriver<M> implements LeaveFacts {
     const isExpected = system.coordinatedShutdown.reason !== undefined
     this.#close(isExpected ? NODE_LEFT : REGION_STOPPED)
     this.entities.stopped()
-    this.#trackFor(0)
+    this.handOffs.trackAsksFor(0)
     this.#leases?.releaseAll()
     if (isExpected) return
     // Shut down, because this node would keep its shards for as long as it is a member.
     system.log.error({ entityType: this.#env.type.name }, 'shard region failed; the node leaves')
     void system.coordinatedShutdown.fail('a shard region failed')
-  }
-
-  // ---- asks for shards that are being handed off ----
-
-  pollWhileStopping(): void {
-    if (this.#isPollDue || this.entities.endingCount === 0 || this.#router.isClosed) return
-    this.#isPollDue = true
-    this.#context.timers.startSingleTimer('stopping', { type: 'StoppingTick' }, STOPPING_POLL_MS)
-  }
-
-  /** A poll visits every stopping entity. If each tick polled many of them, they would take quadratic time to stop. */
-  #mayPoll(): boolean {
-    const [now, count] = [this.#now(), this.entities.endingCount]
-    if (count > POLLED_PER_MS * STOPPING_POLL_MS && now - this.#polledAt < count / POLLED_PER_MS)
-      return false
-    this.#polledAt = now
-    return true
-  }
-
-  #serveLocalAsks(shard: ShardId): void {
-    const blockers = this.entities.blockersOf(shard)
-    const admission = this.#asks.admission(shard, [...blockers.values()], true, this.#now())
-    if (admission.other || admission.stalled.length > 0)
-      this.#serve(shard, admits(admission, blockers))
-    if (admission.other) this.entities.serveParkedNested(shard, this.#region.epochOf(shard) ?? 0)
-  }
-
-  #serve(shard: ShardId, isSelected: Parameters<Region['release']>[1]): void {
-    const epoch = this.#region.epochOf(shard)
-    if (epoch === undefined || !this.#asks.has(shard)) return
-    this.entities.serveWhileStopping(this.#region.release(shard, isSelected), shard, epoch)
-  }
-
-  #requestAsks(peer: UniqueAddress, shard: ShardId, epoch: number): void {
-    const blockers = this.entities.blockersOf(shard)
-    if (!this.#asks.has(shard) || this.#region.epochOf(shard) !== epoch || blockers.size === 0)
-      return
-    const now = this.#now()
-    const admission = this.#asks.admission(shard, [...blockers.values()], false, now)
-    const busy = [...blockers.keys()].slice(0, BUSY_IDS_MAX)
-    this.#asks.requested(shard, peer, now)
-    this.#env.links.aboutHandOff(peer, { type: 'SendAsks', shard, epoch, admission, busy })
-  }
-
-  #sendAsks({
-    from,
-    shard,
-    epoch,
-    admission,
-    busy,
-  }: RegionActorMessage & { readonly type: 'SendAsks' }): void {
-    if (!this.#region.isMoving(shard, epoch)) return
-    const { links } = this.#env
-    if (admission.other) this.#trackFor(TRACKING_TICKS)
-    const isSelected = admits(admission, new Set(busy))
-    for (const envelope of this.#region.release(shard, isSelected)) {
-      links.flushToPeer(from, { type: 'Envelope', ...envelope })
-    }
-    links.flushToPeer(from, { type: 'Drained', shard, epoch })
-  }
-
-  #trackFor(ticks: number): void {
-    this.#trackingTicks = ticks
-    AskTracker.get(this.#context.system).need(this, ticks > 0)
   }
 
   #now(): number {
@@ -488,10 +349,10 @@ class RegionDriver<M> implements LeaveFacts {
           this.#router.deliver(effect.envelope)
           break
         case 'Forward':
-          this.#forward(effect.envelope, effect.to)
+          this.#backlogs.forward(effect.envelope, effect.to)
           break
         case 'StopEntities':
-          this.#stopEntities(effect.shard, effect.isHard)
+          this.handOffs.stopShard(effect.shard, effect.isHard)
           break
         case 'AcquireLease':
           this.#leases?.acquire(effect.shard)
@@ -505,86 +366,9 @@ class RegionDriver<M> implements LeaveFacts {
     }
   }
 
-  #forward(envelope: Envelope, to: UniqueAddress): void {
-    const { cluster, links } = this.#env
-    if (envelope.message instanceof CarriedTimer && !this.#takesBacklogs.has(to.uid)) {
-      // The host may have missed the announcement of the backlog. Each release with entity rows accepts timers.
-      const features = cluster.remoting.featuresOf(to)
-      if (((features ?? 0) & FEATURES.EntityRows) === 0)
-        return links.drop(envelope, features === undefined ? 'NotSent' : 'OlderRelease')
-    }
-    links.flushToPeer(to, { type: 'Envelope', ...envelope })
-  }
-
-  #stopEntities(shard: ShardId, isHard: boolean): void {
-    // Outside a handoff another node may own the shard already, so nothing more is served here.
-    const isHandOff = !isHard && this.#region.isMoving(shard, this.#region.epochOf(shard))
-    if (isHandOff) this.#asks.begin(shard, this.#now())
-    else this.#asks.end(shard)
-    this.entities.endShard(shard, isHard)
-    this.#shardStoppedIfEmpty(shard)
-  }
-
-  /** Rechecks whether a stopping shard has finished, since it may have been waiting for a write or a peer. */
-  #stoppedAfterAll(shard: ShardId): void {
-    const isWaiting = this.#region.isStopping(shard) && !this.#router.isClosed
-    if (isWaiting) this.#shardStoppedIfEmpty(shard)
-  }
-
-  #shardStoppedIfEmpty(shard: ShardId): void {
-    if (this.entities.hasShard(shard) || this.#asks.awaitsPeers(shard, this.#now())) return
-    if (this.#asks.has(shard) && this.entities.hasParked(shard) && !this.#announceBacklog(shard))
-      return
-    this.#announced.delete(shard)
-    this.#asks.end(shard)
-    const backlog = this.entities.closeShard(shard)
-    this.#router.extraRoom += backlog.length
-    this.#region.keepInFront(shard, backlog)
-    this.#perform(this.#region.shardStopped(shard))
-    this.#finishHandOverIfDone()
-  }
-
-  // ---- unhandled messages that move with their shard ----
-
-  /** Sends `BacklogFollows` once to every possible new owner. Returns true when all have replied or timed out. */
-  #announceBacklog(shard: ShardId): boolean {
-    const { cluster, role, links, settings } = this.#env
-    let announced = this.#announced.get(shard)
-    if (announced === undefined) {
-      const epoch = this.#region.epochOf(shard) ?? 0
-      this.#region.expectBacklog(shard, { node: cluster.self, epoch }, Infinity)
-      this.#announced.set(
-        shard,
-        (announced = { peers: new Set(), until: this.#now() + settings.retryMs / 2 }),
-      )
-      for (const { node } of hostingMembers(cluster.state, role)) {
-        if (node.uid === cluster.self.uid) continue
-        announced.peers.add(node.uid)
-        links.aboutHandOff(node, { type: 'BacklogFollows', shard, epoch })
-      }
-    }
-    if (announced.peers.size === 0) return true
-    if (this.#now() < announced.until) return false
-    this.#limitedLog.warn(
-      { shard, nodes: [...announced.peers] },
-      'shard backlog moves without a reply from the listed nodes; if one of them gets the shard, later messages may overtake it. Expected during an upgrade',
-    )
-    return true
-  }
-
-  #expectBacklog(node: UniqueAddress, shard: ShardId, epoch: number): void {
-    const { leaveTimeoutMs, handOffTimeoutMs } = this.#env.settings
-    this.#region.expectBacklog(
-      shard,
-      { node, epoch },
-      this.#now() + leaveTimeoutMs + handOffTimeoutMs,
-    )
-    this.#env.links.aboutHandOff(node, { type: 'BacklogAwaited', shard, epoch })
-  }
-
-  #backlogEnded(shard: ShardId, node: UniqueAddress, epoch: number): void {
+  #backlogEnded(shard: ShardId, oldOwner: ShardHome): void {
     if (this.#router.isClosed) return
-    this.#perform(this.#region.backlogEnded(shard, { node, epoch }))
+    this.#perform(this.#region.backlogEnded(shard, oldOwner))
     this.#openIfHere(shard)
   }
 
@@ -605,18 +389,15 @@ class RegionDriver<M> implements LeaveFacts {
           fields,
           'shard count differs from the coordinator; this node drops messages for the entity type. Use the same number of shards on all nodes',
         )
-        this.#close(WRONG_SHARDS)
-        return
+        return this.#close(WRONG_SHARDS)
       }
       case 'LeavingAck':
         this.#leave.acknowledged()
         break
       case 'NobodyTakesOver':
-        this.#advanceLeave(this.#leave.noSuccessor(this.#now(), this))
-        return
+        return this.#advanceLeave(this.#leave.noSuccessor(this.#now(), this))
       case 'StoppingShards':
-        this.#stopAnswered(heard)
-        return
+        return this.#stopRequests.onReply(heard)
       case 'Home':
       case 'HostShard':
         this.#perform(this.#region.receive(heard))
@@ -661,17 +442,11 @@ class RegionDriver<M> implements LeaveFacts {
   }
 
   #retry(): void {
-    if (this.#trackingTicks > 0) this.#trackFor(this.#trackingTicks - 1)
+    this.handOffs.onRetryTick()
     if (this.#router.isClosed) return
     this.#router.extraRoom = Math.min(this.#router.extraRoom, this.#router.keptMessages)
-    for (const [shard, { node, epoch }] of this.#region.overdueBacklogs(this.#now())) {
-      this.#limitedLog.warn(
-        { shard, node: node.address },
-        'shard backlog did not arrive in time; continuing without it. Check the previous owner',
-      )
-      this.#backlogEnded(shard, node, epoch)
-    }
-    for (const shard of this.#region.hostedShards) this.#stoppedAfterAll(shard)
+    this.#backlogs.expireOverdue(this.#now(), (shard, owner) => this.#backlogEnded(shard, owner))
+    for (const shard of this.#region.hostedShards) this.handOffs.completeIfStopped(shard)
     for (const shard of this.#leases?.tick() ?? []) this.#perform(this.#region.leaseLost(shard))
     this.#reviewStandby(true)
     const trouble = this.#coordinator.retry()
@@ -717,43 +492,6 @@ class RegionDriver<M> implements LeaveFacts {
     if (givesBackShards && (hasChanged || isRetry)) this.#perform(this.#region.giveBackShards())
   }
 
-  // ---- stopping shards on request: repeated until the coordinator reports none left ----
-
-  #stopShards({ shards, timeoutMs, replyTo }: StopShardsCommand): void {
-    const everyMs = this.#env.settings.retryMs / STOP_TICKS_PER_RETRY
-    const until = this.#now() + timeoutMs
-    this.#stopRequests.set(++this.#lastStopRequest, { shards, epoch: 0, until, replyTo })
-    this.#context.timers.startTimerWithFixedDelay(
-      'stop-shards',
-      { type: 'StopShardsTick' },
-      everyMs,
-    )
-    this.#repeatStopRequests()
-  }
-
-  #repeatStopRequests(): void {
-    const now = this.#now()
-    for (const [request, { shards, epoch, until }] of this.#stopRequests) {
-      if (now >= until) this.#endStopRequest(request)
-      else this.#coordinator.tell({ type: 'StopShards', request, shards, epoch })
-    }
-  }
-
-  #stopAnswered({ request, shards, epoch }: StoppingShards): void {
-    const open = this.#stopRequests.get(request)
-    if (open === undefined) return
-    open.shards = shards
-    open.epoch = epoch
-    if (shards.length === 0) this.#endStopRequest(request)
-  }
-
-  #endStopRequest(request: number): void {
-    const ended = this.#stopRequests.get(request)
-    this.#stopRequests.delete(request)
-    if (this.#stopRequests.size === 0) this.#context.timers.cancel('stop-shards')
-    ended?.replyTo.tell(ended.shards)
-  }
-
   // ---- leaving ----
 
   #advanceLeave(effects: readonly LeaveEffect[]): void {
@@ -773,8 +511,7 @@ class RegionDriver<M> implements LeaveFacts {
           this.#announceLeaving()
           break
         case 'LimitEntities':
-          this.entities.leaveBy(effect.transferAt, effect.deadline)
-          this.#asks.leaveBy(effect.deadline)
+          this.handOffs.setLeaveDeadlines(effect.transferAt, effect.deadline)
           break
         case 'FinishRunning':
           this.entities.finishRunning()
@@ -854,7 +591,7 @@ class RegionDriver<M> implements LeaveFacts {
   }
 
   get hasMovingBacklog(): boolean {
-    return this.#announced.size > 0 || this.#router.extraRoom > 0
+    return this.#backlogs.isAnnouncing || this.#router.extraRoom > 0
   }
 
   get hasBufferedMessages(): boolean {
@@ -903,16 +640,11 @@ class RegionDriver<M> implements LeaveFacts {
   }
 }
 
-function isAwaited({ ask }: Envelope): boolean {
-  return ask === 'Awaited'
-}
-
 const regionsOfNode: Extension<{ readonly isWorking: boolean; readonly isFinishing: boolean }[]> = {
   name: 'shard regions',
   create: () => [],
 }
 
-const STOP_TICKS_PER_RETRY = 10
 /** How long a standby region waits for a peer's first reply, in multiples of `retryMs`. */
 const ANSWER_RETRIES = 2
 /**
@@ -921,9 +653,6 @@ const ANSWER_RETRIES = 2
  */
 const REPLICA_POLLS = 100
 const REPLICA_POLL_MS = 10
-const TRACKING_TICKS = 5
-const STOPPING_POLL_MS = 20
-const POLLED_PER_MS = 100
 /** The number of idle checks per `passivateAfterMs`. More checks make the timing more precise. */
 const IDLE_CHECKS = 4
 
