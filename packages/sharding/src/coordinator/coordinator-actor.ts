@@ -139,43 +139,33 @@ class CoordinatorDriver {
     }
     switch (message.type) {
       case 'FromRegion':
-        this.#fromRegion(message.from, message.message)
-        return
+        return this.#fromRegion(message.from, message.message)
       case 'Cluster':
-        this.#clusterEvent(message.event)
-        return
+        return this.#clusterEvent(message.event)
       case 'Again':
-        this.#perform([message.effect])
-        return
+        return this.#perform([message.effect])
       case 'Loaded': {
         const age = this.#env.cluster.selfMember?.upNumber ?? 0
         this.#perform(this.#succession.loaded(message.stored, age))
         return
       }
       case 'Claimed':
-        this.#perform(this.#succession.claimed(message.stored, message.term))
-        return
+        return this.#perform(this.#succession.claimed(message.stored, message.term))
       case 'Withdrawn':
-        this.#perform(this.#succession.withdrawn(message.isDone))
-        return
+        return this.#perform(this.#succession.withdrawn(message.isDone))
       case 'Write':
-        this.#store([])
-        return
+        return this.#store([])
       case 'Written':
-        this.#written(message.homes, message.isDone)
-        return
+        return this.#written(message.homes, message.isDone)
       case 'Tick':
-        this.#tick()
-        return
+        return this.#tick()
       case 'RebalanceTick':
         if (!this.#isResigning) this.#carryOut(this.#acting?.rebalance(this.#now()))
         return
       case 'Resign':
-        this.#resign(message.replyTo)
-        return
+        return this.#resign(message.replyTo)
       case 'ResignTimeout':
-        this.#endResignation()
-        return
+        return this.#endResignation()
       default:
         return message satisfies never
     }
@@ -326,20 +316,15 @@ class CoordinatorDriver {
   #request(coordinator: Coordinator, from: UniqueAddress, message: Request): void {
     switch (message.type) {
       case 'AskHome':
-        this.#carryOut(coordinator.asked(from, message.shard))
-        return
+        return this.#carryOut(coordinator.asked(from, message.shard))
       case 'Drained':
-        this.#carryOut(coordinator.drained(message.by, message.shard, message.epoch))
-        return
+        return this.#carryOut(coordinator.drained(message.by, message.shard, message.epoch))
       case 'ShardStopped':
-        this.#carryOut(coordinator.stopped(from, message.shard, message.epoch))
-        return
+        return this.#carryOut(coordinator.stopped(from, message.shard, message.epoch))
       case 'Leaving':
-        this.#carryOut(coordinator.leaving(from, this.#now()))
-        return
+        return this.#carryOut(coordinator.leaving(from, this.#now()))
       case 'StopShards':
-        this.#carryOut(coordinator.stopShards(from, message, this.#now()))
-        return
+        return this.#carryOut(coordinator.stopShards(from, message, this.#now()))
       default:
         return message satisfies never
     }

@@ -190,8 +190,7 @@ export class Remembering {
   receive(message: RememberingMessage): void {
     switch (message.type) {
       case 'StartDue':
-        this.#startDue()
-        return
+        return this.#startDue()
       case 'Changed':
         for (const id of message.ids) this.#putRight(message.name, id)
         return
