@@ -22,7 +22,7 @@ export const backlogMutants: readonly Mutant[] = [
   },
   {
     name: 'backlog: tells get one more start',
-    file: at('restarts'),
+    file: at('restart-backoff'),
     search: 'const STARTS = 5',
     replacement: 'const STARTS = 2',
     ...simulated,
@@ -37,14 +37,14 @@ export const backlogMutants: readonly Mutant[] = [
   {
     name: 'backlog: a failed start counts as progress',
     file: at('graceful-stop'),
-    search: 'backlog.length !== this.#cell.routed',
+    search: 'backlog.length !== this.#cell.routedCount',
     replacement: 'true',
     ...failing,
   },
   {
     name: 'backlog: an overflow counts as progress',
     file: at('entity-cell'),
-    search: 'if (isRouted(entry)) this.routed--',
+    search: 'if (isRoutedById(entry)) this.routedCount--',
     replacement: 'void entry',
     ...failing,
   },
@@ -58,7 +58,7 @@ export const backlogMutants: readonly Mutant[] = [
   {
     name: 'backlog: the last node does not wait for a restart',
     file: at('entity-host'),
-    search: ' || this.#parked.restarts.size > 0',
+    search: ' || this.#parkedWork.restarts.size > 0',
     replacement: '',
     ...failing,
   },
@@ -71,7 +71,7 @@ export const backlogMutants: readonly Mutant[] = [
   },
   {
     name: 'backlog: a leave does not wait for a resource',
-    file: at('leave'),
+    file: at('graceful-leave'),
     search: "this.#stage === 'HandingOver' && facts.hasClosingResources",
     replacement: 'false',
     ...simulated,
@@ -79,15 +79,15 @@ export const backlogMutants: readonly Mutant[] = [
   {
     name: 'backlog: the shutdown goes on while a backlog moves',
     file: at('region-actor'),
-    search: 'this.#handOver?.onDelay()',
+    search: 'this.#leaveRequest?.onDelay()',
     replacement: '',
     ...failing,
   },
   {
     name: 'backlog: a leaving node drops its buffers',
     file: at('region-actor'),
-    search: 'this.#perform(this.#region.relayKept(heir, isOwnAsk))',
-    replacement: 'void heir',
+    search: 'this.#perform(this.#region.forwardBuffered(peer, isOwnAsk))',
+    replacement: 'void peer',
     ...failing,
   },
   {

@@ -12,8 +12,8 @@ export const deliveryMutants: readonly Mutant[] = [
   {
     name: 'nobody reminds a silent entity',
     file: at('outbox'),
-    search: 'now - stream.heardAt >= stream.pauseMs',
-    replacement: 'now - stream.heardAt >= 1e9',
+    search: 'now - stream.silentSince >= stream.pauseMs',
+    replacement: 'now - stream.silentSince >= 1e9',
     tests: protocol,
   },
   {
@@ -27,15 +27,16 @@ export const deliveryMutants: readonly Mutant[] = [
   {
     name: 'a new entity begins with whatever comes first',
     file: at('inbox'),
-    search: 'if (previousSeqNr <= this.#received && ',
-    replacement: 'if ((this.#received === 0 || previousSeqNr <= this.#received) && ',
+    search: 'if (previousSeqNr <= this.#receivedSeqNr && ',
+    replacement: 'if ((this.#receivedSeqNr === 0 || previousSeqNr <= this.#receivedSeqNr) && ',
     tests: protocol,
   },
   {
     name: 'an entity that fails with every message gets it again at once',
     file: at('inbox'),
-    search: '    this.#received = this.#confirmed\n    this.#askedAfter = this.#received\n',
-    replacement: '    this.#received = this.#confirmed\n',
+    search:
+      '    this.#receivedSeqNr = this.#confirmedSeqNr\n    this.#resendRequestedAfter = this.#receivedSeqNr\n',
+    replacement: '    this.#receivedSeqNr = this.#confirmedSeqNr\n',
     tests: protocol,
   },
   {
@@ -48,38 +49,39 @@ export const deliveryMutants: readonly Mutant[] = [
   {
     name: 'an entity that has just begun gets at once what its predecessor may have confirmed',
     file: at('outbox'),
-    search: 'if (resendAfterSeqNr === 0) stream.begunAt ??= now\n      else takeBack',
-    replacement: 'takeBack',
+    search:
+      'if (resendAfterSeqNr === 0) stream.emptyReportedAt ??= now\n      else rewindForResend',
+    replacement: 'rewindForResend',
     tests: protocol,
   },
   {
     name: 'an entity that ends takes along what it was sent',
     file: at('sharding-consumer-controller'),
-    search: 'tellProducer(sender, sender.inbox.ended())',
-    replacement: 'sender.inbox.ended()',
+    search: 'sendAcks(sender, sender.inbox.onEntityStopped())',
+    replacement: 'sender.inbox.onEntityStopped()',
     tests: cluster,
   },
   {
     name: 'what an entity confirms with its last message is done again',
     file: at('sharding-consumer-controller'),
-    search: '    this.#confirmed((message as Confirmed).seqNr)\n',
+    search: '    this.#onConfirmed((message as Confirmed).seqNr)\n',
     replacement:
-      '    void Promise.resolve().then(() => this.isTerminated || this.#confirmed((message as Confirmed).seqNr))\n',
+      '    void Promise.resolve().then(() => this.isTerminated || this.#onConfirmed((message as Confirmed).seqNr))\n',
     tests: simulations,
     simulation: once,
   },
   {
     name: 'a consumer that has started again is left alone with what it had not confirmed',
     file: at('sharding-consumer-controller'),
-    search: '    for (const { inbox } of this.#senders.values()) inbox.interrupted()\n',
+    search: '    for (const { inbox } of this.#senders.values()) inbox.discardUnconfirmed()\n',
     replacement: '',
     tests: cluster,
   },
   {
     name: 'a node leaves without waiting for what it has sent reliably',
     file: at('sharding-producer-controller'),
-    search: 'isOut ? 1 : timeoutMs * PATIENCE',
-    replacement: 'PATIENCE',
+    search: 'isOut ? 1 : timeoutMs * DRAIN_SHARE',
+    replacement: 'DRAIN_SHARE',
     tests: cluster,
   },
   {

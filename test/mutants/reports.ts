@@ -319,8 +319,8 @@ export const reportMutants: readonly Mutant[] = [
     name: 'shards of a node that is gone stay with it',
     report: 'akka #29131',
     file: 'packages/sharding/src/coordinator/coordinator.ts',
-    search: '    const lost = this.#homes.removed(node)\n',
-    replacement: "    const lost = this.#homes.removed({ ...node, uid: '' })\n",
+    search: '    const lost = this.#homes.removeHomesOn(node)\n',
+    replacement: "    const lost = this.#homes.removeHomesOn({ ...node, uid: '' })\n",
     tests: ['test/sharding/recovery'],
   },
 ]

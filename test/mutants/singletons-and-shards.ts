@@ -66,16 +66,16 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'an old order to host a shard is followed',
     file: at('region/region'),
-    search: '    const hasEnded = epoch <= (this.#ended.get(shard) ?? 0)\n',
-    replacement: '    const hasEnded = epoch < 0 * (this.#ended.get(shard) ?? 0)\n',
+    search: '    const hasEnded = epoch <= (this.#stoppedEpochs.get(shard) ?? 0)\n',
+    replacement: '    const hasEnded = epoch < 0 * (this.#stoppedEpochs.get(shard) ?? 0)\n',
     tests: ['packages/sharding/src/region/region.test'],
   },
   {
     name: 'what waited for a shard is forgotten when it begins here',
     file: at('region/region'),
     search:
-      "    return this.#takeKept(shard).map(({ envelope }) => ({ type: 'Deliver', envelope }))\n",
-    replacement: '    this.#takeKept(shard)\n    return []\n',
+      "    return this.#takeBuffer(shard).map(({ envelope }) => ({ type: 'Deliver', envelope }))\n",
+    replacement: '    this.#takeBuffer(shard)\n    return []\n',
     tests,
     simulation: nothingLost,
   },
@@ -90,8 +90,9 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'a shard gets a new home while it may still run on the old one',
     file: at('coordinator/coordinator'),
-    search: '    const isBusy = this.#homes.isTaken(shard) || this.#lost.has(shard)\n',
-    replacement: '    const isBusy = this.#homes.isTaken(shard)\n',
+    search:
+      '    const isBusy = this.#homes.hasHomeOrPendingWrite(shard) || this.#lostShards.has(shard)\n',
+    replacement: '    const isBusy = this.#homes.hasHomeOrPendingWrite(shard)\n',
     tests,
     simulation: minorityEnds,
   },
@@ -113,14 +114,14 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'two nodes that claim to coordinate at the same time both do',
-    file: at('coordinator/succession'),
+    file: at('coordinator/coordinator-election'),
     search: '    if (rivals.length > 0) {\n',
     replacement: '    if (rivals.length > 9) {\n',
-    tests: ['packages/sharding/src/coordinator/succession.test'],
+    tests: ['packages/sharding/src/coordinator/coordinator-election.test'],
   },
   {
     name: 'a shard moves before the last messages to it have arrived',
-    file: at('coordinator/moves'),
+    file: at('coordinator/shard-moves'),
     search: '    if (move.waitingFor.size > 0 || move.isStopping) return []\n',
     replacement: '    if (move.isStopping) return []\n',
     tests,
@@ -128,7 +129,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'what an earlier home of a shard says late counts for its next move',
-    file: at('coordinator/moves'),
+    file: at('coordinator/shard-moves'),
     search: 'move?.home.epoch !== epoch ||',
     replacement: 'move === undefined || epoch < 0 ||',
     tests: ['packages/sharding/src/coordinator/coordinator-moves.test'],
@@ -145,16 +146,16 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'what waited for an entity comes after what was said later',
     file: at('region/hand-off'),
-    search: '    if (first !== undefined && epoch !== undefined && !isStopped)\n',
-    replacement: '    if (first !== undefined && epoch !== undefined && isStopped)\n',
+    search: '    if (first !== undefined && epoch !== undefined && !isForced)\n',
+    replacement: '    if (first !== undefined && epoch !== undefined && isForced)\n',
     tests,
     simulation: nothingLost,
   },
   {
     name: 'an entity that rests loses what it has not read yet',
     file: at('region/entity-host'),
-    search: 'this.#entities.ends(',
-    replacement: 'this.#context.stop(entity.ref); this.#entities.ends(',
+    search: 'this.#entities.markStopping(',
+    replacement: 'this.#context.stop(entity.ref); this.#entities.markStopping(',
     tests,
     simulation: nothingLost,
   },
@@ -175,8 +176,8 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'entities that a store refuses stay where they are',
     file: at('region/region-actor'),
-    search: '    const effects = this.#region.epochRefused(epoch)\n',
-    replacement: '    const effects = this.#region.epochRefused(-epoch)\n',
+    search: '    const effects = this.#region.onEpochRefused(epoch)\n',
+    replacement: '    const effects = this.#region.onEpochRefused(-epoch)\n',
     tests: ['test/sharding/later-owner.test'],
   },
   {

@@ -56,7 +56,7 @@ export async function simulateStops(options: SimulateAppOptions) {
   const count = (situation: string) => void (reached[situation] = (reached[situation] ?? 0) + 1)
   // Sharding reports its count of lost timers only in a log line with a rate limit.
   using _ = vi
-    .spyOn(ShardingLinks.prototype, 'timerLost')
+    .spyOn(ShardingLinks.prototype, 'warnOfLostTimer')
     .mockImplementation((_entity, key) => current.ledger.drop(Number(key), 'lost timer'))
   const fixed = { arbiter: true, strict: false, logger: complaints().logger }
 

@@ -13,8 +13,8 @@ import { ShardingLinks } from './links.ts'
 import { SHARDING_FIGURES } from './metrics.ts'
 import { shardingProtocols } from './protocol.ts'
 import type { Finishing } from './region/leave-times.ts'
-import { MemoryKeys } from './remembering/memory-keys.ts'
-import { commonOptions, type ShardingSettings, shardingSettings } from './settings.ts'
+import { RememberedIdKeys } from './remembering/remembered-id-keys.ts'
+import { optionsThatMustMatch, type ShardingSettings, shardingSettings } from './settings.ts'
 import type { ShardId } from './shard-id.ts'
 import { type Shards, StartedShards } from './shards.ts'
 
@@ -71,7 +71,7 @@ export interface StartOptions {
 /** Runs entities that are addressed by id, each on one node at a time. Each actor system has one instance. */
 export class ClusterSharding {
   readonly #cluster: Cluster
-  readonly #started = new Map<string, Started>()
+  readonly #startedTypes = new Map<string, StartedType>()
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster
@@ -94,13 +94,18 @@ export class ClusterSharding {
    */
   start<M>(type: EntityType<M>, options: StartOptions = {}): Shards<M> {
     checkNames(options, OPTIONS, ShardingError)
-    const known = this.#started.get(type.name)
+    const known = this.#startedTypes.get(type.name)
     if (known !== undefined) {
-      refuseOthers(known, type, options)
+      checkSameStart(known, type, options)
       return known.shards as Shards<M>
     }
     const shards = this.#startRegion(type, options)
-    this.#started.set(type.name, { type, options, shards, endStandby: () => shards.endStandby() })
+    this.#startedTypes.set(type.name, {
+      type,
+      options,
+      shards,
+      endStandby: () => shards.endStandby(),
+    })
     return shards
   }
 
@@ -110,12 +115,12 @@ export class ClusterSharding {
    * @internal
    */
   endStandby(): void {
-    for (const started of this.#started.values()) started.endStandby()
+    for (const started of this.#startedTypes.values()) started.endStandby()
   }
 
   /** Returns a ref to an entity. Throws ENTITY_TYPE_NOT_STARTED unless this node has started its type. */
   entityRef<M>(type: EntityType<M>, entityId: string): EntityRef<M> {
-    const started = this.#started.get(type.name)
+    const started = this.#startedTypes.get(type.name)
     if (started !== undefined) return (started.shards as Shards<M>).entityRef(entityId)
     throw new ShardingError(
       'ENTITY_TYPE_NOT_STARTED',
@@ -130,7 +135,7 @@ export class ClusterSharding {
    * @internal
    */
   entityRefNamed(typeName: string, entityId: string): EntityRef<never> {
-    const started = this.#started.get(typeName)
+    const started = this.#startedTypes.get(typeName)
     if (started !== undefined) return started.shards.entityRef(entityId)
     const { system } = this.#cluster
     return new EntityRef<never>(system, typeName, entityId, {
@@ -152,7 +157,7 @@ export class ClusterSharding {
     const { roles } = cluster.settings
     const isHosting = options.mayHost !== false && (role === undefined || roles.includes(role))
     const isCoordinating = coordinatorRole === undefined || roles.includes(coordinatorRole)
-    const common = commonOptions(options, isHosting || isCoordinating)
+    const common = optionsThatMustMatch(options, isHosting || isCoordinating)
     const links = new ShardingLinks(
       cluster,
       type.name,
@@ -161,7 +166,7 @@ export class ClusterSharding {
     // Non-hosting nodes need a replicator too, because the coordinator's majorities count every member.
     const data = DistributedData.get(system)
     if (rememberEntities && type.isDaemon !== true)
-      data.makeDurable(new MemoryKeys(type.name, settings.shards).prefix)
+      data.makeDurable(new RememberedIdKeys(type.name, settings.shards).prefix)
     const env: Environment<M> = {
       type,
       cluster,
@@ -178,7 +183,7 @@ export class ClusterSharding {
       coordinatorRole,
       options: common,
       leases: lease && Array.from({ length: settings.shards }, (_, i) => lease(cluster.self, i)),
-      memory: rememberEntities && isHosting ? data : undefined,
+      rememberedIdStore: rememberEntities && isHosting ? data : undefined,
     }
     const shards = new StartedShards(env, isCoordinating)
     MetricSources.get(system).add({
@@ -190,21 +195,21 @@ export class ClusterSharding {
   }
 }
 
-interface Started {
+interface StartedType {
   readonly type: EntityType<never>
   readonly options: StartOptions
   readonly shards: Shards<never>
   readonly endStandby: () => void
 }
 
-function refuseOthers(first: Started, type: EntityType<never>, options: StartOptions): void {
+function checkSameStart(first: StartedType, type: EntityType<never>, options: StartOptions): void {
   if (first.type !== type) {
     throw new ShardingError(
       'ENTITY_TYPE_STARTED_OTHERWISE',
       `another entity type is started under the name ${type.name}; give one of the two another name`,
     )
   }
-  const others = differingOptions(inFull(first.options), inFull(options), inFull({}))
+  const others = differingOptions(flatOptions(first.options), flatOptions(options), flatOptions({}))
   if (others.length === 0) return
   throw new ShardingError(
     'ENTITY_TYPE_STARTED_OTHERWISE',
@@ -214,7 +219,7 @@ function refuseOthers(first: Started, type: EntityType<never>, options: StartOpt
 }
 
 /** Flattens the options and settings, with defaults filled in. */
-function inFull({ settings, ...options }: StartOptions): object {
+function flatOptions({ settings, ...options }: StartOptions): object {
   const { role, allocation = leastShards, rememberEntities = false, lease } = options
   const { coordinatorRole = role } = options
   const all = { role, allocation, rememberEntities, coordinatorRole, lease }

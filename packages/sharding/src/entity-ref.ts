@@ -2,7 +2,7 @@ import type { ActorRef, ActorSystem, Askable, AskOptions } from '@troupe/actor'
 import { nameFor, PromiseRef, type SystemCore, tracerOf } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import { registerWireValue } from '@troupe/cluster/spi'
-import { noteAsk } from './region/ask-tracker.ts'
+import { recordAskSent } from './region/ask-tracker.ts'
 import type { Entity } from './region/entities.ts'
 import { checkEntityId } from './shard-id.ts'
 
@@ -46,7 +46,7 @@ export class EntityRef<in M> implements Askable<M> {
   readonly entityId: string
   readonly #system: ActorSystem
   readonly #routes: EntityRoutes
-  #last: Entity | undefined
+  #cachedEntity: Entity | undefined
 
   /** @internal */
   constructor(system: ActorSystem, typeName: string, entityId: string, routes: EntityRoutes) {
@@ -94,8 +94,8 @@ export class EntityRef<in M> implements Askable<M> {
    * moves, unless that handoff times out. It never throws: a message that cannot be delivered becomes a dead letter.
    */
   tell(message: M): void {
-    const entity = this.#routes.route(this.entityId, message, this.#last)
-    if (entity !== this.#last) this.#last = entity
+    const entity = this.#routes.route(this.entityId, message, this.#cachedEntity)
+    if (entity !== this.#cachedEntity) this.#cachedEntity = entity
   }
 
   /**
@@ -105,7 +105,7 @@ export class EntityRef<in M> implements Askable<M> {
    * out.
    */
   ask<Reply = never>(create: (replyTo: ActorRef<Reply>) => M, options: AskOptions): Promise<Reply> {
-    noteAsk()
+    recordAskSent()
     // The cast is safe, because an ask only sends to its target and identifies it.
     const target = this as unknown as ActorRef<M>
     return PromiseRef.ask(this.#system as SystemCore, target, create, options)

@@ -33,5 +33,5 @@ export interface Environment<M = never> {
   /** This node's lease for each shard, if leases are configured. */
   readonly leases: readonly Lease[] | undefined
   /** The replicator that stores remembered entity ids. Undefined unless this node hosts remembered entities. */
-  readonly memory: DistributedData | undefined
+  readonly rememberedIdStore: DistributedData | undefined
 }

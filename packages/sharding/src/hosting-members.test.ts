@@ -1,6 +1,6 @@
 import type { ClusterState, Member } from '@troupe/cluster'
 import { expect, it } from 'vitest'
-import { homesOnMembers } from './hosting-members.ts'
+import { homesOnCurrentMembers } from './hosting-members.ts'
 
 it('homesOnMembers omits a shard whose owner is an earlier incarnation of a current member', () => {
   const here = { address: 'a:1', uid: 'A' }
@@ -11,7 +11,7 @@ it('homesOnMembers omits a shard whose owner is an earlier incarnation of a curr
     [4, { node: { address: 'b:1', uid: 'B1' }, epoch: 2 }],
   ])
 
-  const found = homesOnMembers(homes, { members } as unknown as ClusterState)
+  const found = homesOnCurrentMembers(homes, { members } as unknown as ClusterState)
 
   expect([...found.keys()]).toEqual([3])
 })

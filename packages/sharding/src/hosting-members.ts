@@ -1,6 +1,6 @@
 import type { Cluster, ClusterState, Member, UniqueAddress } from '@troupe/cluster'
 import { byAge, isVoting, nodeKey, sameNode } from '@troupe/cluster/spi'
-import type { HostsView } from './coordinator/regions.ts'
+import type { HostsView } from './coordinator/registered-regions.ts'
 import type { ShardHome } from './messages.ts'
 import type { ShardId } from './shard-id.ts'
 
@@ -56,7 +56,7 @@ export function isMember({ members }: ClusterState, node: UniqueAddress): boolea
  * Keeps only the allocations whose owner is still a member. A region that has already handled a node's removal would
  * otherwise route to it forever.
  */
-export function homesOnMembers(
+export function homesOnCurrentMembers(
   homes: ReadonlyMap<ShardId, ShardHome>,
   { members }: ClusterState,
 ): ReadonlyMap<ShardId, ShardHome> {
@@ -82,7 +82,7 @@ export function hostsView(state: ClusterState, role: string | undefined): HostsV
 }
 
 /** Whether more nodes are expected: a member is still joining, or there are fewer members than seeds. */
-export function isForming({ state: { members }, settings }: Cluster): boolean {
+export function isClusterForming({ state: { members }, settings }: Cluster): boolean {
   const seeds = Array.isArray(settings.seeds) ? settings.seeds.length : 0
   return members.length < seeds || members.some(({ status }) => status === 'Joining')
 }

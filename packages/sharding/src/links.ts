@@ -25,26 +25,26 @@ export class ShardingLinks {
   readonly #typeName: string
   readonly #protocols: ShardingProtocols
   /** The stats actor's protocol, which also carries the replies to `askIfReady`. */
-  readonly stats: Protocol<StatsMessage>
+  readonly statsProtocol: Protocol<StatsMessage>
   /** The number of dropped entity messages, by reason. */
-  readonly dropped: Map<string, number> = new Map()
-  /** The `flushToPeer` messages waiting for room on a link, by the peer's uid. */
-  readonly #backlogs = new Map<string, PacedSender<RegionTraffic>>()
-  #flushed: (() => void) | undefined
-  #timersLost = 0
-  #misplaced = 0
-  #unroutable = 0
-  #coordinator: Handler<RegionMessage> | undefined
-  #region: Handler<CoordinatorMessage> | undefined
+  readonly droppedByReason: Map<string, number> = new Map()
+  /** The `queueForPeer` messages waiting for room on a link, by the peer's uid. */
+  readonly #sendQueues = new Map<string, PacedSender<RegionTraffic>>()
+  #flushedListener: (() => void) | undefined
+  #lostTimerCount = 0
+  #misplacedCount = 0
+  #unroutableCount = 0
+  #localCoordinator: Handler<RegionMessage> | undefined
+  #localRegion: Handler<CoordinatorMessage> | undefined
 
   constructor(cluster: Cluster, typeName: string, protocols: ShardingProtocols) {
     this.#cluster = cluster
     this.#log = new RateLimitedLog(cluster.system.log, cluster.system.platform.clock)
     this.#typeName = typeName
-    this.stats = statsProtocol(typeName)
+    this.statsProtocol = statsProtocol(typeName)
     const lostAs: Protocol<RegionTraffic>['lostAs'] = (traffic) => {
       if (traffic.type === 'Envelope' && traffic.message instanceof CarriedTimer) {
-        this.timerLost(traffic.entityId, traffic.message.key, 'NotSent')
+        this.warnOfLostTimer(traffic.entityId, traffic.message.key, 'NotSent')
       }
       return protocols.envelopes.lostAs?.(traffic)
     }
@@ -56,16 +56,16 @@ export class ShardingLinks {
   }
 
   onRegionMessage(handle: Handler<RegionMessage>): void {
-    this.#coordinator = handle
+    this.#localCoordinator = handle
     this.#cluster.remoting.register(this.#protocols.toCoordinator, handle)
   }
 
   onCoordinatorMessage(handle: Handler<CoordinatorMessage>): void {
-    this.#region = handle
+    this.#localRegion = handle
     this.#cluster.remoting.register(this.#protocols.toRegion, handle)
   }
 
-  onTraffic(handle: Handler<RegionTraffic>): void {
+  onRegionTraffic(handle: Handler<RegionTraffic>): void {
     this.#cluster.remoting.register(this.#protocols.envelopes, handle)
   }
 
@@ -75,26 +75,29 @@ export class ShardingLinks {
 
   /** `handle` is called whenever the backlog for a peer has been sent. */
   onFlushed(handle: () => void): void {
-    this.#flushed = handle
+    this.#flushedListener = handle
   }
 
-  aboutHandOff(node: UniqueAddress, message: HandOffMessage): void {
+  sendHandOff(node: UniqueAddress, message: HandOffMessage): void {
     this.#cluster.remoting.post(node, this.#protocols.handOff, message)
   }
 
   askIfReady(node: UniqueAddress): void {
-    this.#cluster.remoting.post(node, this.stats, { type: 'AskStats', round: STANDBY_ROUND })
+    this.#cluster.remoting.post(node, this.statsProtocol, {
+      type: 'AskStats',
+      round: STANDBY_ROUND,
+    })
   }
 
-  toCoordinator(node: UniqueAddress, message: RegionMessage): void {
-    this.#post(node, this.#protocols.toCoordinator, message, this.#coordinator)
+  sendToCoordinator(node: UniqueAddress, message: RegionMessage): void {
+    this.#send(node, this.#protocols.toCoordinator, message, this.#localCoordinator)
   }
 
-  toRegion(node: UniqueAddress, message: CoordinatorMessage): void {
-    this.#post(node, this.#protocols.toRegion, message, this.#region)
+  sendToRegion(node: UniqueAddress, message: CoordinatorMessage): void {
+    this.#send(node, this.#protocols.toRegion, message, this.#localRegion)
   }
 
-  #post<T>(
+  #send<T>(
     node: UniqueAddress,
     protocol: Protocol<T>,
     message: T,
@@ -104,8 +107,8 @@ export class ShardingLinks {
     else this.#cluster.remoting.post(node, protocol, message)
   }
 
-  /** Sends to another node's region immediately. Check `hasBacklog` first, or the message may overtake queued ones. */
-  toPeer(node: UniqueAddress, traffic: RegionTraffic): void {
+  /** Sends to another node's region immediately. Check `hasQueueFor` first, or the message may overtake queued ones. */
+  sendToPeer(node: UniqueAddress, traffic: RegionTraffic): void {
     const { remoting, system } = this.#cluster
     const { envelopes } = this.#protocols
     if (traffic.type !== 'Envelope' || (system as SystemCore).tap === null) {
@@ -114,48 +117,48 @@ export class ShardingLinks {
   }
 
   /** Sends to the region of another node in order, waiting for room on the link. */
-  flushToPeer(node: UniqueAddress, traffic: RegionTraffic): void {
+  queueForPeer(node: UniqueAddress, traffic: RegionTraffic): void {
     const { remoting, system } = this.#cluster
     const backlog =
-      this.#backlogs.get(node.uid) ??
+      this.#sendQueues.get(node.uid) ??
       new PacedSender<RegionTraffic>(system, {
         hasRoom: () => remoting.hasRoom(node.address, this.#protocols.envelopes.stream),
-        send: (each) => this.toPeer(node, each),
+        send: (each) => this.sendToPeer(node, each),
         drained: () => {
-          this.#backlogs.delete(node.uid)
-          this.#flushed?.()
+          this.#sendQueues.delete(node.uid)
+          this.#flushedListener?.()
         },
       })
     backlog.send(traffic)
-    if (backlog.size > 0) this.#backlogs.set(node.uid, backlog)
+    if (backlog.size > 0) this.#sendQueues.set(node.uid, backlog)
   }
 
-  hasBacklog({ uid }: UniqueAddress): boolean {
-    return this.#backlogs.size > 0 && this.#backlogs.has(uid)
+  hasQueueFor({ uid }: UniqueAddress): boolean {
+    return this.#sendQueues.size > 0 && this.#sendQueues.has(uid)
   }
 
-  get backlogSize(): number {
+  get queuedCount(): number {
     let size = 0
-    for (const backlog of this.#backlogs.values()) size += backlog.size
+    for (const backlog of this.#sendQueues.values()) size += backlog.size
     return size
   }
 
   /** Drops the messages queued for `node`, or by default for all nodes. */
-  dropBacklog(reason: string, node?: UniqueAddress): void {
-    for (const [uid, backlog] of this.#backlogs) {
+  dropQueued(reason: string, node?: UniqueAddress): void {
+    for (const [uid, backlog] of this.#sendQueues) {
       if (node !== undefined && node.uid !== uid) continue
-      this.#backlogs.delete(uid)
+      this.#sendQueues.delete(uid)
       for (const each of backlog.takeAll()) if (each.type === 'Envelope') this.drop(each, reason)
     }
   }
 
   /** Drops a message because `shardBy` threw for its entity. */
-  unroutable(entityId: string, message: unknown, err: unknown): void {
+  dropUnroutable(entityId: string, message: unknown, err: unknown): void {
     const path = entityPath(this.#typeName, entityId)
     const cause = err instanceof Error ? `: ${err.message}` : ''
     failAsk(message, { code: 'INVALID_ENTITY_ID', message: `shardBy failed for ${path}${cause}` })
     this.drop({ entityId, message }, 'ShardByFailed')
-    const count = ++this.#unroutable
+    const count = ++this.#unroutableCount
     this.#log.error(
       { entityType: this.#typeName, entity: entityId, err, count },
       'shardBy failed; the message is dropped. Make it return a string for every entity id',
@@ -163,8 +166,8 @@ export class ShardingLinks {
   }
 
   /** Warns that `from` maps an entity to a different shard than this node does. */
-  misplaced(from: UniqueAddress, entity: string): void {
-    const count = ++this.#misplaced
+  warnMisplaced(from: UniqueAddress, entity: string): void {
+    const count = ++this.#misplacedCount
     const fields = { entityType: this.#typeName, node: from.address, entity, count }
     this.#log.warn(
       fields,
@@ -172,19 +175,19 @@ export class ShardingLinks {
     )
   }
 
-  timerLost(entity: string, key: string, reason: string): void {
+  warnOfLostTimer(entity: string, key: string, reason: string): void {
     this.#log.warn(
-      { entityType: this.#typeName, entity, timers: [key], reason, count: ++this.#timersLost },
+      { entityType: this.#typeName, entity, timers: [key], reason, count: ++this.#lostTimerCount },
       'entity stopped with pending timers, which will not fire. Store deadlines that must not be lost',
     )
   }
 
   /** Reports an undeliverable message as a dead letter, or logs a lost timer. */
   drop({ entityId, message }: Pick<Envelope, 'entityId' | 'message'>, reason: string): void {
-    if (message instanceof CarriedTimer) return this.timerLost(entityId, message.key, reason)
+    if (message instanceof CarriedTimer) return this.warnOfLostTimer(entityId, message.key, reason)
     const { system } = this.#cluster
     const recipient = new DeadRef(system, entityPath(this.#typeName, entityId))
-    this.dropped.set(reason, (this.dropped.get(reason) ?? 0) + 1)
+    this.droppedByReason.set(reason, (this.droppedByReason.get(reason) ?? 0) + 1)
     system.deadLetters.drop(message, recipient, reason)
   }
 }

@@ -58,7 +58,7 @@ export interface Registration {
 
 export type RegisterMessage = {
   readonly type: 'Register'
-  /** The region's start options; see `commonOptions`. */
+  /** The region's start options; see `optionsThatMustMatch`. */
   readonly options: ReadonlyMap<string, string>
 } & Registration
 
@@ -127,7 +127,7 @@ export interface StoppingShards {
 
 export type CoordinatorEffect =
   | { readonly type: 'Send'; readonly to: UniqueAddress; readonly message: CoordinatorMessage }
-  /** Store the allocation on a majority, then call `persisted` with the same shard and home. */
+  /** Store the allocation on a majority, then call `onHomeStored` with the same shard and home. */
   | {
       readonly type: 'Persist'
       readonly shard: ShardId
@@ -153,10 +153,10 @@ export type RegionEffect =
   | { readonly type: 'Deliver'; readonly envelope: Envelope }
   | { readonly type: 'Forward'; readonly to: UniqueAddress; readonly envelope: Envelope }
   /**
-   * Stop the shard's entities, then call `shardStopped`. If `isHard`, stop them without handling their queued messages.
+   * Stop the shard's entities, then call `onShardStopped`. If `isHard`, stop them without handling their queued messages.
    */
   | { readonly type: 'StopEntities'; readonly shard: ShardId; readonly isHard: boolean }
-  /** Acquire the shard's lease, then call `leaseAcquired`. Call `leaseLost` if it is lost later. */
+  /** Acquire the shard's lease, then call `onLeaseAcquired`. Call `onLeaseLost` if it is lost later. */
   | { readonly type: 'AcquireLease'; readonly shard: ShardId }
   /** Release the shard's lease, or stop trying to acquire it. */
   | { readonly type: 'ReleaseLease'; readonly shard: ShardId }

@@ -75,7 +75,7 @@ export interface ShardingHealth {
 }
 
 /** One node's entity counts by shard. The coordinator adds the remaining waits of removed nodes' shards. */
-export interface OwnStats {
+export interface LocalStats {
   readonly entities: ReadonlyMap<ShardId, number>
   readonly waiting: ReadonlyMap<ShardId, number>
 }
@@ -83,7 +83,7 @@ export interface OwnStats {
 /** A statistics request or reply between nodes. `round` identifies the request. */
 export type StatsMessage =
   | { readonly type: 'AskStats'; readonly round: number }
-  | ({ readonly type: 'Stats'; readonly round: number } & OwnStats)
+  | ({ readonly type: 'Stats'; readonly round: number } & LocalStats)
   /** The reply in `STANDBY_ROUND` from a node that is on standby, is leaving, or cannot host. */
   | { readonly type: 'NotReady' }
 
@@ -91,7 +91,7 @@ export type StatsMessage =
 export class StatsRound {
   readonly #hosts: readonly UniqueAddress[]
   readonly #coordinators: readonly UniqueAddress[]
-  readonly #answers = new Map<string, OwnStats>()
+  readonly #replies = new Map<string, LocalStats>()
 
   /** `coordinators` lists the nodes eligible to coordinate, and may overlap `hosts`. */
   constructor(hosts: readonly UniqueAddress[], coordinators: readonly UniqueAddress[]) {
@@ -100,32 +100,32 @@ export class StatsRound {
   }
 
   /** The nodes to query. */
-  get nodes(): readonly UniqueAddress[] {
+  get nodesToQuery(): readonly UniqueAddress[] {
     const nodes = new Map([...this.#hosts, ...this.#coordinators].map((node) => [node.uid, node]))
     return [...nodes.values()]
   }
 
-  answered({ uid }: UniqueAddress, stats: OwnStats): void {
-    this.#answers.set(uid, stats)
+  addReply({ uid }: UniqueAddress, stats: LocalStats): void {
+    this.#replies.set(uid, stats)
   }
 
   get isComplete(): boolean {
-    return this.nodes.every(({ uid }) => this.#answers.has(uid))
+    return this.nodesToQuery.every(({ uid }) => this.#replies.has(uid))
   }
 
   get stats(): ClusterShardingStats {
     return {
       nodes: this.#hosts.map((node) => ({
         node,
-        entities: this.#answers.get(node.uid)?.entities,
+        entities: this.#replies.get(node.uid)?.entities,
       })),
-      waiting: new Map([...this.#answers.values()].flatMap(({ waiting }) => [...waiting])),
+      waiting: new Map([...this.#replies.values()].flatMap(({ waiting }) => [...waiting])),
     }
   }
 }
 
 /** Returns the `shards` that no node hosts, plus those awaiting reallocation. */
-export function withoutOwner(
+export function findUnownedShards(
   shards: Iterable<ShardId>,
   { nodes, waiting }: ClusterShardingStats,
 ): readonly ShardId[] {

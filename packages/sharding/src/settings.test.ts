@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { defaultShardingSettings, movesAtOnce, shardingSettings } from './settings.ts'
+import { defaultShardingSettings, concurrentMovesMax, shardingSettings } from './settings.ts'
 
 describe('shardingSettings', () => {
   it('uses the defaults for settings that are not given', () => {
@@ -42,6 +42,6 @@ it.each([
 ])(
   'movesAtOnce limits concurrent shard moves to movesMax and to the fraction movesShareMax of all shards (settings: %j, moves: %i)',
   (overrides, moves) => {
-    expect(movesAtOnce(shardingSettings(overrides))).toBe(moves)
+    expect(concurrentMovesMax(shardingSettings(overrides))).toBe(moves)
   },
 )

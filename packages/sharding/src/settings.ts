@@ -111,7 +111,7 @@ export function shardingSettings(overrides: Partial<ShardingSettings> = {}): Sha
 }
 
 /** Returns how many shards may be rebalanced at once. */
-export function movesAtOnce({ movesMax, movesShareMax, shards }: ShardingSettings): number {
+export function concurrentMovesMax({ movesMax, movesShareMax, shards }: ShardingSettings): number {
   return Math.max(1, Math.min(movesMax, Math.floor(movesShareMax * shards)))
 }
 
@@ -142,7 +142,7 @@ interface Options {
  * Returns the start options that must match across nodes. `takesPart` means that this node hosts or may coordinate;
  * otherwise only the roles matter.
  */
-export function commonOptions(
+export function optionsThatMustMatch(
   { role = '', coordinatorRole = role, rememberEntities = false, lease }: Options,
   takesPart: boolean,
 ): ReadonlyMap<string, string> {

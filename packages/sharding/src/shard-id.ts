@@ -35,7 +35,7 @@ export function hashOf(text: string): number {
 
 /** Whether the string is a valid entity id. */
 export function isEntityId(entityId: string): boolean {
-  return entityId.length > 0 && entityId.length <= ENTITY_ID_MAX && isPlainText(entityId)
+  return entityId.length > 0 && entityId.length <= ENTITY_ID_MAX && hasValidCharacters(entityId)
 }
 
 /** Throws INVALID_ENTITY_ID for an invalid id. Checks its type too, since ids often come from unvalidated requests. */
@@ -53,7 +53,7 @@ export function checkEntityId(entityId: unknown): void {
  * Rejects control characters below U+0020, and lone surrogates. Encoding would alter a lone surrogate, and so address a
  * different entity.
  */
-function isPlainText(text: string): boolean {
+function hasValidCharacters(text: string): boolean {
   for (let i = 0; i < text.length; i++) {
     const code = text.codePointAt(i) ?? 0
     if (code < 0x20 || (code >= 0xd800 && code <= 0xdfff)) return false

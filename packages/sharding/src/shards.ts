@@ -13,13 +13,13 @@ import {
   type ClusterShardingStats,
   type ShardingHealth,
   type ShardRegionState,
-  withoutOwner,
+  findUnownedShards,
 } from './metrics.ts'
 import { EnvelopeRouter } from './region/envelope-router.ts'
 import { leaveTimes } from './region/leave-times.ts'
 import { regionActor, type RegionCommand } from './region/region-actor.ts'
 import { Region } from './region/region.ts'
-import { CoordinatorTalk } from './region/registration.ts'
+import { CoordinatorClient } from './region/coordinator-client.ts'
 import { type GetClusterStats, statsActor } from './region/stats-actor.ts'
 import type { ShardId } from './shard-id.ts'
 
@@ -66,50 +66,53 @@ export class StartedShards<M> implements Shards<M> {
   readonly #env: Environment<M>
   readonly #region: Region
   readonly #router: EnvelopeRouter
-  readonly #registration: CoordinatorTalk
-  readonly #actor: ActorRef<RegionCommand>
-  readonly #stats: ActorRef<GetClusterStats>
+  readonly #coordinatorClient: CoordinatorClient
+  readonly #regionActor: ActorRef<RegionCommand>
+  readonly #statsActor: ActorRef<GetClusterStats>
 
   constructor(env: Environment<M>, isCoordinating: boolean) {
     const { cluster, settings, isHosting, type, options } = env
     const { system, self } = cluster
     const needsLeases = env.leases !== undefined
     const region = new Region({ self, shards: settings.shards, isHosting, needsLeases })
-    if (isHosting && (env.awaitsSetup || !env.data.isComplete)) region.standBy(false)
+    if (isHosting && (env.awaitsSetup || !env.data.isComplete)) region.enterStandby(false)
     this.#env = env
     this.#region = region
-    this.#router = new EnvelopeRouter(env, region, (route) => this.#actor.tell(route))
-    this.#registration = new CoordinatorTalk(env, (term) => ({ ...region.register(term), options }))
+    this.#router = new EnvelopeRouter(env, region, (route) => this.#regionActor.tell(route))
+    this.#coordinatorClient = new CoordinatorClient(env, (term) => ({
+      ...region.registration(term),
+      options,
+    }))
     const status: CoordinatorStatus = {
-      isUnanswered: () => this.#registration.isUnanswered,
-      waiting: () => new Map(),
+      isUnresponsive: () => this.#coordinatorClient.isUnresponsive,
+      reallocationDelays: () => new Map(),
     }
     const coordinator = isCoordinating
       ? system.systemActorOf(coordinatorActor(env, status), `sharding-coordinator-${type.name}`)
       : undefined
-    this.#actor = system.systemActorOf(
-      regionActor(env, region, this.#router, this.#registration),
+    this.#regionActor = system.systemActorOf(
+      regionActor(env, region, this.#router, this.#coordinatorClient),
       regionName(type.name),
     )
-    region.awaitsApp = postponedStarts.has(system)
+    region.awaitsAppStart = postponedStarts.has(system)
     postponedStarts.get(system)?.push(() => {
-      region.awaitsApp = false
-      this.#actor.tell({ type: 'ReplicaTick' })
+      region.awaitsAppStart = false
+      this.#regionActor.tell({ type: 'ReplicaTick' })
     })
     if (isHosting || isCoordinating) this.#handOverAtShutdown(coordinator)
-    this.#relayAtExit()
-    this.#stats = system.systemActorOf(
+    this.#forwardBuffersAtExit()
+    this.#statsActor = system.systemActorOf(
       statsActor(env, {
-        stats: () => ({ entities: this.#entityCounts(), waiting: status.waiting() }),
+        stats: () => ({ entities: this.#entityCounts(), waiting: status.reallocationDelays() }),
         isReadyHost: () => region.isReadyHost,
-        hostAnswered: (answer) => this.#actor.tell(answer),
+        onReadinessReply: (answer) => this.#regionActor.tell(answer),
       }),
       `sharding-stats-${type.name}`,
     )
   }
 
   endStandby(): void {
-    if (this.#env.awaitsSetup) this.#actor.tell({ type: 'SetupEnded' })
+    if (this.#env.awaitsSetup) this.#regionActor.tell({ type: 'SetupEnded' })
   }
 
   /** Adds the shutdown task that hands off this node's shards, and then its coordinator role. */
@@ -127,9 +130,12 @@ export class StartedShards<M> implements Shards<M> {
       let endDelay: (() => void) | undefined
       const onDelay = (): void => void (endDelay = delayShutdown(coordinatedShutdown))
       try {
-        await this.#actor.ask<'Done'>((replyTo) => ({ type: 'HandOverAll', replyTo, onDelay }), {
-          timeoutMs: times.resourceEnd + STOP_MS,
-        })
+        await this.#regionActor.ask<'Done'>(
+          (replyTo) => ({ type: 'HandOverAll', replyTo, onDelay }),
+          {
+            timeoutMs: times.resourceEnd + STOP_MS,
+          },
+        )
         await coordinator?.ask<'Done'>((replyTo) => ({ type: 'Resign', replyTo }), {
           timeoutMs: resignMs,
         })
@@ -143,13 +149,13 @@ export class StartedShards<M> implements Shards<M> {
    * Adds the shutdown step that forwards buffered messages. It follows singletons and app actors, which can send until
    * they stop.
    */
-  #relayAtExit(): void {
+  #forwardBuffersAtExit(): void {
     const { cluster, type } = this.#env
     const task = `relay the buffers of ${type.name}`
     addShutdownStep(cluster.system.coordinatedShutdown, 'cluster-exiting', 2, task, async () => {
-      const isEmpty = this.#router.keptMessages === 0 && !this.#router.hasQueued
+      const isEmpty = this.#router.bufferedCount === 0 && !this.#router.hasQueuedRoutes
       if (isEmpty || cluster.selfMember?.status !== 'Exiting') return
-      await this.#actor.ask<'Done'>((replyTo) => ({ type: 'RelayBuffers', replyTo }), {
+      await this.#regionActor.ask<'Done'>((replyTo) => ({ type: 'RelayBuffers', replyTo }), {
         timeoutMs: RELAY_MS,
       })
     })
@@ -160,7 +166,7 @@ export class StartedShards<M> implements Shards<M> {
     const open = this.#region.hostedShards.filter((shard) => this.#region.isOpen(shard))
     return new Map([
       ...open.map((shard): [ShardId, number] => [shard, 0]),
-      ...(this.#router.entities?.totals.counts ?? []),
+      ...(this.#router.entities?.entityCounts.countsByShard ?? []),
     ])
   }
 
@@ -173,39 +179,39 @@ export class StartedShards<M> implements Shards<M> {
   }
 
   get state(): ShardRegionState {
-    const { entities, keptMessages } = this.#router
+    const { entities, bufferedCount: keptMessages } = this.#router
     return {
-      entities: entities?.totals.size ?? 0,
+      entities: entities?.entityCounts.size ?? 0,
       shards: this.#region.hostedShards,
       keptMessages,
-      keptTotal: this.#region.keptTotal + (entities?.totals.waitedTotal ?? 0),
-      dropped: new Map(this.#env.links.dropped),
-      coordinator: this.#registration.node,
-      isRegistered: this.#registration.isRegistered,
+      keptTotal: this.#region.bufferedTotal + (entities?.entityCounts.bufferedTotal ?? 0),
+      dropped: new Map(this.#env.links.droppedByReason),
+      coordinator: this.#coordinatorClient.node,
+      isRegistered: this.#coordinatorClient.isRegistered,
     }
   }
 
   get isReady(): boolean {
-    return this.#registration.wasRegistered && !this.#router.isClosed && !this.#region.isPaused
+    return this.#coordinatorClient.wasRegistered && !this.#router.isClosed && !this.#region.isPaused
   }
 
   clusterStats({ timeoutMs }: QueryOptions): Promise<ClusterShardingStats> {
-    return this.#ask(0, timeoutMs)
+    return this.#requestStats(0, timeoutMs)
   }
 
-  #ask(afterMs: number, timeoutMs: number): Promise<ClusterShardingStats> {
-    return this.#stats.ask<ClusterShardingStats>(
+  #requestStats(afterMs: number, timeoutMs: number): Promise<ClusterShardingStats> {
+    return this.#statsActor.ask<ClusterShardingStats>(
       (replyTo) => ({ type: 'GetClusterStats', afterMs, timeoutMs, replyTo }),
-      { timeoutMs: afterMs + timeoutMs + ANSWER_MS },
+      { timeoutMs: afterMs + timeoutMs + REPLY_MS },
     )
   }
 
   async health({ timeoutMs }: QueryOptions): Promise<ShardingHealth> {
-    const missing = await this.#missing(0, timeoutMs / 2)
-    const again = missing.length === 0 ? [] : await this.#missing(timeoutMs / 4, timeoutMs / 4)
+    const missing = await this.#findUnowned(0, timeoutMs / 2)
+    const again = missing.length === 0 ? [] : await this.#findUnowned(timeoutMs / 4, timeoutMs / 4)
     const shardsWithoutOwner = missing.filter((shard) => again.includes(shard))
-    const { isRegistered, trouble } = this.#registration
-    const reason = isRegistered ? undefined : (this.#env.data.health.reason ?? trouble)
+    const { isRegistered, registrationProblem } = this.#coordinatorClient
+    const reason = isRegistered ? undefined : (this.#env.data.health.reason ?? registrationProblem)
     return {
       isHealthy: isRegistered && shardsWithoutOwner.length === 0,
       isRegistered,
@@ -214,8 +220,8 @@ export class StartedShards<M> implements Shards<M> {
     }
   }
 
-  async #missing(afterMs: number, timeoutMs: number): Promise<readonly ShardId[]> {
-    return withoutOwner(this.#region.shardsInUse, await this.#ask(afterMs, timeoutMs))
+  async #findUnowned(afterMs: number, timeoutMs: number): Promise<readonly ShardId[]> {
+    return findUnownedShards(this.#region.shardsInUse, await this.#requestStats(afterMs, timeoutMs))
   }
 
   async stopShards(
@@ -223,16 +229,16 @@ export class StartedShards<M> implements Shards<M> {
     { timeoutMs }: { readonly timeoutMs: number },
   ): Promise<void> {
     const shards = [...new Set(wanted)]
-    for (const shard of shards) this.#check(shard)
+    for (const shard of shards) this.#checkShardId(shard)
     if (this.#env.rememberEntities) {
       throw new ShardingError(
         'SHARDS_REMEMBERED',
         `entities of ${this.#env.type.name} are remembered and would start again at once; stop them with passivate()`,
       )
     }
-    const running = await this.#actor.ask<readonly ShardId[]>(
+    const running = await this.#regionActor.ask<readonly ShardId[]>(
       (replyTo) => ({ type: 'StopShards', shards, timeoutMs, replyTo }),
-      { timeoutMs: timeoutMs + ANSWER_MS },
+      { timeoutMs: timeoutMs + REPLY_MS },
     )
     if (running.length === 0) return
     throw new ShardingError(
@@ -241,7 +247,7 @@ export class StartedShards<M> implements Shards<M> {
     )
   }
 
-  #check(shard: ShardId): void {
+  #checkShardId(shard: ShardId): void {
     if (Number.isSafeInteger(shard) && shard >= 0 && shard < this.#env.settings.shards) return
     const message = `a shard is a whole number from 0 to ${this.#env.settings.shards - 1}, got ${shard}`
     throw new ShardingError('INVALID_SETTING', message)
@@ -249,7 +255,7 @@ export class StartedShards<M> implements Shards<M> {
 }
 
 /** Added to ask timeouts, so that the actor has time to reply after its own timeout. */
-const ANSWER_MS = 1_000
+const REPLY_MS = 1_000
 /** The shutdown phase's timeout for each node. All entity types share the phase, so the slowest sets it. */
 const phaseTimeouts = new WeakMap<object, number>()
 const PHASE = 'cluster-sharding-shutdown-region'

@@ -25,55 +25,56 @@ export interface AsyncAllocation {
  * to the least loaded node on the newest version. It also goes there if the chosen node is unavailable. The result of
  * `rebalance` is applied at the next rebalancing check.
  */
-export function asyncAllocation(asked: AsyncAllocation): AllocationStrategy {
-  return (context) => new Answers(asked, context)
+export function asyncAllocation(strategy: AsyncAllocation): AllocationStrategy {
+  return (context) => new AsyncAllocator(strategy, context)
 }
 
 /** Tracks pending calls of the strategy, and caches their results until the coordinator collects them. */
-class Answers implements ShardAllocation {
-  readonly #asked: AsyncAllocation
+class AsyncAllocator implements ShardAllocation {
+  readonly #strategy: AsyncAllocation
   readonly #context: AllocationContext
-  readonly #homes = new Map<ShardId, UniqueAddress | 'Open' | 'None'>()
-  #moves: readonly ShardId[] = []
+  readonly #chosenOwners = new Map<ShardId, UniqueAddress | 'Open' | 'None'>()
+  #nextMoves: readonly ShardId[] = []
   #isRebalancing = false
 
-  constructor(asked: AsyncAllocation, context: AllocationContext) {
-    this.#asked = asked
+  constructor(strategy: AsyncAllocation, context: AllocationContext) {
+    this.#strategy = strategy
     this.#context = context
   }
 
   allocate(shard: ShardId, hosts: readonly ShardHost[]): ShardHost | undefined {
-    const answer = this.#homes.get(shard)
+    const answer = this.#chosenOwners.get(shard)
     if (answer === 'Open') return undefined
     if (answer !== undefined) {
-      this.#homes.delete(shard)
+      this.#chosenOwners.delete(shard)
       const isMeant = ({ node }: ShardHost): boolean => answer !== 'None' && node.uid === answer.uid
       return hosts.find(isMeant) ?? leastLoaded(hosts)
     }
-    this.#homes.set(shard, 'Open')
-    const question = () => this.#asked.allocate(shard, hosts)
-    this.#ask(question, `owner of shard ${shard}`, (home) => {
-      this.#homes.set(shard, home ?? 'None')
+    this.#chosenOwners.set(shard, 'Open')
+    const call = () => this.#strategy.allocate(shard, hosts)
+    this.#callStrategy(call, `owner of shard ${shard}`, (home) => {
+      this.#chosenOwners.set(shard, home ?? 'None')
       this.#context.decided()
     })
     return undefined
   }
 
   rebalance(hosts: readonly ShardHost[]): readonly ShardId[] {
-    const moves = this.#moves
-    this.#moves = []
-    if (moves.length > 0 || this.#isRebalancing || this.#asked.rebalance === undefined) return moves
+    const moves = this.#nextMoves
+    this.#nextMoves = []
+    if (moves.length > 0 || this.#isRebalancing || this.#strategy.rebalance === undefined)
+      return moves
     this.#isRebalancing = true
-    const question = async () => this.#asked.rebalance?.(hosts)
-    this.#ask(question, 'shards to move', (shards) => {
+    const call = async () => this.#strategy.rebalance?.(hosts)
+    this.#callStrategy(call, 'shards to move', (shards) => {
       this.#isRebalancing = false
-      this.#moves = shards ?? []
+      this.#nextMoves = shards ?? []
     })
     return []
   }
 
-  /** Calls `answered` once: with the result, or with undefined after a failure or timeout. */
-  #ask<T>(question: () => Promise<T>, what: string, answered: (answer?: T) => void): void {
+  /** Calls `done` once: with the result, or with undefined after a failure or timeout. */
+  #callStrategy<T>(call: () => Promise<T>, what: string, done: (answer?: T) => void): void {
     const { system, typeName } = this.#context
     const { timers } = system.platform
     let isOpen = true
@@ -84,14 +85,14 @@ class Answers implements ShardAllocation {
       if (error !== undefined) {
         system.log.warn({ entityType: typeName, what, err: error }, ALLOCATION_FAILED)
       }
-      answered(answer)
+      done(answer)
     }
-    const late = new Error(`no response within ${this.#asked.timeoutMs} ms`)
+    const late = new Error(`no response within ${this.#strategy.timeoutMs} ms`)
     const fire = (): void => end(undefined, late)
     const timer = timerTask(fire)
-    timers.start(timer, this.#asked.timeoutMs)
+    timers.start(timer, this.#strategy.timeoutMs)
     // The async wrapper turns a synchronous exception into a rejection.
-    void (async () => question())().then(
+    void (async () => call())().then(
       (answer) => end(answer),
       (error: unknown) => end(undefined, error ?? late),
     )

@@ -10,25 +10,27 @@ import type { ShardAllocation, ShardHost } from './shard-allocation.ts'
  */
 export function consistentHashing(): ShardAllocation {
   return {
-    allocate: (shard, hosts) => winner(shard, weigh(hosts)),
+    allocate: (shard, hosts) => bestHost(shard, withHashSeeds(hosts)),
     rebalance: (hosts) => {
-      const weighed = weigh(hosts)
-      return hosts.flatMap((host) => host.shards.filter((shard) => winner(shard, weighed) !== host))
+      const seeded = withHashSeeds(hosts)
+      return hosts.flatMap((host) =>
+        host.shards.filter((shard) => bestHost(shard, seeded) !== host),
+      )
     },
   }
 }
 
-type Weighed = readonly { readonly host: ShardHost; readonly seed: number }[]
+type SeededHosts = readonly { readonly host: ShardHost; readonly seed: number }[]
 
-function weigh(hosts: readonly ShardHost[]): Weighed {
+function withHashSeeds(hosts: readonly ShardHost[]): SeededHosts {
   return hosts.map((host) => ({ host, seed: hashOf(host.node.address) }))
 }
 
-function winner(shard: ShardId, hosts: Weighed): ShardHost | undefined {
+function bestHost(shard: ShardId, hosts: SeededHosts): ShardHost | undefined {
   let best: ShardHost | undefined
   let highest = -1
   for (const { host, seed } of hosts) {
-    const draw = mix(seed ^ mix(shard + 1))
+    const draw = mixBits(seed ^ mixBits(shard + 1))
     if (draw > highest) {
       highest = draw
       best = host
@@ -38,7 +40,7 @@ function winner(shard: ShardId, hosts: Weighed): ShardHost | undefined {
 }
 
 /** Applies MurmurHash3's finalizer, so that each input bit flips about half the output bits. */
-function mix(number: number): number {
+function mixBits(number: number): number {
   let hash = number
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)

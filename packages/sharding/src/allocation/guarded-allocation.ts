@@ -22,13 +22,13 @@ export function guardedAllocation(
       return fallback()
     }
   }
-  const allocation = attempt('strategy', () => synchronous(strategy(context)), leastShards)
+  const allocation = attempt('strategy', () => requireSync(strategy(context)), leastShards)
   return {
     allocate: (shard, hosts) =>
       attempt(
         `owner of shard ${shard}`,
         () => {
-          const chosen = synchronous(allocation.allocate(shard, hosts))
+          const chosen = requireSync(allocation.allocate(shard, hosts))
           if (!chosen) return undefined
           const host = hosts.find(({ node }) => node.uid === chosen.node?.uid)
           if (host === undefined) throw new TypeError('allocate must return one of the given hosts')
@@ -39,13 +39,13 @@ export function guardedAllocation(
     rebalance: (hosts) =>
       attempt(
         'shards to move',
-        () => [...synchronous(allocation.rebalance(hosts))],
+        () => [...requireSync(allocation.rebalance(hosts))],
         () => [],
       ),
   }
 }
 
-function synchronous<T>(result: T): T {
+function requireSync<T>(result: T): T {
   if (!(result instanceof Promise)) return result
   // An unhandled rejection would end the process.
   result.catch(() => {})

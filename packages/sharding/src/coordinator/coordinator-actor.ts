@@ -12,20 +12,20 @@ import type { Environment } from '../environment.ts'
 import {
   hasSuccessor,
   hostsView,
-  isForming,
+  isClusterForming,
   isMember,
   oldestHost,
   reachableByAge,
 } from '../hosting-members.ts'
 import type { CoordinatorEffect, RegionMessage, RegisterMessage } from '../messages.ts'
-import { defaultShardingSettings, movesAtOnce } from '../settings.ts'
+import { defaultShardingSettings, concurrentMovesMax } from '../settings.ts'
 import type { ShardId } from '../shard-id.ts'
 import { Coordinator } from './coordinator.ts'
 import { HomesWriter } from './homes-writer.ts'
 import { RemovedNodes } from './removed-nodes.ts'
 import { ReplicatedHomes } from './replicated-homes.ts'
 import type { HomesToStore, StoredHomes } from './stored-homes.ts'
-import { Succession, type SuccessionEffect } from './succession.ts'
+import { CoordinatorElection, type ElectionEffect } from './coordinator-election.ts'
 
 /** A command for the coordinator actor on the same node. */
 export type CoordinatorCommand =
@@ -36,7 +36,7 @@ type Message =
   | CoordinatorCommand
   | { readonly type: 'FromRegion'; readonly from: UniqueAddress; readonly message: RegionMessage }
   | { readonly type: 'Cluster'; readonly event: ClusterEvent }
-  | { readonly type: 'Again'; readonly effect: SuccessionEffect }
+  | { readonly type: 'Again'; readonly effect: ElectionEffect }
   | { readonly type: 'Loaded'; readonly stored: StoredHomes | undefined }
   | { readonly type: 'Claimed'; readonly stored: StoredHomes | undefined; readonly term: number }
   | { readonly type: 'Withdrawn'; readonly isDone: boolean }
@@ -46,19 +46,19 @@ type Message =
   | { readonly type: 'RebalanceTick' }
   | { readonly type: 'ResignTimeout' }
 
-/** A message from a registered region to the acting coordinator. */
+/** A message from a registered region to the coordinator coordinator. */
 type Request = Exclude<RegionMessage, { readonly type: 'Register' | 'TakeOver' | 'TookOver' }>
 
 /** State shared between the coordinator actor and its node's other sharding actors. */
 export interface CoordinatorStatus {
   /** Whether this node's region has had no reply from the presumed coordinator. */
-  readonly isUnanswered: () => boolean
+  readonly isUnresponsive: () => boolean
   /** Returns the milliseconds until each shard of a removed node can be reallocated. Set by the coordinator. */
-  waiting: () => ReadonlyMap<ShardId, number>
+  reallocationDelays: () => ReadonlyMap<ShardId, number>
 }
 
 /**
- * Creates the coordinator actor, which runs on every eligible node. It is idle until `Succession` elects this node, and
+ * Creates the coordinator actor, which runs on every eligible node. It is idle until `CoordinatorElection` elects this node, and
  * then continues from its predecessors' stored allocations.
  *
  * A leaving coordinator hands over to the oldest remaining node, and waits for its confirmation. After a crash, the
@@ -77,7 +77,7 @@ export function coordinatorActor(
         return Behaviors.same
       },
       (signal) => {
-        if (signal.type === 'PostStop') driver.stopped()
+        if (signal.type === 'PostStop') driver.onPostStop()
         return Behaviors.unhandled
       },
     )
@@ -90,18 +90,18 @@ class CoordinatorDriver {
   /**
    * The latest registration of each node that cannot be accepted yet. Beyond `EARLY_MAX`, nodes must register again.
    */
-  readonly #early = new Map<string, Registered>()
+  readonly #earlyRegistrations = new Map<string, Registered>()
   readonly #removedNodes: RemovedNodes
-  readonly #succession: Succession
-  readonly #stored: ReplicatedHomes
-  readonly #writer = new HomesWriter()
+  readonly #election: CoordinatorElection
+  readonly #homesStore: ReplicatedHomes
+  readonly #homesWriter = new HomesWriter()
   readonly #status: CoordinatorStatus
-  /** Set while this node is the acting coordinator. */
-  #acting: Coordinator | undefined
-  #isOver = false
-  #unansweredTicks = 0
+  /** Set while this node is the coordinator coordinator. */
+  #coordinator: Coordinator | undefined
+  #isShutDown = false
+  #vacantTicks = 0
   /** Until when the resignation waits for running handoffs. Set once this node is leaving. */
-  #movesUntil: number | undefined
+  #handOffsDeadline: number | undefined
   /** The pending `Resign` request's reply address. */
   #resignReplyTo: ActorRef<'Done'> | undefined
   #successor: UniqueAddress | undefined
@@ -115,15 +115,16 @@ class CoordinatorDriver {
     // Add the network delay that `troupe dev` injects, which can exceed `retryMs`.
     const timeoutMs = (): number =>
       2 * (settings.retryMs + ((network && injectedDelayMs.get(network)) ?? 0))
-    this.#stored = new ReplicatedHomes(data, type.name, timeoutMs)
+    this.#homesStore = new ReplicatedHomes(data, type.name, timeoutMs)
     this.#removedNodes = new RemovedNodes(cluster.settings.stableAfterMs)
-    this.#succession = new Succession(cluster.self, (node) => isMember(cluster.state, node))
+    this.#election = new CoordinatorElection(cluster.self, (node) => isMember(cluster.state, node))
   }
 
   start(): void {
     const { cluster, links, settings } = this.#env
     const { self, timers } = this.#context
-    this.#status.waiting = () => this.#acting?.waiting(this.#now()) ?? new Map()
+    this.#status.reallocationDelays = () =>
+      this.#coordinator?.reallocationDelays(this.#now()) ?? new Map()
     links.onRegionMessage((from, message) => self.tell({ type: 'FromRegion', from, message }))
     cluster.subscribe(
       this.#context.messageAdapter<ClusterEvent>((event) => ({ type: 'Cluster', event })),
@@ -133,34 +134,34 @@ class CoordinatorDriver {
   }
 
   handle(message: Message): void {
-    if (this.#isOver) {
+    if (this.#isShutDown) {
       if (message.type === 'Resign') message.replyTo.tell('Done')
       return
     }
     switch (message.type) {
       case 'FromRegion':
-        return this.#fromRegion(message.from, message.message)
+        return this.#onRegionMessage(message.from, message.message)
       case 'Cluster':
-        return this.#clusterEvent(message.event)
+        return this.#onClusterEvent(message.event)
       case 'Again':
-        return this.#perform([message.effect])
+        return this.#performElection([message.effect])
       case 'Loaded': {
         const age = this.#env.cluster.selfMember?.upNumber ?? 0
-        this.#perform(this.#succession.loaded(message.stored, age))
+        this.#performElection(this.#election.onStateLoaded(message.stored, age))
         return
       }
       case 'Claimed':
-        return this.#perform(this.#succession.claimed(message.stored, message.term))
+        return this.#performElection(this.#election.onClaimStored(message.stored, message.term))
       case 'Withdrawn':
-        return this.#perform(this.#succession.withdrawn(message.isDone))
+        return this.#performElection(this.#election.onClaimWithdrawn(message.isDone))
       case 'Write':
-        return this.#store([])
+        return this.#writeHomes([])
       case 'Written':
-        return this.#written(message.homes, message.isDone)
+        return this.#onHomesWritten(message.homes, message.isDone)
       case 'Tick':
         return this.#tick()
       case 'RebalanceTick':
-        if (!this.#isResigning) this.#carryOut(this.#acting?.rebalance(this.#now()))
+        if (!this.#isResigning) this.#execute(this.#coordinator?.rebalance(this.#now()))
         return
       case 'Resign':
         return this.#resign(message.replyTo)
@@ -174,7 +175,7 @@ class CoordinatorDriver {
   /**
    * Shuts the node down after an unexpected stop, since it would block other coordinators while it remains a member.
    */
-  stopped(): void {
+  onPostStop(): void {
     const { cluster, type } = this.#env
     const { system } = cluster
     if (system.coordinatedShutdown.reason !== undefined) return
@@ -184,33 +185,33 @@ class CoordinatorDriver {
 
   // ---- becoming the coordinator ----
 
-  #clusterEvent(event: ClusterEvent): void {
+  #onClusterEvent(event: ClusterEvent): void {
     if (event.type === 'ClusterShuttingDown') {
-      this.#isOver = true
+      this.#isShutDown = true
       // Peers now ignore this node, so no handover can complete.
       this.#endResignation()
       return
     }
     const { cluster, coordinatorRole } = this.#env
     const now = this.#now()
-    this.#removedNodes.viewed(cluster.state, now)
+    this.#removedNodes.onClusterState(cluster.state, now)
     if (event.type === 'MemberRemoved') {
       const { node } = event.member
-      this.#early.delete(nodeKey(node))
-      const stoppedAt = this.#removedNodes.removed(node, event.isReplaced, now)
-      this.#carryOut(this.#acting?.removed(node, stoppedAt, now))
+      this.#earlyRegistrations.delete(nodeKey(node))
+      const stoppedAt = this.#removedNodes.recordRemoval(node, event.isReplaced, now)
+      this.#execute(this.#coordinator?.onNodeRemoved(node, stoppedAt, now))
     }
     if (event.type === 'MemberJoined') {
-      this.#removedNodes.replaced(event.member.node, now)
-      this.#carryOut(this.#acting?.replaced(event.member.node, now))
+      this.#removedNodes.onNodeReplaced(event.member.node, now)
+      this.#execute(this.#coordinator?.onNodeReplaced(event.member.node, now))
     }
-    this.#hostsChanged()
-    if (this.#acting !== undefined) this.#takeEarly()
+    this.#updateHosts()
+    if (this.#coordinator !== undefined) this.#acceptEarlyRegistrations()
     const isOldest = oldestHost(cluster.state, coordinatorRole)?.uid === cluster.self.uid
-    this.#perform(this.#succession.membersChanged(isOldest))
+    this.#performElection(this.#election.onMembersChanged(isOldest))
   }
 
-  #perform(effects: readonly SuccessionEffect[]): void {
+  #performElection(effects: readonly ElectionEffect[]): void {
     const { cluster, settings } = this.#env
     for (const effect of effects) {
       if ('isLater' in effect && effect.isLater) {
@@ -220,24 +221,28 @@ class CoordinatorDriver {
       }
       switch (effect.type) {
         case 'Load':
-          this.#pipe(this.#stored.load(), (stored) => ({ type: 'Loaded', stored }))
+          this.#pipeToSelf(this.#homesStore.load(), (stored) => ({ type: 'Loaded', stored }))
           break
         case 'Claim': {
-          const claiming = this.#stored.claim(effect.claim, effect.outdated)
-          this.#pipe(claiming, (stored) => ({ type: 'Claimed', stored, term: effect.claim.term }))
+          const claiming = this.#homesStore.storeClaim(effect.claim, effect.outdated)
+          this.#pipeToSelf(claiming, (stored) => ({
+            type: 'Claimed',
+            stored,
+            term: effect.claim.term,
+          }))
           break
         }
         case 'Withdraw':
-          this.#pipe(this.#stored.withdraw(cluster.self), (isDone = false) => ({
+          this.#pipeToSelf(this.#homesStore.withdrawClaim(cluster.self), (isDone = false) => ({
             type: 'Withdrawn',
             isDone,
           }))
           break
         case 'Begin':
-          this.#begin(effect.stored)
+          this.#becomeCoordinator(effect.stored)
           break
         case 'Redirect':
-          this.#redirectEarly()
+          this.#redirectEarlyRegistrations()
           break
         default:
           effect satisfies never
@@ -246,19 +251,19 @@ class CoordinatorDriver {
   }
 
   /** Pipes the result of `call` to this actor, with undefined for a failure. */
-  #pipe<T>(call: Promise<T>, toMessage: (result: T | undefined) => Message): void {
+  #pipeToSelf<T>(call: Promise<T>, toMessage: (result: T | undefined) => Message): void {
     this.#context.pipeToSelf(call, toMessage, () => toMessage(undefined))
   }
 
-  #begin({ homes }: StoredHomes): void {
-    const { term, predecessor } = this.#succession
+  #becomeCoordinator({ homes }: StoredHomes): void {
+    const { term, predecessor } = this.#election
     const { cluster, settings, type, rememberEntities: hostsAll } = this.#env
     const { self, log } = this.#context
     // Wait less for a new type that the oldest node has not started, since its region will never register.
     const oldest = oldestHost(cluster.state, this.#env.coordinatorRole)
     const isAdded = homes.size === 0 && oldest?.uid !== cluster.self.uid
     const opensAt = this.#now() + settings.retryMs * (isAdded ? 0.5 : OPEN_AFTER_RETRIES)
-    const rules = { ...settings, movesMax: movesAtOnce(settings) }
+    const rules = { ...settings, movesMax: concurrentMovesMax(settings) }
     const allocation = guardedAllocation(this.#env.allocation, {
       system: cluster.system,
       typeName: type.name,
@@ -269,40 +274,40 @@ class CoordinatorDriver {
     const isEager = homes.size === 0 && settings.rebalanceMs <= defaultShardingSettings.rebalanceMs
     const coldStartUntil = isEager ? this.#now() + COLD_START_MS : -Infinity
     const start = { term, opensAt, allocation, hostsAll, coldStartUntil }
-    const acting = new Coordinator(homes, rules, start)
-    this.#acting = acting
+    const coordinator = new Coordinator(homes, rules, start)
+    this.#coordinator = coordinator
     log.info({ entityType: type.name, term, homes: homes.size }, 'coordinating shards')
-    this.#hostsChanged()
+    this.#updateHosts()
     // Some of the stored owners may be gone.
     const now = this.#now()
-    for (const node of acting.homesWithout((each) => isMember(cluster.state, each))) {
+    for (const node of coordinator.removedOwners((each) => isMember(cluster.state, each))) {
       // A node without a lease runs no entities, so it needs no margin.
       const hasStopped = isOutsideRoster(cluster, node)
       const stoppedAt = hasStopped ? now : this.#removedNodes.stoppedAt(node, now)
-      this.#carryOut(acting.removed(node, stoppedAt, now))
+      this.#execute(coordinator.onNodeRemoved(node, stoppedAt, now))
     }
-    this.#takeEarly()
-    if (predecessor !== undefined) this.#tookOver(predecessor)
+    this.#acceptEarlyRegistrations()
+    if (predecessor !== undefined) this.#confirmTakeOver(predecessor)
     // Regions cannot infer from membership alone that this node now coordinates.
-    for (const { node } of this.#env.cluster.state.members) this.#sayWhoCoordinates(node)
+    for (const { node } of this.#env.cluster.state.members) this.#sendCoordinatorAddress(node)
   }
 
-  #tookOver(predecessor: UniqueAddress): void {
-    const { term } = this.#succession
-    this.#env.links.toCoordinator(predecessor, { type: 'TookOver', term })
+  #confirmTakeOver(predecessor: UniqueAddress): void {
+    const { term } = this.#election
+    this.#env.links.sendToCoordinator(predecessor, { type: 'TookOver', term })
   }
 
   /** Tells the region on `to` which node coordinates, if that is known. */
-  #sayWhoCoordinates(to: UniqueAddress): void {
+  #sendCoordinatorAddress(to: UniqueAddress): void {
     const { links, cluster } = this.#env
-    const { holder, term } = this.#succession
-    const known = this.#acting === undefined ? holder : { node: cluster.self, term }
-    if (known !== undefined) links.toRegion(to, { type: 'Coordinating', ...known })
+    const { coordinatorClaim: holder, term } = this.#election
+    const known = this.#coordinator === undefined ? holder : { node: cluster.self, term }
+    if (known !== undefined) links.sendToRegion(to, { type: 'Coordinating', ...known })
   }
 
   // ---- coordinating ----
 
-  #compareOptions({ address }: UniqueAddress, there: RegisterMessage['options']): void {
+  #warnIfOptionsDiffer({ address }: UniqueAddress, there: RegisterMessage['options']): void {
     const { options, type } = this.#env
     const different = configDifferences(options, there)
     if (different.length === 0) return
@@ -313,53 +318,53 @@ class CoordinatorDriver {
     )
   }
 
-  #request(coordinator: Coordinator, from: UniqueAddress, message: Request): void {
+  #onRegionRequest(coordinator: Coordinator, from: UniqueAddress, message: Request): void {
     switch (message.type) {
       case 'AskHome':
-        return this.#carryOut(coordinator.asked(from, message.shard))
+        return this.#execute(coordinator.onHomeRequest(from, message.shard))
       case 'Drained':
-        return this.#carryOut(coordinator.drained(message.by, message.shard, message.epoch))
+        return this.#execute(coordinator.onDrained(message.by, message.shard, message.epoch))
       case 'ShardStopped':
-        return this.#carryOut(coordinator.stopped(from, message.shard, message.epoch))
+        return this.#execute(coordinator.onShardStopped(from, message.shard, message.epoch))
       case 'Leaving':
-        return this.#carryOut(coordinator.leaving(from, this.#now()))
+        return this.#execute(coordinator.onRegionLeaving(from, this.#now()))
       case 'StopShards':
-        return this.#carryOut(coordinator.stopShards(from, message, this.#now()))
+        return this.#execute(coordinator.stopShards(from, message, this.#now()))
       default:
         return message satisfies never
     }
   }
 
-  #hostsChanged(): void {
-    if (this.#acting === undefined) return
+  #updateHosts(): void {
+    if (this.#coordinator === undefined) return
     const { cluster, role } = this.#env
-    const view = { ...hostsView(cluster.state, role), isForming: isForming(cluster) }
-    this.#carryOut(this.#acting.hostsChanged(view, this.#now()))
+    const view = { ...hostsView(cluster.state, role), isForming: isClusterForming(cluster) }
+    this.#execute(this.#coordinator.onHostsChanged(view, this.#now()))
   }
 
   /** Executes the coordinator's effects, which are undefined unless this node coordinates. */
-  #carryOut(effects: readonly CoordinatorEffect[] | undefined): void {
+  #execute(effects: readonly CoordinatorEffect[] | undefined): void {
     if (effects === undefined) return
     const homes: HomesToStore[] = []
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
-          this.#env.links.toRegion(effect.to, effect.message)
+          this.#env.links.sendToRegion(effect.to, effect.message)
           break
         case 'Persist':
           homes.push(effect)
           break
         case 'Log':
-          this.#context.log.warn(this.#fieldsOf(effect), effect.phrase)
+          this.#context.log.warn(this.#logFieldsOf(effect), effect.phrase)
           break
         default:
           effect satisfies never
       }
     }
-    this.#store(homes)
+    this.#writeHomes(homes)
   }
 
-  #fieldsOf({ fields, until }: CoordinatorEffect & { readonly type: 'Log' }): object {
+  #logFieldsOf({ fields, until }: CoordinatorEffect & { readonly type: 'Log' }): object {
     const all = { entityType: this.#env.type.name, ...fields }
     if (until === undefined) return all
     const wallMs = this.#context.system.platform.clock.wallMs() + until - this.#now()
@@ -368,41 +373,42 @@ class CoordinatorDriver {
 
   // ---- storing shard owners ----
 
-  /** Queues `added`, and writes the next batch unless one is in flight. Only the acting coordinator writes. */
-  #store(added: readonly HomesToStore[]): void {
-    for (const home of added) this.#writer.add(home)
-    const homes = this.#acting === undefined ? undefined : this.#writer.next()
+  /** Queues `added`, and writes the next batch unless one is in flight. Only the coordinator coordinator writes. */
+  #writeHomes(added: readonly HomesToStore[]): void {
+    for (const home of added) this.#homesWriter.add(home)
+    const homes = this.#coordinator === undefined ? undefined : this.#homesWriter.takeBatch()
     if (homes === undefined) return
-    const writing = this.#stored.write(this.#succession.term, homes)
-    this.#pipe(writing, (isDone = false) => ({ type: 'Written', homes, isDone }))
+    const writing = this.#homesStore.write(this.#election.term, homes)
+    this.#pipeToSelf(writing, (isDone = false) => ({ type: 'Written', homes, isDone }))
   }
 
-  #written(homes: readonly HomesToStore[], isDone: boolean): void {
+  #onHomesWritten(homes: readonly HomesToStore[], isDone: boolean): void {
     if (!isDone) {
-      this.#writer.failed(homes)
+      this.#homesWriter.onWriteFailed(homes)
       this.#context.timers.startSingleTimer('write', { type: 'Write' }, this.#env.settings.retryMs)
       return
     }
-    this.#writer.succeeded()
+    this.#homesWriter.onWriteSucceeded()
     const now = this.#now()
-    for (const { shard, home } of homes) this.#carryOut(this.#acting?.persisted(shard, home, now))
-    this.#handOnIfReady()
-    this.#store([])
+    for (const { shard, home } of homes)
+      this.#execute(this.#coordinator?.onHomeStored(shard, home, now))
+    this.#handOverIfReady()
+    this.#writeHomes([])
   }
 
   // ---- leaving ----
 
   get #isResigning(): boolean {
-    return this.#movesUntil !== undefined
+    return this.#handOffsDeadline !== undefined
   }
 
   #resign(replyTo: ActorRef<'Done'>): void {
     const { cluster, coordinatorRole } = this.#env
     const mayFollow = hasSuccessor(cluster.state, coordinatorRole, cluster.self)
-    this.#movesUntil = this.#now() + this.#env.settings.retryMs
+    this.#handOffsDeadline = this.#now() + this.#env.settings.retryMs
     this.#resignReplyTo = replyTo
-    const isLoading = this.#succession.stage === 'Loading' && mayFollow
-    if (!isLoading && this.#whoStays() === undefined) {
+    const isLoading = this.#election.stage === 'Loading' && mayFollow
+    if (!isLoading && this.#chooseSuccessor() === undefined) {
       this.#endResignation()
       return
     }
@@ -411,7 +417,7 @@ class CoordinatorDriver {
       { type: 'ResignTimeout' },
       this.#env.settings.retryMs * RESIGN_RETRIES,
     )
-    this.#handOnIfReady()
+    this.#handOverIfReady()
   }
 
   /**
@@ -419,17 +425,17 @@ class CoordinatorDriver {
    * Waits for pending writes, which the successor must read. Also waits briefly for running handoffs, since the
    * successor would not know which regions are buffering.
    */
-  #handOnIfReady(): void {
-    if (this.#succession.stage === 'Resigned') {
-      if (this.#successor !== undefined) this.#handOn(this.#successor)
+  #handOverIfReady(): void {
+    if (this.#election.stage === 'Resigned') {
+      if (this.#successor !== undefined) this.#sendTakeOver(this.#successor)
       return
     }
-    if (this.#movesUntil === undefined || !this.#writer.isIdle) return
-    if (this.#acting?.isMoving === true && this.#now() < this.#movesUntil) return
-    this.#successor = this.#whoStays()
+    if (this.#handOffsDeadline === undefined || !this.#homesWriter.isIdle) return
+    if (this.#coordinator?.hasMovingShards === true && this.#now() < this.#handOffsDeadline) return
+    this.#successor = this.#chooseSuccessor()
     if (this.#successor === undefined) return
-    this.#succession.resigned()
-    this.#handOn(this.#successor)
+    this.#election.markResigned()
+    this.#sendTakeOver(this.#successor)
   }
 
   /** Replies to the pending `Resign`, and cancels its timeout. */
@@ -439,113 +445,115 @@ class CoordinatorDriver {
     this.#context.timers.cancel('resign')
   }
 
-  #whoStays(): UniqueAddress | undefined {
+  #chooseSuccessor(): UniqueAddress | undefined {
     const { cluster, coordinatorRole } = this.#env
     return reachableByAge(cluster.state, coordinatorRole).find(
-      (node) => node.uid !== cluster.self.uid && this.#acting?.isStaying(node) === true,
+      (node) => node.uid !== cluster.self.uid && this.#coordinator?.isStaying(node) === true,
     )
   }
 
-  #handOn(successor: UniqueAddress): void {
-    this.#acting = undefined
-    const { term } = this.#succession
-    this.#env.links.toCoordinator(successor, { type: 'TakeOver', term })
+  #sendTakeOver(successor: UniqueAddress): void {
+    this.#coordinator = undefined
+    const { term } = this.#election
+    this.#env.links.sendToCoordinator(successor, { type: 'TakeOver', term })
   }
 
   // ---- regions ----
 
-  #fromRegion(from: UniqueAddress, message: RegionMessage): void {
+  #onRegionMessage(from: UniqueAddress, message: RegionMessage): void {
     if (message.type === 'TakeOver') {
-      if (this.#succession.stage === 'Coordinating') this.#tookOver(from)
-      else this.#perform(this.#succession.takeOver(from, message.term))
+      if (this.#election.stage === 'Coordinating') this.#confirmTakeOver(from)
+      else this.#performElection(this.#election.onTakeOver(from, message.term))
       return
     }
     if (message.type === 'TookOver') {
-      if (!this.#isResigning || !this.#succession.followedBy(from, message.term)) return
+      if (!this.#isResigning || !this.#election.onSuccessorTookOver(from, message.term)) return
       this.#successor = undefined
-      this.#redirectEarly()
+      this.#redirectEarlyRegistrations()
       this.#endResignation()
       return
     }
-    if (message.type === 'Register') this.#registered({ from, message })
-    else if (this.#acting?.knows(from) === true) this.#request(this.#acting, from, message)
+    if (message.type === 'Register') this.#onRegister({ from, message })
+    else if (this.#coordinator?.isRegistered(from) === true)
+      this.#onRegionRequest(this.#coordinator, from, message)
     // This node is not the coordinator, or the region is unregistered, so prompt it to register.
-    else this.#sayWhoCoordinates(from)
+    else this.#sendCoordinatorAddress(from)
   }
 
   /** Handles a registration, or defers it if this node is not yet coordinating or has not seen the sender join. */
-  #registered(registered: Registered): void {
+  #onRegister(registered: Registered): void {
     const { from, message } = registered
-    if (this.#acting === undefined) {
-      this.#keepEarly(registered)
-      this.#redirectEarly()
-      if (this.#succession.stage === 'Loading') this.#env.links.toRegion(from, { type: 'NotYet' })
-    } else if (!isMember(this.#env.cluster.state, from)) this.#keepEarly(registered)
-    else if (message.term > this.#succession.term) this.#overruled(message.term)
+    if (this.#coordinator === undefined) {
+      this.#deferRegistration(registered)
+      this.#redirectEarlyRegistrations()
+      if (this.#election.stage === 'Loading') this.#env.links.sendToRegion(from, { type: 'NotYet' })
+    } else if (!isMember(this.#env.cluster.state, from)) this.#deferRegistration(registered)
+    else if (message.term > this.#election.term) this.#stepDown(message.term)
     else {
-      if (!this.#acting.knows(from)) this.#compareOptions(from, message.options)
-      this.#carryOut(this.#acting.registered(from, message, this.#now()))
-      this.#handOnIfReady()
+      if (!this.#coordinator.isRegistered(from)) this.#warnIfOptionsDiffer(from, message.options)
+      this.#execute(this.#coordinator.onRegister(from, message, this.#now()))
+      this.#handOverIfReady()
     }
   }
 
-  #overruled(term: number): void {
-    this.#acting = undefined
-    this.#writer.discard()
-    this.#perform(this.#succession.overruled(term))
+  #stepDown(term: number): void {
+    this.#coordinator = undefined
+    this.#homesWriter.discardQueued()
+    this.#performElection(this.#election.onHigherTerm(term))
   }
 
-  #keepEarly(registered: Registered): void {
-    if (this.#early.size < EARLY_MAX) this.#early.set(nodeKey(registered.from), registered)
+  #deferRegistration(registered: Registered): void {
+    if (this.#earlyRegistrations.size < EARLY_MAX)
+      this.#earlyRegistrations.set(nodeKey(registered.from), registered)
   }
 
-  #takeEarly(): void {
+  #acceptEarlyRegistrations(): void {
     const { state } = this.#env.cluster
-    const due = [...this.#early.values()].filter(({ from }) => isMember(state, from))
-    for (const { from } of due) this.#early.delete(nodeKey(from))
-    for (const registered of due) this.#registered(registered)
+    const due = [...this.#earlyRegistrations.values()].filter(({ from }) => isMember(state, from))
+    for (const { from } of due) this.#earlyRegistrations.delete(nodeKey(from))
+    for (const registered of due) this.#onRegister(registered)
   }
 
-  #redirectEarly(): void {
-    if (this.#succession.holder === undefined) return
-    for (const { from } of this.#early.values()) this.#sayWhoCoordinates(from)
-    this.#early.clear()
+  #redirectEarlyRegistrations(): void {
+    if (this.#election.coordinatorClaim === undefined) return
+    for (const { from } of this.#earlyRegistrations.values()) this.#sendCoordinatorAddress(from)
+    this.#earlyRegistrations.clear()
   }
 
   #tick(): void {
-    this.#carryOut(this.#acting?.tick(this.#now()))
-    if (this.#acting === undefined) this.#volunteer()
-    else this.#announce(this.#acting)
-    this.#removedNodes.tick(this.#now())
-    this.#handOnIfReady()
+    this.#execute(this.#coordinator?.tick(this.#now()))
+    if (this.#coordinator === undefined) this.#claimRoleIfVacant()
+    else this.#announceToUnregistered(this.#coordinator)
+    this.#removedNodes.forgetOld(this.#now())
+    this.#handOverIfReady()
   }
 
   /**
    * Claims the coordinator role if all members are reachable but no coordinator responds, as when a rolling deploy adds
-   * a type that the oldest node lacks. Older nodes try first, and `Succession` lets at most one succeed.
+   * a type that the oldest node lacks. Older nodes try first, and `CoordinatorElection` lets at most one succeed.
    */
-  #volunteer(): void {
+  #claimRoleIfVacant(): void {
     const { cluster, coordinatorRole } = this.#env
     const { state, self } = cluster
     const isVacant =
-      this.#status.isUnanswered() && state.unreachable.length === 0 && !this.#isResigning
+      this.#status.isUnresponsive() && state.unreachable.length === 0 && !this.#isResigning
     const candidates = isVacant ? reachableByAge(state, coordinatorRole) : []
     const rank = candidates.findIndex(({ uid }) => uid === self.uid)
-    this.#unansweredTicks = rank < 0 ? 0 : this.#unansweredTicks + 1
-    if (rank < 0 || this.#unansweredTicks < VOLUNTEER_TICKS + Math.log2(rank + 1)) return
-    this.#perform(this.#succession.membersChanged(true))
+    this.#vacantTicks = rank < 0 ? 0 : this.#vacantTicks + 1
+    if (rank < 0 || this.#vacantTicks < VOLUNTEER_TICKS + Math.log2(rank + 1)) return
+    this.#performElection(this.#election.onMembersChanged(true))
   }
 
   /**
    * Announces this coordinator to unregistered regions while the oldest node is unregistered too. They try that node,
    * which cannot redirect them if it lacks the type.
    */
-  #announce(acting: Coordinator): void {
+  #announceToUnregistered(coordinator: Coordinator): void {
     const { cluster, coordinatorRole } = this.#env
     const oldest = oldestHost(cluster.state, coordinatorRole)
-    if (oldest === undefined || acting.knows(oldest)) return
+    if (oldest === undefined || coordinator.isRegistered(oldest)) return
     for (const { node } of cluster.state.members)
-      if (!acting.knows(node)) this.#sayWhoCoordinates(node)
+      if (!coordinator.isRegistered(node)) this.#sendCoordinatorAddress(node)
   }
 
   #now(): number {

@@ -5,9 +5,9 @@ import { firstEpochOf } from './stored-homes.ts'
 /** Shard 3 on a; b and the proxy are there too. */
 function beforeMove(): Script {
   const script = withNodes(a)
-  script.do(script.coordinator.asked(a, 3)).do(script.coordinator.asked(a, 4))
+  script.do(script.coordinator.onHomeRequest(a, 3)).do(script.coordinator.onHomeRequest(a, 4))
   script.registered(b).registered(proxy, { isHosting: false })
-  script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0))
+  script.do(script.coordinator.onHostsChanged(hostsOf([a, b]), 0))
   void script.said
   return script
 }
@@ -19,7 +19,7 @@ describe('a shard handoff in the coordinator', () => {
     script.do(script.coordinator.rebalance(0))
     expect(script.said).toEqual(['A BeginHandOff 3', 'B BeginHandOff 3', 'P BeginHandOff 3'])
 
-    script.do(script.coordinator.asked(proxy, 3))
+    script.do(script.coordinator.onHomeRequest(proxy, 3))
     script.drained(a, 3).drained(b, 3)
     expect(script.said).toEqual([])
 
@@ -27,17 +27,17 @@ describe('a shard handoff in the coordinator', () => {
     expect(script.said).toEqual(['A HandOff 3'])
 
     const before = script.epochOf(3)
-    script.do(script.coordinator.stopped(a, 3, before))
+    script.do(script.coordinator.onShardStopped(a, 3, before))
     expect(script.said).toEqual(['store 3 B', 'B HostShard 3', 'A Home 3 B', 'P Home 3 B'])
     expect(script.epochOf(3)).toBeGreaterThan(before)
   })
 
   it('is not started by a rebalance while another handoff is running or a node is unreachable', () => {
     const script = beforeMove()
-    script.do(script.coordinator.hostsChanged(hostsOf([a, b], { unreachable: [b] }), 0))
+    script.do(script.coordinator.onHostsChanged(hostsOf([a, b], { unreachable: [b] }), 0))
     expect(script.do(script.coordinator.rebalance(0)).said).toEqual([])
 
-    script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0))
+    script.do(script.coordinator.onHostsChanged(hostsOf([a, b]), 0))
     expect(script.do(script.coordinator.rebalance(0)).said).toHaveLength(3)
     expect(script.do(script.coordinator.rebalance(0)).said).toEqual([])
   })
@@ -58,7 +58,7 @@ describe('a shard handoff in the coordinator', () => {
 
   it('logs only one line when the handoffs of several shards time out waiting for the same regions', () => {
     const script = beforeMove()
-    script.do(script.coordinator.leaving(a, 0))
+    script.do(script.coordinator.onRegionLeaving(a, 0))
     void script.said
 
     expect(script.do(script.coordinator.tick(5_001)).said).toEqual([
@@ -74,7 +74,7 @@ describe('a shard handoff in the coordinator', () => {
     script.drained(a, 3).drained(b, 3)
     void script.said
 
-    expect(script.do(script.coordinator.removed(proxy, 0, 0)).said).toContain('A HandOff 3')
+    expect(script.do(script.coordinator.onNodeRemoved(proxy, 0, 0)).said).toContain('A HandOff 3')
   })
 
   it('also waits for a region that registers after the handoff has begun', () => {
@@ -92,12 +92,12 @@ describe('a shard handoff in the coordinator', () => {
     script.do(script.coordinator.rebalance(0))
     const before = script.epochOf(3)
     for (const node of [a, b, proxy]) script.drained(node, 3)
-    script.do(script.coordinator.stopped(a, 3, before))
-    script.do(script.coordinator.leaving(b, 0))
+    script.do(script.coordinator.onShardStopped(a, 3, before))
+    script.do(script.coordinator.onRegionLeaving(b, 0))
     script.drained(a, 3).drained(b, 3)
     void script.said
 
-    script.do(script.coordinator.drained(proxy, 3, before))
+    script.do(script.coordinator.onDrained(proxy, 3, before))
     expect(script.said).toEqual([])
     expect(script.drained(proxy, 3).said).toEqual(['B HandOff 3'])
   })
@@ -105,8 +105,8 @@ describe('a shard handoff in the coordinator', () => {
   it('is followed by a new allocation once all regions have registered, if the shard stopped before they had', () => {
     const stored = new Map([[1, { home: { node: b, epoch: 7 }, epoch: 7 }]])
     const script = new Script({ stored, term: 2 })
-    script.do(script.coordinator.hostsChanged(hostsOf([a]), 0)).registered(b, { isLeaving: true })
-    script.do(script.coordinator.stopped(b, 1, 7))
+    script.do(script.coordinator.onHostsChanged(hostsOf([a]), 0)).registered(b, { isLeaving: true })
+    script.do(script.coordinator.onShardStopped(b, 1, 7))
     void script.said
 
     // Nobody asks for it: they all believe that it is where it was.
@@ -118,16 +118,18 @@ describe('a shard handoff in the coordinator', () => {
     script.do(script.coordinator.rebalance(0))
     void script.said
 
-    expect(script.do(script.coordinator.stopped(a, 3, script.epochOf(3) - 1)).said).toEqual([])
-    expect(script.do(script.coordinator.stopped(b, 3, script.epochOf(3))).said).toEqual([])
+    expect(script.do(script.coordinator.onShardStopped(a, 3, script.epochOf(3) - 1)).said).toEqual(
+      [],
+    )
+    expect(script.do(script.coordinator.onShardStopped(b, 3, script.epochOf(3))).said).toEqual([])
   })
 
   it('moves all shards of a leaving node to the remaining host', () => {
     const script = beforeMove()
-    script.do(script.coordinator.leaving(a, 0))
+    script.do(script.coordinator.onRegionLeaving(a, 0))
     for (const shard of [3, 4]) {
       for (const node of [a, b, proxy]) script.drained(node, shard)
-      script.do(script.coordinator.stopped(a, shard, script.epochOf(shard)))
+      script.do(script.coordinator.onShardStopped(a, shard, script.epochOf(shard)))
     }
 
     expect([...script.coordinator.homes.values()].map(({ node }) => node)).toEqual([b, b])
@@ -136,7 +138,7 @@ describe('a shard handoff in the coordinator', () => {
   it('is not needed if the chosen owner starts leaving before it is sent HostShard: the shard is allocated to another node', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
-    script.do(script.coordinator.asked(b, 3)).do(script.coordinator.leaving(a, 0))
+    script.do(script.coordinator.onHomeRequest(b, 3)).do(script.coordinator.onRegionLeaving(a, 0))
     expect(script.said).toEqual(['store 3 A', 'A LeavingAck'])
 
     expect(script.written().said).toEqual(['store 3 B'])
@@ -145,10 +147,10 @@ describe('a shard handoff in the coordinator', () => {
 
   it('is canceled with NobodyTakesOver when all hosting nodes are leaving', () => {
     const script = beforeMove()
-    script.do(script.coordinator.leaving(a, 0))
+    script.do(script.coordinator.onRegionLeaving(a, 0))
     void script.said
 
-    expect(script.do(script.coordinator.leaving(b, 0)).said).toEqual([
+    expect(script.do(script.coordinator.onRegionLeaving(b, 0)).said).toEqual([
       'B LeavingAck',
       'A NobodyTakesOver',
       'B NobodyTakesOver',
@@ -159,8 +161,8 @@ describe('a shard handoff in the coordinator', () => {
 describe('a shard whose node was removed', () => {
   it('is not reallocated until the removal margin has passed', () => {
     const script = beforeMove()
-    const effects = script.coordinator.removed(a, 20_000, 0)
-    script.do(script.coordinator.asked(b, 3)).do(script.coordinator.tick(19_999))
+    const effects = script.coordinator.onNodeRemoved(a, 20_000, 0)
+    script.do(script.coordinator.onHomeRequest(b, 3)).do(script.coordinator.tick(19_999))
 
     expect(effects).toEqual([
       {
@@ -182,19 +184,21 @@ describe('a shard whose node was removed', () => {
 
   it("is reallocated at once when a new process starts at that node's address", () => {
     const script = beforeMove()
-    script.do(script.coordinator.removed(a, 20_000, 0))
-    script.do(script.coordinator.asked(b, 3)).do(script.coordinator.replaced(c, 5_000))
+    script.do(script.coordinator.onNodeRemoved(a, 20_000, 0))
+    script
+      .do(script.coordinator.onHomeRequest(b, 3))
+      .do(script.coordinator.onNodeReplaced(c, 5_000))
     expect(script.said).not.toContain('B HostShard 3')
 
-    script.do(script.coordinator.replaced({ address: a.address, uid: 'next' }, 5_000))
+    script.do(script.coordinator.onNodeReplaced({ address: a.address, uid: 'next' }, 5_000))
 
     expect(script.said).toContain('B HostShard 3')
   })
 
   it('is reallocated at once if the removal margin is zero', () => {
     const script = beforeMove()
-    script.do(script.coordinator.asked(b, 7))
-    script.do(script.coordinator.removed(a, 0, 0)).do(script.coordinator.asked(b, 3))
+    script.do(script.coordinator.onHomeRequest(b, 7))
+    script.do(script.coordinator.onNodeRemoved(a, 0, 0)).do(script.coordinator.onHomeRequest(b, 3))
 
     expect(script.said).toContain('B HostShard 3')
   })
@@ -203,7 +207,9 @@ describe('a shard whose node was removed', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     script.registered(a, { hosted: [[3, firstEpochOf(9)]] })
-    script.do(script.coordinator.removed(a, 20_000, 0)).do(script.coordinator.asked(b, 3))
+    script
+      .do(script.coordinator.onNodeRemoved(a, 20_000, 0))
+      .do(script.coordinator.onHomeRequest(b, 3))
     script.do(script.coordinator.tick(19_999))
     expect(script.said.filter((word) => word.startsWith('store'))).toEqual(['store 3 A'])
 
@@ -213,8 +219,8 @@ describe('a shard whose node was removed', () => {
   it('is reallocated at once if the node had not yet been told to host it', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
-    script.do(script.coordinator.asked(b, 3))
-    script.do(script.coordinator.removed(a, 20_000, 0))
+    script.do(script.coordinator.onHomeRequest(b, 3))
+    script.do(script.coordinator.onNodeRemoved(a, 20_000, 0))
 
     expect(script.said).toEqual(['store 3 A', 'store 3 B'])
     expect(script.written().said).toEqual(['B HostShard 3'])
@@ -222,32 +228,32 @@ describe('a shard whose node was removed', () => {
 
   it('is stored as unallocated after the removal margin if no region has requested it, and is allocated on demand', () => {
     const script = beforeMove()
-    script.do(script.coordinator.removed(a, 20_000, 0))
+    script.do(script.coordinator.onNodeRemoved(a, 20_000, 0))
     void script.said
 
     const shards = script.do(script.coordinator.tick(20_000), 20_000).said
     expect(shards).toEqual(['store 3 nowhere', 'store 4 nowhere'])
-    expect(script.do(script.coordinator.asked(b, 3)).said).toContain('B HostShard 3')
+    expect(script.do(script.coordinator.onHomeRequest(b, 3)).said).toContain('B HostShard 3')
   })
 
   it('causes no log entry about waiting if the removal margin is zero', () => {
     const left = withNodes(a, b)
     const replaced = beforeMove()
 
-    expect(left.do(left.coordinator.removed(a, 20_000, 0)).said).toEqual([])
-    const said = replaced.do(replaced.coordinator.removed(a, 0, 0)).said
+    expect(left.do(left.coordinator.onNodeRemoved(a, 20_000, 0)).said).toEqual([])
+    const said = replaced.do(replaced.coordinator.onNodeRemoved(a, 0, 0)).said
     expect(said.filter((word) => word.startsWith('log'))).toEqual([])
   })
 
   it('is not announced as hosted on the removed node when the store acknowledges that outdated allocation late', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
-    script.do(script.coordinator.asked(b, 3))
+    script.do(script.coordinator.onHomeRequest(b, 3))
     const [first] = script.stored
-    script.do(script.coordinator.removed(a, 20_000, 0))
+    script.do(script.coordinator.onNodeRemoved(a, 20_000, 0))
     void script.said
 
-    expect(script.do(script.coordinator.persisted(3, first?.home, 0)).said).toEqual([])
+    expect(script.do(script.coordinator.onHomeStored(3, first?.home, 0)).said).toEqual([])
   })
 })
 
@@ -268,30 +274,32 @@ describe('a StopShards request to the coordinator', () => {
     ])
     expect(stop(script, epoch)).toEqual(['B StoppingShards 3'])
     for (const node of [a, b, proxy]) script.drained(node, 3)
-    expect(script.do(script.coordinator.stopped(a, 3, epoch)).said).toEqual([
+    expect(script.do(script.coordinator.onShardStopped(a, 3, epoch)).said).toEqual([
       'A HandOff 3',
       'store 3 nowhere',
     ])
     expect(stop(script, epoch)).toEqual(['B StoppingShards '])
 
-    expect(script.do(script.coordinator.asked(b, 3)).said).toContain('B HostShard 3')
+    expect(script.do(script.coordinator.onHomeRequest(b, 3)).said).toContain('B HostShard 3')
     expect(stop(script, epoch)).toEqual(['B StoppingShards '])
   })
 
   it('is followed by a new allocation at once if a region requested the shard while it was stopping', () => {
     const script = beforeMove()
     stop(script)
-    script.do(script.coordinator.asked(b, 3))
+    script.do(script.coordinator.onHomeRequest(b, 3))
     for (const node of [a, b, proxy]) script.drained(node, 3)
     void script.said
 
-    expect(script.do(script.coordinator.stopped(a, 3, script.epochOf(3))).said[0]).toBe('store 3 B')
+    expect(script.do(script.coordinator.onShardStopped(a, 3, script.epochOf(3))).said[0]).toBe(
+      'store 3 B',
+    )
   })
 
   it('reports the shard of a removed node as still stopping until the removal margin has passed', () => {
     const script = beforeMove()
     const epoch = script.epochOf(3)
-    script.do(script.coordinator.removed(a, 20_000, 0))
+    script.do(script.coordinator.onNodeRemoved(a, 20_000, 0))
     void script.said
     expect(stop(script, epoch)).toEqual(['B StoppingShards 3'])
 
@@ -303,7 +311,7 @@ describe('a StopShards request to the coordinator', () => {
 
   it('gets no reply until all regions have registered', () => {
     const script = new Script()
-    script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0)).registered(b)
+    script.do(script.coordinator.onHostsChanged(hostsOf([a, b]), 0)).registered(b)
     void script.said
 
     expect(stop(script)).toEqual([])
@@ -314,7 +322,7 @@ describe('a shard that its owner stops without a handoff', () => {
   it('is reallocated with a higher epoch', () => {
     const script = beforeMove()
     const before = script.epochOf(3)
-    script.do(script.coordinator.stopped(a, 3, before))
+    script.do(script.coordinator.onShardStopped(a, 3, before))
 
     expect(script.said[0]).toBe('store 3 B')
     expect(script.epochOf(3)).toBeGreaterThan(before)
@@ -324,12 +332,12 @@ describe('a shard that its owner stops without a handoff', () => {
 describe('a coordinator with hostsAll', () => {
   it('allocates all shards without a request, and reallocates those of a removed node after the removal margin', () => {
     const script = new Script({ hostsAll: true })
-    script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0))
+    script.do(script.coordinator.onHostsChanged(hostsOf([a, b]), 0))
     script.registered(a).registered(b)
     expect(script.coordinator.homes.size).toBe(10)
 
-    script.do(script.coordinator.hostsChanged(hostsOf([a]), 1_000), 1_000)
-    script.do(script.coordinator.removed(b, 2_000, 1_000), 1_000)
+    script.do(script.coordinator.onHostsChanged(hostsOf([a]), 1_000), 1_000)
+    script.do(script.coordinator.onNodeRemoved(b, 2_000, 1_000), 1_000)
     expect(script.coordinator.homes.size).toBe(5)
     script.do(script.coordinator.tick(2_000), 2_000)
 

@@ -2,7 +2,7 @@ import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import { leastShards } from '../allocation/least-shards.ts'
 import { Coordinator } from './coordinator.ts'
-import type { HostsView } from './regions.ts'
+import type { HostsView } from './registered-regions.ts'
 import type { CoordinatorEffect, ShardHome } from '../messages.ts'
 import type { StoredHome } from './stored-homes.ts'
 
@@ -63,7 +63,7 @@ export class Script {
         const { shard, home, epoch } = effect
         this.stored.push({ shard, home, epoch })
         this.#said.push(`store ${shard} ${home?.node.uid ?? 'nowhere'}`)
-        if (!this.holdsWrites) this.do(this.coordinator.persisted(shard, home, now), now)
+        if (!this.holdsWrites) this.do(this.coordinator.onHomeStored(shard, home, now), now)
       } else if (effect.type === 'Log') this.#said.push(`log ${effect.phrase}`)
       else this.#said.push(`${effect.to.uid} ${wordsOf(effect.message)}`)
     }
@@ -74,7 +74,7 @@ export class Script {
   written(now = 0): this {
     const last = this.stored.at(-1)
     if (last === undefined) throw new Error('nothing was written')
-    return this.do(this.coordinator.persisted(last.shard, last.home, now), now)
+    return this.do(this.coordinator.onHomeStored(last.shard, last.home, now), now)
   }
 
   registered(
@@ -88,12 +88,12 @@ export class Script {
   ): this {
     const { hosted = [], isHosting = true, isLeaving = false, now = 0 } = options
     const registration = { shards: 10, hosted: new Map(hosted), isHosting, isLeaving, term: 0 }
-    return this.do(this.coordinator.registered(node, registration, now), now)
+    return this.do(this.coordinator.onRegister(node, registration, now), now)
   }
 
   /** Reports that the shard's owner has received the last message from `node`. */
   drained(node: UniqueAddress, shard: number): this {
-    return this.do(this.coordinator.drained(node, shard, this.epochOf(shard)))
+    return this.do(this.coordinator.onDrained(node, shard, this.epochOf(shard)))
   }
 
   /** The effects recorded since the last access, which clears them. */
@@ -135,7 +135,7 @@ function wordsOf(message: (CoordinatorEffect & { type: 'Send' })['message']): st
 /** Creates a coordinator with these nodes Up and registered. */
 export function withNodes(...nodes: readonly UniqueAddress[]): Script {
   const script = new Script()
-  script.do(script.coordinator.hostsChanged(hostsOf(nodes), 0))
+  script.do(script.coordinator.onHostsChanged(hostsOf(nodes), 0))
   for (const node of nodes) script.registered(node)
   void script.said
   return script

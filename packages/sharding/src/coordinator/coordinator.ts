@@ -11,8 +11,8 @@ import type {
 import type { ShardId } from '../shard-id.ts'
 import { HOMES_PER_MESSAGE } from '../protocol.ts'
 import { LostShards } from './lost-shards.ts'
-import { Moves } from './moves.ts'
-import { type HostsView, Regions } from './regions.ts'
+import { ShardMoves } from './shard-moves.ts'
+import { type HostsView, RegisteredRegions } from './registered-regions.ts'
 import { ShardHomes } from './shard-homes.ts'
 import type { StoredHome } from './stored-homes.ts'
 
@@ -53,16 +53,16 @@ export interface CoordinatorStart {
  */
 export class Coordinator {
   readonly #settings: CoordinatorSettings
-  readonly #start: CoordinatorStart
+  readonly #options: CoordinatorStart
   readonly #hostsMin: number
-  readonly #regions = new Regions()
+  readonly #regions = new RegisteredRegions()
   readonly #homes: ShardHomes
-  readonly #moves: Moves
-  readonly #lost = new LostShards()
+  readonly #moves: ShardMoves
+  readonly #lostShards = new LostShards()
   /** Shards that need an owner, because a region requested them or their owner stopped them. */
-  readonly #wanted = new Set<ShardId>()
+  readonly #shardsToAllocate = new Set<ShardId>()
   readonly #isNewCluster: boolean
-  #isOpen = false
+  #isAllocating = false
   /** The number of remaining cold-start rebalance rounds, which do not wait for `rebalanceMs`. */
   #eagerRounds = 0
   /** When each region was first seen on standby, by node key. */
@@ -73,44 +73,44 @@ export class Coordinator {
    */
   #awaitsStandby = false
   /** Since when leaving regions have had no host to hand their shards to. */
-  #hostlessSince: number | undefined
+  #noHostSince: number | undefined
 
-  /** `stored` holds the earlier coordinators' allocations. */
+  /** `completeWrite` holds the earlier coordinators' allocations. */
   constructor(
     stored: ReadonlyMap<ShardId, StoredHome>,
     settings: CoordinatorSettings,
     start: CoordinatorStart,
   ) {
     this.#settings = settings
-    this.#start = start
+    this.#options = start
     this.#isNewCluster = stored.size === 0
-    this.#moves = new Moves(settings.handOffTimeoutMs)
+    this.#moves = new ShardMoves(settings.handOffTimeoutMs)
     this.#homes = new ShardHomes(stored, start.term)
     // `hostsMin` applies only to a new cluster. An existing one may have shrunk, even to only leaving nodes.
     this.#hostsMin = stored.size === 0 ? settings.hostsMin : 0
   }
 
   get homes(): ReadonlyMap<ShardId, ShardHome> {
-    return this.#homes.settled
+    return this.#homes.storedHomes
   }
 
   /** Returns the milliseconds until each shard of a removed node can be reallocated. */
-  waiting(now: number): ReadonlyMap<ShardId, number> {
-    return this.#lost.waiting(now)
+  reallocationDelays(now: number): ReadonlyMap<ShardId, number> {
+    return this.#lostShards.reallocationDelays(now)
   }
 
-  get isOpen(): boolean {
-    return this.#isOpen
+  get isAllocating(): boolean {
+    return this.#isAllocating
   }
 
-  get isMoving(): boolean {
-    return this.#moves.size > 0 || this.#homes.isStoring
+  get hasMovingShards(): boolean {
+    return this.#moves.size > 0 || this.#homes.hasPendingWrites
   }
 
   // ---- regions and their nodes ----
 
   /** Whether the region on `node` has registered. */
-  knows(node: UniqueAddress): boolean {
+  isRegistered(node: UniqueAddress): boolean {
     return this.#regions.has(node)
   }
 
@@ -120,32 +120,35 @@ export class Coordinator {
   }
 
   /** Registers a region, and reconciles the shards and epochs that it reports. */
-  registered(node: UniqueAddress, region: Registration, now: number): readonly CoordinatorEffect[] {
+  onRegister(node: UniqueAddress, region: Registration, now: number): readonly CoordinatorEffect[] {
     const { shards } = this.#settings
     if (region.shards !== shards) return [send(node, { type: 'Refused', shards })]
     const isKnown = this.#regions.has(node)
     const hostsBefore = this.#regions.hostCount
     this.#regions.add(node, region)
-    if (this.#regions.hostCount > hostsBefore && now < (this.#start.coldStartUntil ?? -Infinity)) {
+    if (
+      this.#regions.hostCount > hostsBefore &&
+      now < (this.#options.coldStartUntil ?? -Infinity)
+    ) {
       this.#eagerRounds = Math.ceil(shards / this.#settings.movesMax)
     }
     const effects: CoordinatorEffect[] = [
-      send(node, { type: 'RegisterAck', term: this.#start.term }),
-      ...(isKnown ? [] : this.#tellHomes(node)),
+      send(node, { type: 'RegisterAck', term: this.#options.term }),
+      ...(isKnown ? [] : this.#sendHomes(node)),
     ]
-    for (const [shard, epoch] of region.hosted) effects.push(...this.#reported(node, shard, epoch))
+    for (const [shard, epoch] of region.hosted) effects.push(...this.#reconcile(node, shard, epoch))
     for (const [shard, home] of this.homes) {
       const isMissing = sameNode(home.node, node) && !region.hosted.has(shard)
       if (isMissing) effects.push(send(node, { type: 'HostShard', shard, epoch: home.epoch }))
     }
-    return [...effects, ...this.#moves.registered(node), ...this.tick(now)]
+    return [...effects, ...this.#moves.onRegionRegistered(node), ...this.tick(now)]
   }
 
   /**
    * Sends a region the owners of other nodes' shards, except moving ones, so that it can route during a coordinator
    * outage.
    */
-  #tellHomes(node: UniqueAddress): readonly CoordinatorEffect[] {
+  #sendHomes(node: UniqueAddress): readonly CoordinatorEffect[] {
     const settled = [...this.homes].filter(
       ([shard, home]) => !this.#moves.has(shard) && !sameNode(home.node, node),
     )
@@ -158,26 +161,26 @@ export class Coordinator {
   }
 
   /** Reconciles a shard that a region reports: adopts a newer epoch than the known one, and stops an outdated owner. */
-  #reported(node: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
-    const home = this.#homes.nextOf(shard)
+  #reconcile(node: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
+    const home = this.#homes.latestHomeOf(shard)
     if (home !== undefined && sameNode(home.node, node) && home.epoch === epoch) return []
     if (epoch <= this.#homes.epochOf(shard)) return [send(node, { type: 'HandOff', shard, epoch })]
     this.#moves.end(shard)
-    this.#homes.leave(shard)
-    this.#lost.delete(shard)
-    return this.#homes.store(shard, { home: { node, epoch }, isRunning: true })
+    this.#homes.deallocate(shard)
+    this.#lostShards.delete(shard)
+    return this.#homes.beginWrite(shard, { home: { node, epoch }, isRunning: true })
   }
 
   /** Marks a region as leaving, and starts handing off all its shards. */
-  leaving(node: UniqueAddress, now: number): readonly CoordinatorEffect[] {
+  onRegionLeaving(node: UniqueAddress, now: number): readonly CoordinatorEffect[] {
     if (!this.#regions.has(node)) return []
-    this.#regions.leaves(node)
-    return [send(node, { type: 'LeavingAck' }), ...this.#moveFromLeaving(now)]
+    this.#regions.markLeaving(node)
+    return [send(node, { type: 'LeavingAck' }), ...this.#moveOffLeavingNodes(now)]
   }
 
   /** Applies a change of membership or reachability. */
-  hostsChanged(hosts: HostsView, now: number): readonly CoordinatorEffect[] {
-    this.#regions.hostsChanged(hosts)
+  onHostsChanged(hosts: HostsView, now: number): readonly CoordinatorEffect[] {
+    this.#regions.onHostsChanged(hosts)
     return this.tick(now)
   }
 
@@ -185,27 +188,27 @@ export class Coordinator {
    * Handles a node's removal. Its shards can be reallocated from `stoppedAt`, when its entities have certainly stopped:
    * now if it was replaced, otherwise after the removal margin.
    */
-  removed(node: UniqueAddress, stoppedAt: number, now: number): readonly CoordinatorEffect[] {
+  onNodeRemoved(node: UniqueAddress, stoppedAt: number, now: number): readonly CoordinatorEffect[] {
     this.#regions.remove(node)
-    const lost = this.#homes.removed(node)
+    const lost = this.#homes.removeHomesOn(node)
     for (const shard of lost) {
       this.#moves.end(shard)
-      this.#lost.add(shard, node, stoppedAt)
+      this.#lostShards.add(shard, node, stoppedAt)
     }
-    const effects = [...this.#moves.removed(node), ...this.tick(now)]
+    const effects = [...this.#moves.onNodeRemoved(node), ...this.tick(now)]
     if (lost.length === 0 || stoppedAt <= now) return effects
     const fields = { node: node.address, shards: lost.length }
     return [{ type: 'Log', phrase: WAITING, fields, until: stoppedAt }, ...effects]
   }
 
   /** Releases a removed node's shards early, because a new process at its address proves that it has stopped. */
-  replaced(by: UniqueAddress, now: number): readonly CoordinatorEffect[] {
-    this.#lost.replaced(by, now)
+  onNodeReplaced(by: UniqueAddress, now: number): readonly CoordinatorEffect[] {
+    this.#lostShards.onNodeReplaced(by, now)
     return this.tick(now)
   }
 
   /** Returns the stored owners that were removed before this coordinator started. */
-  homesWithout(isMember: (node: UniqueAddress) => boolean): readonly UniqueAddress[] {
+  removedOwners(isMember: (node: UniqueAddress) => boolean): readonly UniqueAddress[] {
     const gone = new Map<string, UniqueAddress>()
     for (const { node } of this.homes.values()) if (!isMember(node)) gone.set(nodeKey(node), node)
     return [...gone.values()]
@@ -213,51 +216,51 @@ export class Coordinator {
 
   // ---- allocation ----
 
-  asked(by: UniqueAddress, shard: ShardId): readonly CoordinatorEffect[] {
+  onHomeRequest(by: UniqueAddress, shard: ShardId): readonly CoordinatorEffect[] {
     // An unregistered region repeats its request after registering.
     if (!this.#regions.has(by)) return []
     const home = this.homes.get(shard)
     if (home !== undefined && !this.#moves.has(shard)) {
       return [send(by, { type: 'Home', shard, home })]
     }
-    this.#wanted.add(shard)
+    this.#shardsToAllocate.add(shard)
     return this.#allocate(shard)
   }
 
   /** Allocates a shard that has no owner, if that is possible now. */
   #allocate(shard: ShardId): readonly CoordinatorEffect[] {
-    const isBusy = this.#homes.isTaken(shard) || this.#lost.has(shard)
-    const home = isBusy || this.#awaitsStandby ? undefined : this.#nextHome(shard)
-    return home === undefined ? [] : this.#homes.store(shard, { home, isRunning: false })
+    const isBusy = this.#homes.hasHomeOrPendingWrite(shard) || this.#lostShards.has(shard)
+    const home = isBusy || this.#awaitsStandby ? undefined : this.#chooseHome(shard)
+    return home === undefined ? [] : this.#homes.beginWrite(shard, { home, isRunning: false })
   }
 
   /** Chooses the shard's next owner, with a new epoch. */
-  #nextHome(shard: ShardId): ShardHome | undefined {
-    const hosts = this.#isOpen ? this.#choice() : []
-    const host = hosts.length === 0 ? undefined : this.#start.allocation.allocate(shard, hosts)
-    return host && this.#homes.on(host.node)
+  #chooseHome(shard: ShardId): ShardHome | undefined {
+    const hosts = this.#isAllocating ? this.#eligibleHosts() : []
+    const host = hosts.length === 0 ? undefined : this.#options.allocation.allocate(shard, hosts)
+    return host && this.#homes.newHomeOn(host.node)
   }
 
   /** Announces an allocation, now that a majority has stored it. */
-  persisted(
+  onHomeStored(
     shard: ShardId,
     home: ShardHome | undefined,
     now: number,
   ): readonly CoordinatorEffect[] {
-    const storing = this.#homes.stored(shard, home)
+    const storing = this.#homes.completeWrite(shard, home)
     if (storing === undefined) return []
-    if (home === undefined) return this.#wanted.has(shard) ? this.#allocate(shard) : []
+    if (home === undefined) return this.#shardsToAllocate.has(shard) ? this.#allocate(shard) : []
     const isLeaving = this.#regions.isLeaving(home.node)
     // A leaving region was promised no more shards. This allocation is still unannounced, so choose again.
     if (isLeaving && !storing.isRunning) return this.#allocate(shard)
-    this.#homes.settle(shard, home)
-    this.#wanted.delete(shard)
+    this.#homes.setHome(shard, home)
+    this.#shardsToAllocate.delete(shard)
     const others = this.#regions.nodes.filter((node) => !sameNode(node, home.node))
     return [
       send(home.node, { type: 'HostShard', shard, epoch: home.epoch }),
       ...others.map((node) => send(node, { type: 'Home', shard, home })),
-      ...this.#moveFromLeaving(now),
-      ...this.#spread(now),
+      ...this.#moveOffLeavingNodes(now),
+      ...this.#rebalanceEagerly(now),
     ]
   }
 
@@ -265,26 +268,26 @@ export class Coordinator {
 
   /** Releases the shards of stopped nodes, retries allocations, and resends or times out handoff steps. */
   tick(now: number): readonly CoordinatorEffect[] {
-    this.#openIfReady(now)
-    this.#reviewStandby(now)
-    const ended = this.#lost.tick(now)
+    this.#startAllocatingIfReady(now)
+    this.#updateStandbyWait(now)
+    const ended = this.#lostShards.takeReallocatable(now)
     const effects: CoordinatorEffect[] = []
     // Without `hostsAll`, allocation is lazy: other shards wait until a region requests them.
-    for (const shard of this.#wanted) effects.push(...this.#allocate(shard))
+    for (const shard of this.#shardsToAllocate) effects.push(...this.#allocate(shard))
     // Delay allocating all shards while a new cluster forms, or its first node would get every one.
-    const isEarly = this.#isNewCluster && this.#regions.isForming && now < this.#start.opensAt
-    if (this.#start.hostsAll && !isEarly) effects.push(...this.#allocateAll())
+    const isEarly = this.#isNewCluster && this.#regions.expectsMore && now < this.#options.opensAt
+    if (this.#options.hostsAll && !isEarly) effects.push(...this.#allocateAll())
     // Store that the stopped nodes' shards have no owner. Otherwise a later coordinator that missed those nodes'
     // removal would wait again for their entities to stop.
     for (const shard of ended) {
-      if (this.#homes.isTaken(shard)) continue
-      effects.push(...this.#homes.store(shard, { home: undefined, isRunning: false }))
+      if (this.#homes.hasHomeOrPendingWrite(shard)) continue
+      effects.push(...this.#homes.beginWrite(shard, { home: undefined, isRunning: false }))
     }
     return [
       ...effects,
       ...this.#moves.tick(now),
-      ...this.#moveFromLeaving(now),
-      ...this.#spread(now),
+      ...this.#moveOffLeavingNodes(now),
+      ...this.#rebalanceEagerly(now),
     ]
   }
 
@@ -297,64 +300,66 @@ export class Coordinator {
     return effects
   }
 
-  #reviewStandby(now: number): void {
+  #updateStandbyWait(now: number): void {
     const before = this.#standbySince
-    const keys = now < (this.#start.coldStartUntil ?? -Infinity) ? this.#regions.onStandby : []
+    const keys = now < (this.#options.coldStartUntil ?? -Infinity) ? this.#regions.standbyKeys : []
     this.#standbySince = new Map(keys.map((key) => [key, before.get(key) ?? now]))
     this.#awaitsStandby = now - Math.max(...this.#standbySince.values()) < COLD_STANDBY_MS
   }
 
-  #openIfReady(now: number): void {
-    if (this.#isOpen) return
-    const isTime = this.#regions.isComplete || now >= this.#start.opensAt
-    this.#isOpen = this.#choice().length >= this.#hostsMin && isTime
+  #startAllocatingIfReady(now: number): void {
+    if (this.#isAllocating) return
+    const isTime = this.#regions.haveAllRegistered || now >= this.#options.opensAt
+    this.#isAllocating = this.#eligibleHosts().length >= this.#hostsMin && isTime
   }
 
   // ---- moving ----
 
   /** Starts up to `movesMax` handoffs that the strategy proposes, unless shards or members are in transition. */
   rebalance(now: number): readonly CoordinatorEffect[] {
-    if (!this.#isOpen || !this.#isCalm) return []
+    if (!this.#isAllocating || !this.#isStable) return []
     const effects: CoordinatorEffect[] = []
-    const shards = this.#start.allocation.rebalance(this.#choice())
+    const shards = this.#options.allocation.rebalance(this.#eligibleHosts())
     for (const shard of shards.slice(0, this.#settings.movesMax)) {
       const home = this.homes.get(shard)
-      if (home !== undefined) effects.push(...this.#move(shard, home, now))
+      if (home !== undefined) effects.push(...this.#beginHandOff(shard, home, now))
     }
     return effects
   }
 
-  get #isCalm(): boolean {
-    return this.#regions.isSettled && !this.isMoving && this.#lost.size === 0
+  get #isStable(): boolean {
+    return this.#regions.isMembershipStable && !this.hasMovingShards && this.#lostShards.size === 0
   }
 
   /** During a cold start, begins the next rebalance round as soon as the previous one is complete. */
-  #spread(now: number): readonly CoordinatorEffect[] {
-    if (this.#eagerRounds === 0 || !this.#isCalm || this.#regions.leaving.length > 0) return []
+  #rebalanceEagerly(now: number): readonly CoordinatorEffect[] {
+    if (this.#eagerRounds === 0 || !this.#isStable || this.#regions.leavingNodes.length > 0)
+      return []
     const effects = this.homes.size === 0 ? [] : this.rebalance(now)
     this.#eagerRounds = effects.length === 0 ? 0 : this.#eagerRounds - 1
     return effects
   }
 
-  #moveFromLeaving(now: number): readonly CoordinatorEffect[] {
-    const { leaving } = this.#regions
-    const isHostless = this.#isOpen && leaving.length > 0 && this.#choice().length === 0
-    this.#hostlessSince = isHostless ? (this.#hostlessSince ?? now) : undefined
-    if (!this.#isOpen || leaving.length === 0) return []
-    if (this.#hostlessSince !== undefined) {
+  #moveOffLeavingNodes(now: number): readonly CoordinatorEffect[] {
+    const { leavingNodes: leaving } = this.#regions
+    const isHostless =
+      this.#isAllocating && leaving.length > 0 && this.#eligibleHosts().length === 0
+    this.#noHostSince = isHostless ? (this.#noHostSince ?? now) : undefined
+    if (!this.#isAllocating || leaving.length === 0) return []
+    if (this.#noHostSince !== undefined) {
       // Wait briefly, because a standby region accepts shards once it notices that no other host is ready.
-      if (this.#regions.onStandby.length > 0 && now - this.#hostlessSince < TAKEOVER_MS) return []
+      if (this.#regions.standbyKeys.length > 0 && now - this.#noHostSince < TAKEOVER_MS) return []
       return leaving.map((node) => send(node, { type: 'NobodyTakesOver' }))
     }
     const effects: CoordinatorEffect[] = []
     for (const [shard, home] of this.homes) {
       if (this.#regions.isLeaving(home.node) && !this.#moves.has(shard))
-        effects.push(...this.#move(shard, home, now))
+        effects.push(...this.#beginHandOff(shard, home, now))
     }
     return effects
   }
 
-  #move(shard: ShardId, home: ShardHome, now: number): readonly CoordinatorEffect[] {
+  #beginHandOff(shard: ShardId, home: ShardHome, now: number): readonly CoordinatorEffect[] {
     return this.#moves.begin(shard, home, this.#regions.nodes, now)
   }
 
@@ -368,49 +373,49 @@ export class Coordinator {
     now: number,
   ): readonly CoordinatorEffect[] {
     // Until the regions have registered, the running shards are not all known.
-    if (!this.#isOpen) return []
+    if (!this.#isAllocating) return []
     const latest = epoch === 0 ? this.#homes.latestEpoch : epoch
     const running = shards.filter(
-      (shard) => this.#isRunning(shard) && this.#homes.epochOf(shard) <= latest,
+      (shard) => this.#mayBeRunning(shard) && this.#homes.epochOf(shard) <= latest,
     )
     const effects: CoordinatorEffect[] = []
     for (const shard of running) {
       const home = this.homes.get(shard)
       if (home !== undefined && !this.#moves.has(shard)) {
-        effects.push(...this.#move(shard, home, now))
+        effects.push(...this.#beginHandOff(shard, home, now))
       }
-      this.#moves.rests(shard)
+      this.#moves.markPlainStop(shard)
     }
     const answer = { type: 'StoppingShards', request, shards: running, epoch: latest } as const
     return [...effects, send(by, answer)]
   }
 
   /** Whether the shard's entities may be running, or about to start. */
-  #isRunning(shard: ShardId): boolean {
-    return this.#homes.nextOf(shard) !== undefined || this.#lost.has(shard)
+  #mayBeRunning(shard: ShardId): boolean {
+    return this.#homes.latestHomeOf(shard) !== undefined || this.#lostShards.has(shard)
   }
 
   /** Records that the shard's owner in `epoch` has received the last message from node `by`. */
-  drained(by: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
-    return this.#moves.drained(by, shard, epoch)
+  onDrained(by: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
+    return this.#moves.onDrained(by, shard, epoch)
   }
 
   /** Handles an owner's report that a shard has stopped, requested or not, and reallocates the shard if needed. */
-  stopped(by: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
+  onShardStopped(by: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
     const home = this.homes.get(shard)
     if (home === undefined || !sameNode(home.node, by) || home.epoch !== epoch) return []
-    const mayRest = this.#moves.end(shard)
-    this.#homes.leave(shard)
+    const isPlainStop = this.#moves.end(shard)
+    this.#homes.deallocate(shard)
     // Keep the shard wanted even if no host is available yet, because regions may still route to the old owner.
-    if (!mayRest) this.#wanted.add(shard)
-    const next = this.#wanted.has(shard) ? this.#nextHome(shard) : undefined
-    return this.#homes.store(shard, { home: next, isRunning: false })
+    if (!isPlainStop) this.#shardsToAllocate.add(shard)
+    const next = this.#shardsToAllocate.has(shard) ? this.#chooseHome(shard) : undefined
+    return this.#homes.beginWrite(shard, { home: next, isRunning: false })
   }
 
   // ---- available hosts ----
 
-  #choice(): readonly ShardHost[] {
-    return this.#regions.choice(this.#homes.all)
+  #eligibleHosts(): readonly ShardHost[] {
+    return this.#regions.eligibleHosts(this.#homes.storedAndPending)
   }
 }
 

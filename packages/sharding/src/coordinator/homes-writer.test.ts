@@ -11,17 +11,17 @@ describe('HomesWriter', () => {
   it('batches the allocations that arrive during a write, keeping only the newest for each shard', () => {
     const writer = new HomesWriter()
     writer.add(home(1, 1))
-    expect(writer.next()).toEqual([home(1, 1)])
+    expect(writer.takeBatch()).toEqual([home(1, 1)])
     writer.add(home(2, 2))
     writer.add(home(2, 3))
     writer.add(home(3, 4))
-    expect(writer.next()).toBeUndefined()
+    expect(writer.takeBatch()).toBeUndefined()
 
-    writer.succeeded()
+    writer.onWriteSucceeded()
 
     expect(writer.isIdle).toBe(false)
-    expect(writer.next()).toEqual([home(2, 3), home(3, 4)])
-    writer.succeeded()
+    expect(writer.takeBatch()).toEqual([home(2, 3), home(3, 4)])
+    writer.onWriteSucceeded()
     expect(writer.isIdle).toBe(true)
   })
 
@@ -29,11 +29,11 @@ describe('HomesWriter', () => {
     const writer = new HomesWriter()
     writer.add(home(1, 1))
     writer.add(home(2, 2))
-    const batch = writer.next() ?? []
+    const batch = writer.takeBatch() ?? []
     writer.add(home(2, 3))
 
-    writer.failed(batch)
+    writer.onWriteFailed(batch)
 
-    expect(writer.next()).toEqual([home(2, 3), home(1, 1)])
+    expect(writer.takeBatch()).toEqual([home(2, 3), home(1, 1)])
   })
 })

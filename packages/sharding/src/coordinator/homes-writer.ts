@@ -7,40 +7,40 @@ import type { HomesToStore } from './stored-homes.ts'
  */
 export class HomesWriter {
   /** Each shard's latest allocation that is not being written yet. */
-  #waiting = new Map<ShardId, HomesToStore>()
+  #queuedHomes = new Map<ShardId, HomesToStore>()
   #isWriting = false
 
   /** Whether all allocations are stored. */
   get isIdle(): boolean {
-    return !this.#isWriting && this.#waiting.size === 0
+    return !this.#isWriting && this.#queuedHomes.size === 0
   }
 
   add(home: HomesToStore): void {
-    this.#waiting.set(home.shard, home)
+    this.#queuedHomes.set(home.shard, home)
   }
 
   /** Takes the next batch to write. Returns undefined if none is queued, or a write is in flight. */
-  next(): readonly HomesToStore[] | undefined {
-    if (this.#isWriting || this.#waiting.size === 0) return undefined
-    const homes = [...this.#waiting.values()]
-    this.#waiting = new Map()
+  takeBatch(): readonly HomesToStore[] | undefined {
+    if (this.#isWriting || this.#queuedHomes.size === 0) return undefined
+    const homes = [...this.#queuedHomes.values()]
+    this.#queuedHomes = new Map()
     this.#isWriting = true
     return homes
   }
 
   /** Requeues a failed batch, which may or may not have reached a majority. */
-  failed(homes: readonly HomesToStore[]): void {
+  onWriteFailed(homes: readonly HomesToStore[]): void {
     this.#isWriting = false
     for (const each of homes)
-      if (!this.#waiting.has(each.shard)) this.#waiting.set(each.shard, each)
+      if (!this.#queuedHomes.has(each.shard)) this.#queuedHomes.set(each.shard, each)
   }
 
-  succeeded(): void {
+  onWriteSucceeded(): void {
     this.#isWriting = false
   }
 
   /** Drops the queued allocations. A write in flight continues. */
-  discard(): void {
-    this.#waiting.clear()
+  discardQueued(): void {
+    this.#queuedHomes.clear()
   }
 }

@@ -6,44 +6,44 @@ import type { ShardId } from '../shard-id.ts'
  * `stoppedAt`, or once a new process runs at the node's address.
  */
 export class LostShards {
-  readonly #lost = new Map<ShardId, { readonly address: string; readonly stoppedAt: number }>()
+  readonly #shards = new Map<ShardId, { readonly address: string; readonly stoppedAt: number }>()
 
   get size(): number {
-    return this.#lost.size
+    return this.#shards.size
   }
 
   has(shard: ShardId): boolean {
-    return this.#lost.has(shard)
+    return this.#shards.has(shard)
   }
 
   add(shard: ShardId, { address }: UniqueAddress, stoppedAt: number): void {
-    this.#lost.set(shard, { address, stoppedAt })
+    this.#shards.set(shard, { address, stoppedAt })
   }
 
   /** Stops tracking a shard that a region turns out to host. */
   delete(shard: ShardId): void {
-    this.#lost.delete(shard)
+    this.#shards.delete(shard)
   }
 
-  replaced(by: UniqueAddress, now: number): void {
-    for (const [shard, { address, stoppedAt }] of this.#lost) {
+  onNodeReplaced(by: UniqueAddress, now: number): void {
+    for (const [shard, { address, stoppedAt }] of this.#shards) {
       if (address === by.address && stoppedAt > now)
-        this.#lost.set(shard, { address, stoppedAt: now })
+        this.#shards.set(shard, { address, stoppedAt: now })
     }
   }
 
   /** Removes and returns the shards whose entities have certainly stopped. */
-  tick(now: number): readonly ShardId[] {
+  takeReallocatable(now: number): readonly ShardId[] {
     const ended: ShardId[] = []
-    for (const [shard, { stoppedAt }] of this.#lost) if (now >= stoppedAt) ended.push(shard)
-    for (const shard of ended) this.#lost.delete(shard)
+    for (const [shard, { stoppedAt }] of this.#shards) if (now >= stoppedAt) ended.push(shard)
+    for (const shard of ended) this.#shards.delete(shard)
     return ended
   }
 
   /** Returns each shard's remaining wait, in milliseconds. */
-  waiting(now: number): ReadonlyMap<ShardId, number> {
+  reallocationDelays(now: number): ReadonlyMap<ShardId, number> {
     const waiting = new Map<ShardId, number>()
-    for (const [shard, { stoppedAt }] of this.#lost) {
+    for (const [shard, { stoppedAt }] of this.#shards) {
       waiting.set(shard, Math.max(0, Math.ceil(stoppedAt - now)))
     }
     return waiting

@@ -9,42 +9,42 @@ import { nodeKey, RemovalMargin } from '@troupe/cluster/spi'
  * first.
  */
 export class RemovedNodes {
-  readonly #marginMs: number
-  readonly #margin: RemovalMargin
-  readonly #stopped = new Map<string, { readonly address: string; readonly at: number }>()
+  readonly #removalMarginMs: number
+  readonly #removalMargin: RemovalMargin
+  readonly #stopTimes = new Map<string, { readonly address: string; readonly at: number }>()
 
   constructor(marginMs: number) {
-    this.#marginMs = marginMs
-    this.#margin = new RemovalMargin(marginMs)
+    this.#removalMarginMs = marginMs
+    this.#removalMargin = new RemovalMargin(marginMs)
   }
 
   /** Records the cluster state. Call on every membership change. */
-  viewed({ members, unreachable }: ClusterState, now: number): void {
-    this.#margin.viewed(members, unreachable, now)
+  onClusterState({ members, unreachable }: ClusterState, now: number): void {
+    this.#removalMargin.viewed(members, unreachable, now)
   }
 
   /** Records a removal, and returns the time by which the node has certainly stopped. */
-  removed(node: UniqueAddress, isReplaced: boolean, now: number): number {
-    const at = isReplaced ? now : this.#margin.stoppedAt(node, now)
-    this.#stopped.set(nodeKey(node), { address: node.address, at })
+  recordRemoval(node: UniqueAddress, isReplaced: boolean, now: number): number {
+    const at = isReplaced ? now : this.#removalMargin.stoppedAt(node, now)
+    this.#stopTimes.set(nodeKey(node), { address: node.address, at })
     return at
   }
 
   /** Marks earlier processes at this address as stopped, because a new one runs there. */
-  replaced({ address }: UniqueAddress, now: number): void {
-    for (const [key, stopped] of this.#stopped) {
+  onNodeReplaced({ address }: UniqueAddress, now: number): void {
+    for (const [key, stopped] of this.#stopTimes) {
       if (stopped.address === address && stopped.at > now)
-        this.#stopped.set(key, { address, at: now })
+        this.#stopTimes.set(key, { address, at: now })
     }
   }
 
   /** Returns when `node` has certainly stopped: a full margin from now if this node missed the removal. */
   stoppedAt(node: UniqueAddress, now: number): number {
-    return this.#stopped.get(nodeKey(node))?.at ?? now + this.#marginMs
+    return this.#stopTimes.get(nodeKey(node))?.at ?? now + this.#removalMarginMs
   }
 
-  tick(now: number): void {
-    for (const [key, { at }] of this.#stopped) if (now - at > KEPT_MS) this.#stopped.delete(key)
+  forgetOld(now: number): void {
+    for (const [key, { at }] of this.#stopTimes) if (now - at > KEPT_MS) this.#stopTimes.delete(key)
   }
 }
 

@@ -46,13 +46,13 @@ export class ReplicatedHomes {
    * Stores a claim to the coordinator role, and rereads the state. Of two concurrent claimants, at least one sees the
    * other.
    */
-  async claim(claim: Claim, outdated: readonly Claim[]): Promise<StoredHomes | undefined> {
+  async storeClaim(claim: Claim, outdated: readonly Claim[]): Promise<StoredHomes | undefined> {
     const isDone = await this.#update((map) => writeClaim(map, claim, outdated))
     return isDone ? this.load() : undefined
   }
 
   /** Removes the claim of `node`. Returns false unless a majority confirms. */
-  withdraw(node: UniqueAddress): Promise<boolean> {
+  withdrawClaim(node: UniqueAddress): Promise<boolean> {
     return this.#update((map) => removeClaim(map, node))
   }
 
@@ -63,7 +63,7 @@ export class ReplicatedHomes {
 
   async #update(modify: (map: WritableMap) => void): Promise<boolean> {
     const consistency = writeMajority({ timeoutMs: this.#timeoutMs() })
-    const reply = await this.#data.update(this.#key, (map) => modify(writable(map)), {
+    const reply = await this.#data.update(this.#key, (map) => modify(asWritableMap(map)), {
       consistency,
     })
     return reply.type === 'UpdateSuccess'
@@ -73,7 +73,7 @@ export class ReplicatedHomes {
 /** A map entry. It normally has one value, since only one node writes each key. */
 type Entry = MVRegister<StoredValue>
 
-function writable(map: ORMap<string, Entry>): WritableMap {
+function asWritableMap(map: ORMap<string, Entry>): WritableMap {
   return {
     keys: () => map.keys(),
     put: (key, value) => map.update(key, (entry) => entry.set(value)),

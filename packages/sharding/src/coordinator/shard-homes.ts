@@ -4,7 +4,7 @@ import type { CoordinatorEffect, ShardHome } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
 import { firstEpochOf, type StoredHome } from './stored-homes.ts'
 
-export interface Storing {
+export interface PendingWrite {
   readonly home: ShardHome | undefined
   /** Whether the region has reported that it already hosts the shard. */
   readonly isRunning: boolean
@@ -14,45 +14,45 @@ export interface Storing {
  * Tracks each shard's *home*: its owner and epoch. A home is not announced until it is stored. Epochs only increase,
  * and are unique per allocation.
  *
- * Invariant: a shard in `#storing` is not in `#homes`.
+ * Invariant: a shard in `#pendingWrites` is not in `#homes`.
  */
 export class ShardHomes {
   readonly #homes = new Map<ShardId, ShardHome>()
-  readonly #storing = new Map<ShardId, Storing>()
+  readonly #pendingWrites = new Map<ShardId, PendingWrite>()
   /** Each shard's highest known epoch. */
   readonly #epochs = new Map<ShardId, number>()
   #latestEpoch: number
 
-  /** `stored` holds the earlier coordinators' allocations, and `term` is the new coordinator's. */
+  /** `completeWrite` holds the earlier coordinators' allocations, and `term` is the new coordinator's. */
   constructor(stored: ReadonlyMap<ShardId, StoredHome>, term: number) {
     this.#latestEpoch = firstEpochOf(term) - 1
     for (const [shard, { home, epoch }] of stored) {
-      this.#knows(shard, epoch)
+      this.#recordEpoch(shard, epoch)
       if (home !== undefined) this.#homes.set(shard, home)
     }
   }
 
   /** Records an epoch. A long-lived predecessor's epochs may have overflowed into this term's range. */
-  #knows(shard: ShardId, epoch: number): void {
+  #recordEpoch(shard: ShardId, epoch: number): void {
     this.#epochs.set(shard, epoch)
     this.#latestEpoch = Math.max(this.#latestEpoch, epoch)
   }
 
   /** The allocations that are stored. */
-  get settled(): ReadonlyMap<ShardId, ShardHome> {
+  get storedHomes(): ReadonlyMap<ShardId, ShardHome> {
     return this.#homes
   }
 
   /** The stored and pending allocations. A pending deallocation has the value undefined. */
-  get all(): readonly (readonly [ShardId, ShardHome | undefined])[] {
+  get storedAndPending(): readonly (readonly [ShardId, ShardHome | undefined])[] {
     return [
       ...this.#homes,
-      ...[...this.#storing].map(([shard, { home }]) => [shard, home] as const),
+      ...[...this.#pendingWrites].map(([shard, { home }]) => [shard, home] as const),
     ]
   }
 
-  get isStoring(): boolean {
-    return this.#storing.size > 0
+  get hasPendingWrites(): boolean {
+    return this.#pendingWrites.size > 0
   }
 
   /** The highest epoch of any shard so far. */
@@ -65,56 +65,56 @@ export class ShardHomes {
   }
 
   /** Whether the shard has an owner or a pending write. */
-  isTaken(shard: ShardId): boolean {
-    return this.#homes.has(shard) || this.#storing.has(shard)
+  hasHomeOrPendingWrite(shard: ShardId): boolean {
+    return this.#homes.has(shard) || this.#pendingWrites.has(shard)
   }
 
   /** Returns the shard's owner, even if the allocation is still being stored. */
-  nextOf(shard: ShardId): ShardHome | undefined {
-    return this.#homes.get(shard) ?? this.#storing.get(shard)?.home
+  latestHomeOf(shard: ShardId): ShardHome | undefined {
+    return this.#homes.get(shard) ?? this.#pendingWrites.get(shard)?.home
   }
 
   /** Creates an allocation on `node` with a new epoch, without assigning a shard. */
-  on(node: UniqueAddress): ShardHome {
+  newHomeOn(node: UniqueAddress): ShardHome {
     return { node, epoch: ++this.#latestEpoch }
   }
 
-  leave(shard: ShardId): void {
+  deallocate(shard: ShardId): void {
     this.#homes.delete(shard)
   }
 
-  store(shard: ShardId, storing: Storing): readonly CoordinatorEffect[] {
+  beginWrite(shard: ShardId, storing: PendingWrite): readonly CoordinatorEffect[] {
     const { home } = storing
     const epoch = home?.epoch ?? this.epochOf(shard)
-    this.#storing.set(shard, storing)
-    this.#knows(shard, epoch)
+    this.#pendingWrites.set(shard, storing)
+    this.#recordEpoch(shard, epoch)
     return [{ type: 'Persist', shard, home, epoch }]
   }
 
   /** Completes and returns the pending write, unless another has superseded it. */
-  stored(shard: ShardId, home: ShardHome | undefined): Storing | undefined {
-    const storing = this.#storing.get(shard)
+  completeWrite(shard: ShardId, home: ShardHome | undefined): PendingWrite | undefined {
+    const storing = this.#pendingWrites.get(shard)
     if (storing === undefined || storing.home !== home) return undefined
-    this.#storing.delete(shard)
+    this.#pendingWrites.delete(shard)
     return storing
   }
 
   /** Makes a stored allocation current. */
-  settle(shard: ShardId, home: ShardHome): void {
+  setHome(shard: ShardId, home: ShardHome): void {
     this.#homes.set(shard, home)
   }
 
   /** Drops a removed node's allocations. Returns the shards that may have run there. */
-  removed(node: UniqueAddress): readonly ShardId[] {
+  removeHomesOn(node: UniqueAddress): readonly ShardId[] {
     const lost: ShardId[] = []
     for (const [shard, home] of this.#homes) {
       if (!sameNode(home.node, node)) continue
       this.#homes.delete(shard)
       lost.push(shard)
     }
-    for (const [shard, { home, isRunning }] of this.#storing) {
+    for (const [shard, { home, isRunning }] of this.#pendingWrites) {
       if (home === undefined || !sameNode(home.node, node)) continue
-      this.#storing.delete(shard)
+      this.#pendingWrites.delete(shard)
       // A pending allocation was never announced, so the shard ran only if the region reported it.
       if (isRunning) lost.push(shard)
     }

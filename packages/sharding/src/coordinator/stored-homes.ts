@@ -77,7 +77,7 @@ export function readHomes(entries: Iterable<readonly [string, unknown]>): Stored
       term = Math.max(term, claim.term)
       claims.push(claim)
     }
-    const place = placeOf(key)
+    const place = parseHomeKey(key)
     const home = readHome(value)
     if (place === undefined || home === undefined) continue
     term = Math.max(term, place.term)
@@ -109,7 +109,7 @@ export function removeClaim(map: WritableMap, { uid }: UniqueAddress): void {
 export function writeHomes(map: WritableMap, term: number, homes: Iterable<HomesToStore>): void {
   const changed = new Map([...homes].map((each) => [each.shard, each]))
   const outdated = [...map.keys()].filter((key) => {
-    const place = placeOf(key)
+    const place = parseHomeKey(key)
     return place !== undefined && place.term < term && changed.has(place.shard)
   })
   for (const key of outdated) map.remove(key)
@@ -119,24 +119,24 @@ export function writeHomes(map: WritableMap, term: number, homes: Iterable<Homes
   }
 }
 
-function placeOf(key: string): { readonly shard: ShardId; readonly term: number } | undefined {
+function parseHomeKey(key: string): { readonly shard: ShardId; readonly term: number } | undefined {
   const match = /^(\d{1,5})\|(\d{1,10})$/.exec(key)
   return match === null ? undefined : { shard: Number(match[1]), term: Number(match[2]) }
 }
 
 function readClaim(key: string, [term, address]: readonly unknown[]): Claim | undefined {
-  if (!isCount(term) || typeof address !== 'string') return undefined
+  if (!isWholeNumber(term) || typeof address !== 'string') return undefined
   return { node: { address, uid: key.slice(CLAIM.length) }, term }
 }
 
 function readHome([epoch, address, uid]: readonly unknown[]): StoredHome | undefined {
-  if (!isCount(epoch)) return undefined
+  if (!isWholeNumber(epoch)) return undefined
   if (typeof address !== 'string' || typeof uid !== 'string') return { home: undefined, epoch }
   const node: UniqueAddress = { address, uid }
   return { home: { node, epoch }, epoch }
 }
 
-function isCount(value: unknown): value is number {
+function isWholeNumber(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }
 

@@ -1,22 +1,28 @@
 import { describe, expect, it } from 'vitest'
-import { correct, workerAllocation, workerId, workerOf } from './generation.ts'
+import { planCorrection, workerAllocation, workerId, parseWorkerId } from './generation.ts'
 
 const three = { revision: 0, count: 3 }
 const two = { revision: 1, count: 2 }
 
 describe('the workers of a daemon process', () => {
   it('have ids that encode the revision, the worker count and the index', () => {
-    expect(workerOf(workerId(two, 1))).toEqual({ revision: 1, count: 2, index: 1 })
+    expect(parseWorkerId(workerId(two, 1))).toEqual({ revision: 1, count: 2, index: 1 })
   })
 
   it('are started only if they are not already running', () => {
-    expect(correct(three, new Set(['0|3|1']))).toEqual({ end: [], begin: ['0|3|0', '0|3|2'] })
-    expect(correct(three, new Set(['0|3|0', '0|3|1', '0|3|2']))).toEqual({ end: [], begin: [] })
+    expect(planCorrection(three, new Set(['0|3|1']))).toEqual({
+      end: [],
+      begin: ['0|3|0', '0|3|2'],
+    })
+    expect(planCorrection(three, new Set(['0|3|0', '0|3|1', '0|3|2']))).toEqual({
+      end: [],
+      begin: [],
+    })
   })
 
   it('are started after a rescale only once all workers of the previous revision have stopped', () => {
-    expect(correct(two, new Set(['0|3|2', '1|2|0']))).toEqual({ end: ['0|3|2'], begin: [] })
-    expect(correct(two, new Set())).toEqual({ end: [], begin: ['1|2|0', '1|2|1'] })
+    expect(planCorrection(two, new Set(['0|3|2', '1|2|0']))).toEqual({ end: ['0|3|2'], begin: [] })
+    expect(planCorrection(two, new Set())).toEqual({ end: [], begin: ['1|2|0', '1|2|1'] })
   })
 })
 

@@ -25,19 +25,19 @@ export function workerId({ revision, count }: Generation, index: number): string
 }
 
 /** Parses a worker's entity id. */
-export function workerOf(id: string): Generation & { readonly index: number } {
+export function parseWorkerId(id: string): Generation & { readonly index: number } {
   const [revision = 0, count = 0, index = 0] = id.split('|').map(Number)
   return { revision, count, index }
 }
 
-export function isOf({ revision, count }: Generation, id: string): boolean {
-  const worker = workerOf(id)
+export function isOfGeneration({ revision, count }: Generation, id: string): boolean {
+  const worker = parseWorkerId(id)
   return worker.revision === revision && worker.count === count
 }
 
 /** Returns the workers to stop or start. `running` includes those that will restart automatically. */
-export function correct(wanted: Generation, running: ReadonlySet<string>): Correction {
-  const end = [...running].filter((id) => !isOf(wanted, id))
+export function planCorrection(wanted: Generation, running: ReadonlySet<string>): Correction {
+  const end = [...running].filter((id) => !isOfGeneration(wanted, id))
   if (end.length > 0) return { end, begin: [] }
   const ids = Array.from({ length: wanted.count }, (_, index) => workerId(wanted, index))
   return { end, begin: ids.filter((id) => !running.has(id)) }

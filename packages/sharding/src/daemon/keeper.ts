@@ -3,14 +3,14 @@ import { type DistributedData, type Key, readMajority, writeMajority } from '@tr
 import type { LWWRegister, ReadonlyLWWRegister } from '@troupe/crdt'
 import type { ShardingSettings } from '../settings.ts'
 import type { Shards } from '../shards.ts'
-import { MemoryKeys } from '../remembering/memory-keys.ts'
-import { correct, type Generation } from './generation.ts'
+import { RememberedIdKeys } from '../remembering/remembered-id-keys.ts'
+import { planCorrection, type Generation } from './generation.ts'
 
 /** The replicated key that holds the wanted worker count and revision. */
 export type GenerationKey = Key<LWWRegister<Generation>, ReadonlyLWWRegister<Generation>>
 
 /** A control message that starts or stops a worker. */
-export interface Order {
+export interface WorkerOrder {
   readonly daemon: 'Begin' | 'End'
 }
 
@@ -21,23 +21,23 @@ type Message = { readonly type: 'Check' }
  * themselves. The keeper only compares the remembered ids with the wanted ones, and starts or stops the difference. It
  * is stateless, so a successor can continue at any point.
  */
-export function keeper(
+export function workerKeeper(
   data: DistributedData,
   key: GenerationKey,
   initialCount: number,
-  workers: Shards<Order>,
+  workers: Shards<WorkerOrder>,
   { shards, retryMs }: ShardingSettings,
 ): Behavior<Message> {
-  const keys = new MemoryKeys(workers.typeName, shards)
+  const keys = new RememberedIdKeys(workers.typeName, shards)
 
   async function check(): Promise<void> {
     const wanted = data.read(key)?.value ?? (await firstGeneration())
     if (wanted === undefined) return
-    const { end, begin } = correct(wanted, remembered())
+    const { end, begin } = planCorrection(wanted, remembered())
     for (const id of end) workers.entityRef(id).tell({ daemon: 'End' })
     if (begin.length === 0 || !(await isUpToDate())) return
     // Recompute, because the majority read may have brought newer data.
-    for (const id of correct(data.read(key)?.value ?? wanted, remembered()).begin) {
+    for (const id of planCorrection(data.read(key)?.value ?? wanted, remembered()).begin) {
       workers.entityRef(id).tell({ daemon: 'Begin' })
     }
   }
@@ -56,7 +56,7 @@ export function keeper(
   function remembered(): ReadonlySet<string> {
     const ids = new Set<string>()
     for (let shard = 0; shard < shards; shard++) {
-      for (const id of data.read(keys.of(shard))?.values() ?? []) ids.add(id)
+      for (const id of data.read(keys.forShard(shard))?.values() ?? []) ids.add(id)
     }
     return ids
   }
@@ -65,7 +65,7 @@ export function keeper(
   async function isUpToDate(): Promise<boolean> {
     const consistency = readMajority({ timeoutMs: TIMEOUT_MS })
     const reads = Array.from({ length: shards }, (_, shard) =>
-      data.get(keys.of(shard), { consistency }),
+      data.get(keys.forShard(shard), { consistency }),
     )
     const replies = await Promise.all(reads)
     return replies.every(({ type }) => type === 'GetSuccess' || type === 'NotFound')

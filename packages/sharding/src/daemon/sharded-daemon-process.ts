@@ -6,8 +6,8 @@ import { ClusterSharding } from '../cluster-sharding.ts'
 import type { EntityContext, EntityType } from '../entity-type.ts'
 import { ShardingError } from '../errors.ts'
 import { shardingSettings, type ShardingSettings } from '../settings.ts'
-import { type Generation, isOf, workerAllocation, workerOf } from './generation.ts'
-import { type GenerationKey, keeper, type Order } from './keeper.ts'
+import { type Generation, isOfGeneration, workerAllocation, parseWorkerId } from './generation.ts'
+import { type GenerationKey, workerKeeper, type WorkerOrder } from './keeper.ts'
 
 /** The identity that a worker receives when it starts. */
 export interface DaemonWorker {
@@ -41,25 +41,25 @@ export interface DaemonOptions<M> {
  */
 export class ShardedDaemonProcess {
   readonly #data: DistributedData
-  readonly #key: GenerationKey
+  readonly #generationKey: GenerationKey
   readonly #name: string
 
   private constructor(data: DistributedData, name: string, key: GenerationKey) {
     this.#data = data
     this.#name = name
-    this.#key = key
+    this.#generationKey = key
   }
 
   /** Starts the daemon on this node. A node without `role` runs no workers, but can `rescale`. */
   static init<M>(system: ActorSystem, options: DaemonOptions<M>): ShardedDaemonProcess {
     const { name, count, role, settings } = options
     checkName(name)
-    checkCount(count)
+    checkWorkerCount(count)
     const data = DistributedData.get(system)
     // This name cannot collide with remembered entities' keys, since no entity type has an empty name.
     const key = LWWRegisterKey.create<Generation>(`shard-|daemon|${name}`)
     const wanted = (): Generation | undefined => data.read(key)?.value
-    const workers = ClusterSharding.get(system).start(workerType(options, wanted), {
+    const workers = ClusterSharding.get(system).start(workerEntityType(options, wanted), {
       rememberEntities: true,
       allocation: (context) => workerAllocation(() => wanted()?.count ?? count, context.shards),
       ...(settings === undefined ? {} : { settings }),
@@ -67,7 +67,7 @@ export class ShardedDaemonProcess {
     })
     ClusterSingleton.get(system).init({
       name: `daemon-${name}`,
-      behavior: () => keeper(data, key, count, workers, shardingSettings(settings)),
+      behavior: () => workerKeeper(data, key, count, workers, shardingSettings(settings)),
       ...(role === undefined ? {} : { role }),
     })
     return new ShardedDaemonProcess(data, name, key)
@@ -75,7 +75,7 @@ export class ShardedDaemonProcess {
 
   /** The wanted number of workers. Undefined until this node has the replicated count. */
   get count(): number | undefined {
-    return this.#data.read(this.#key)?.value?.count
+    return this.#data.read(this.#generationKey)?.value?.count
   }
 
   /**
@@ -83,9 +83,9 @@ export class ShardedDaemonProcess {
    * new count. Rejects with RESCALE_TIMED_OUT otherwise, but the change may still take effect.
    */
   async rescale(count: number, { timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
-    checkCount(count)
+    checkWorkerCount(count)
     const reply = await this.#data.update(
-      this.#key,
+      this.#generationKey,
       (register) => register.set({ revision: (register.value?.revision ?? 0) + 1, count }),
       { consistency: writeMajority({ timeoutMs }) },
     )
@@ -98,37 +98,37 @@ export class ShardedDaemonProcess {
 }
 
 /** Defines the workers as entities, sharded by their index. */
-function workerType<M>(
+function workerEntityType<M>(
   { name, behavior, stopMessage }: DaemonOptions<M>,
   wanted: () => Generation | undefined,
-): EntityType<M | Order> {
+): EntityType<M | WorkerOrder> {
   return {
     name: `daemon-${name}`,
     isDaemon: true,
     stopMessage,
-    shardOf: (id, shards) => workerOf(id).index % shards,
+    shardOf: (id, shards) => parseWorkerId(id).index % shards,
     behavior: (entity) => {
       const generation = wanted()
       // This worker was started late, and belongs to a generation from before a rescale.
-      if (generation !== undefined && !isOf(generation, entity.id)) {
+      if (generation !== undefined && !isOfGeneration(generation, entity.id)) {
         entity.passivate()
         // Obey the stop message promptly, or the keeper's next command would arrive first and restart the worker.
         return Behaviors.receive((message) =>
           message === stopMessage ? Behaviors.stopped : Behaviors.same,
         )
       }
-      const { index, count } = workerOf(entity.id)
+      const { index, count } = parseWorkerId(entity.id)
       const worker = behavior({ index, count, epoch: entity.epoch })
-      return Behaviors.intercept(worker, obeying<M>(entity)) as Behavior<M | Order>
+      return Behaviors.intercept(worker, orderInterceptor<M>(entity)) as Behavior<M | WorkerOrder>
     },
   }
 }
 
 /** Intercepts the keeper's control messages, so that the worker never sees them. */
-function obeying<M>(entity: EntityContext): Interceptor<M> {
+function orderInterceptor<M>(entity: EntityContext): Interceptor<M> {
   return {
     aroundReceive: (message, _context, receive) => {
-      const { daemon } = message as Partial<Order>
+      const { daemon } = message as Partial<WorkerOrder>
       if (daemon === undefined) return receive(message)
       if (daemon === 'End') entity.passivate()
       return Behaviors.same
@@ -136,7 +136,7 @@ function obeying<M>(entity: EntityContext): Interceptor<M> {
   }
 }
 
-function checkCount(count: number): void {
+function checkWorkerCount(count: number): void {
   if (Number.isSafeInteger(count) && count > 0) return
   throw new ShardingError('INVALID_SETTING', `count must be a whole number > 0, got ${count}`)
 }

@@ -6,7 +6,7 @@ export interface Numbered {
 }
 
 export type InboxEffect<T> =
-  /** Pass the message to the consumer, and call `confirmed` when it confirms. */
+  /** Pass the message to the consumer, and call `onConfirmed` when it confirms. */
   | { readonly type: 'Deliver'; readonly message: T }
   /** Send this acknowledgement to the producer. */
   | {
@@ -20,78 +20,78 @@ export type InboxEffect<T> =
  * Orders and deduplicates one producer's messages to an entity, and delivers them one at a time. It needs no timers or
  * persistence, because the producer keeps unconfirmed messages and drives retries.
  *
- * Invariants: `#confirmed` <= `#received`, and each message up to `#received` is confirmed, delivered or in `#waiting`.
+ * Invariants: `#confirmedSeqNr` <= `#receivedSeqNr`, and each message up to `#receivedSeqNr` is confirmed, delivered or in `#buffered`.
  */
 export class Inbox<T extends Numbered> {
-  #waiting: T[] = []
-  #delivered: T | undefined
-  #received = 0
-  #confirmed = 0
+  #buffered: T[] = []
+  #inDelivery: T | undefined
+  #receivedSeqNr = 0
+  #confirmedSeqNr = 0
   /** The `seqNr` after which a resend was last requested, so that each gap causes only one request. */
-  #askedAfter: number | undefined
+  #resendRequestedAfter: number | undefined
 
   /** Whether all received messages are confirmed. */
   get isEmpty(): boolean {
-    return this.#delivered === undefined && this.#waiting.length === 0
+    return this.#inDelivery === undefined && this.#buffered.length === 0
   }
 
   /** Whether a message is waiting, and the consumer is ready for it. */
   get hasNext(): boolean {
-    return this.#delivered === undefined && this.#waiting.length > 0
+    return this.#inDelivery === undefined && this.#buffered.length > 0
   }
 
-  received(message: T): InboxEffect<T>[] {
+  onMessage(message: T): InboxEffect<T>[] {
     const { seqNr, previousSeqNr } = message
-    if (seqNr <= this.#received) return []
-    if (previousSeqNr <= this.#received && this.#waiting.length < WAITING_MAX) {
-      this.#received = seqNr
-      this.#waiting.push(message)
-      return this.next()
+    if (seqNr <= this.#receivedSeqNr) return []
+    if (previousSeqNr <= this.#receivedSeqNr && this.#buffered.length < WAITING_MAX) {
+      this.#receivedSeqNr = seqNr
+      this.#buffered.push(message)
+      return this.deliverNext()
     }
-    if (this.#askedAfter === this.#received) return []
-    this.#askedAfter = this.#received
-    return [this.#receipt(this.#received)]
+    if (this.#resendRequestedAfter === this.#receivedSeqNr) return []
+    this.#resendRequestedAfter = this.#receivedSeqNr
+    return [this.#ackEffect(this.#receivedSeqNr)]
   }
 
   /** Replies to the producer's check whether all messages up to `seqNr` have arrived. */
-  reminded(seqNr: number): InboxEffect<T>[] {
-    return [this.#receipt(seqNr > this.#received ? this.#received : undefined, true)]
+  onReminder(seqNr: number): InboxEffect<T>[] {
+    return [this.#ackEffect(seqNr > this.#receivedSeqNr ? this.#receivedSeqNr : undefined, true)]
   }
 
-  /** Records the consumer's confirmation. Call `next` in a later turn for the following message. */
-  confirmed(seqNr: number): InboxEffect<T>[] {
-    if (this.#delivered?.seqNr !== seqNr) return []
-    this.#delivered = undefined
-    this.#confirmed = seqNr
-    return [this.#receipt(undefined)]
+  /** Records the consumer's confirmation. Call `deliverNext` in a later turn for the following message. */
+  onConfirmed(seqNr: number): InboxEffect<T>[] {
+    if (this.#inDelivery?.seqNr !== seqNr) return []
+    this.#inDelivery = undefined
+    this.#confirmedSeqNr = seqNr
+    return [this.#ackEffect(undefined)]
   }
 
-  next(): InboxEffect<T>[] {
-    if (this.#delivered !== undefined) return []
-    this.#delivered = this.#waiting.shift()
-    return this.#delivered === undefined ? [] : [{ type: 'Deliver', message: this.#delivered }]
+  deliverNext(): InboxEffect<T>[] {
+    if (this.#inDelivery !== undefined) return []
+    this.#inDelivery = this.#buffered.shift()
+    return this.#inDelivery === undefined ? [] : [{ type: 'Deliver', message: this.#inDelivery }]
   }
 
   /**
    * Discards unconfirmed messages after the consumer fails or restarts. The producer's next reminder triggers their
    * resend.
    */
-  interrupted(): void {
-    this.#waiting = []
-    this.#delivered = undefined
-    this.#received = this.#confirmed
-    this.#askedAfter = this.#received
+  discardUnconfirmed(): void {
+    this.#buffered = []
+    this.#inDelivery = undefined
+    this.#receivedSeqNr = this.#confirmedSeqNr
+    this.#resendRequestedAfter = this.#receivedSeqNr
   }
 
   /** Requests a resend of a stopping entity's unconfirmed messages, for its next incarnation. */
-  ended(): InboxEffect<T>[] {
-    const effects = this.isEmpty ? [] : [this.#receipt(this.#confirmed)]
-    this.#waiting = []
+  onEntityStopped(): InboxEffect<T>[] {
+    const effects = this.isEmpty ? [] : [this.#ackEffect(this.#confirmedSeqNr)]
+    this.#buffered = []
     return effects
   }
 
-  #receipt(resendAfterSeqNr: number | undefined, isAnswer = false): InboxEffect<T> {
-    return { type: 'Receipt', confirmedSeqNr: this.#confirmed, resendAfterSeqNr, isAnswer }
+  #ackEffect(resendAfterSeqNr: number | undefined, isAnswer = false): InboxEffect<T> {
+    return { type: 'Receipt', confirmedSeqNr: this.#confirmedSeqNr, resendAfterSeqNr, isAnswer }
   }
 }
 

@@ -32,7 +32,7 @@ type Event = { readonly at: number; readonly order: number; readonly happen: () 
 export class LossyEntities {
   now = 0
   /**
-   * The deliveries by entity. `done` has the messages that consumers confirmed; `confirmed`, those that the producer
+   * The deliveries by entity. `done` has the messages that consumers confirmed; `onConfirmed`, those that the producer
    * knows to be confirmed.
    */
   readonly delivered = new Map<string, number[]>()
@@ -127,12 +127,12 @@ export class LossyEntities {
         const { letter, previousSeqNr } = effect
         const packet = { letter, seqNr: letter.seqNr, previousSeqNr }
         this.#travel('there', () =>
-          this.#arrive(letter.entityId, incarnation, (inbox) => inbox.received(packet)),
+          this.#arrive(letter.entityId, incarnation, (inbox) => inbox.onMessage(packet)),
         )
       } else if (effect.type === 'Remind') {
         const { entityId, seqNr } = effect
         this.#travel('there', () =>
-          this.#arrive(entityId, incarnation, (inbox) => inbox.reminded(seqNr)),
+          this.#arrive(entityId, incarnation, (inbox) => inbox.onReminder(seqNr)),
         )
       }
     }
@@ -158,7 +158,7 @@ export class LossyEntities {
       if (effect.type === 'Receipt') {
         this.#travel('back', () => {
           if (Number(incarnation) !== this.#incarnation) return
-          this.#perform(this.outbox.heard({ ...effect, entityId }, this.now))
+          this.#perform(this.outbox.onAcknowledgement({ ...effect, entityId }, this.now))
         })
       } else this.#work(key, inbox, effect.message)
     }
@@ -169,20 +169,20 @@ export class LossyEntities {
     const { entityId, message, seqNr } = letter
     this.delivered.set(entityId, [...(this.delivered.get(entityId) ?? []), message])
     if (this.#isTrue(fails)) {
-      inbox.interrupted()
+      inbox.discardUnconfirmed()
       return
     }
     const isOver = this.#isTrue(ends)
     this.#at(this.#random.below(workMs + 1), () => {
       if (this.#inboxes.get(key) !== inbox) return
       const isCrash = isOver && !isOrderly && this.#isTrue(0.5)
-      const effects = isCrash ? [] : inbox.confirmed(seqNr)
+      const effects = isCrash ? [] : inbox.onConfirmed(seqNr)
       if (effects.length > 0) this.done.add(message)
       this.#consume(key, inbox, effects)
       if (isOver) {
         this.#inboxes.delete(key)
-        if (!isCrash) this.#consume(key, inbox, inbox.ended())
-      } else this.#consume(key, inbox, inbox.next())
+        if (!isCrash) this.#consume(key, inbox, inbox.onEntityStopped())
+      } else this.#consume(key, inbox, inbox.deliverNext())
     })
   }
 }

@@ -34,7 +34,7 @@ describe('Outbox', () => {
       '3 after 1',
       '4 after 3',
     ])
-    box.heard(heard(4), 0)
+    box.onAcknowledgement(heard(4), 0)
     expect(post(box, 'a')).toEqual(['5 after 0'])
   })
 
@@ -43,46 +43,50 @@ describe('Outbox', () => {
     post(box, 'b')
     post(box, 'a')
     post(box, 'a')
-    expect([[...box.open], [...box.busy]]).toEqual([['b'], [['a', 0]]])
+    expect([[...box.entitiesWithDemand], [...box.bufferedByEntity]]).toEqual([['b'], [['a', 0]]])
 
     expect([post(box, 'a'), post(box, 'a')]).toEqual([[], []])
-    expect([[...box.busy], box.waiting, box.size]).toEqual([[['a', 2]], 2, 5])
+    expect([[...box.bufferedByEntity], box.bufferedCount, box.size]).toEqual([[['a', 2]], 2, 5])
 
-    expect(sent(box.heard(heard(2), 0))).toEqual(['4 after 3'])
-    expect(sent(box.heard(heard(5), 0))).toEqual(['5 after 0'])
-    expect([[...box.open].toSorted(), [...box.busy], box.waiting]).toEqual([['a', 'b'], [], 0])
+    expect(sent(box.onAcknowledgement(heard(2), 0))).toEqual(['4 after 3'])
+    expect(sent(box.onAcknowledgement(heard(5), 0))).toEqual(['5 after 0'])
+    expect([
+      [...box.entitiesWithDemand].toSorted(),
+      [...box.bufferedByEntity],
+      box.bufferedCount,
+    ]).toEqual([['a', 'b'], [], 0])
   })
 
   it('resends the messages after the sequence number that an entity requests', () => {
     const box = outbox()
     for (let n = 1; n <= 4; n++) post(box, 'a')
 
-    expect(sent(box.heard(heard(1, 2), 0))).toEqual(['3 after 2', '4 after 3'])
+    expect(sent(box.onAcknowledgement(heard(1, 2), 0))).toEqual(['3 after 2', '4 after 3'])
   })
 
   it('honors a repeated resend request only if the entity has since confirmed more messages or is replying to a reminder', () => {
     const box = outbox()
     for (let n = 1; n <= 3; n++) post(box, 'a')
 
-    expect(sent(box.heard(heard(0, 2), 0))).toEqual(['3 after 2'])
-    expect(sent(box.heard(heard(0, 2), 0))).toEqual([])
-    expect(sent(box.heard(heard(1, 2), 0))).toEqual(['3 after 2'])
+    expect(sent(box.onAcknowledgement(heard(0, 2), 0))).toEqual(['3 after 2'])
+    expect(sent(box.onAcknowledgement(heard(0, 2), 0))).toEqual([])
+    expect(sent(box.onAcknowledgement(heard(1, 2), 0))).toEqual(['3 after 2'])
     expect(sent(box.tick(60_000))).toEqual(['all up to 3?'])
-    expect(sent(box.heard(heard(1, 2), 60_000))).toEqual([])
-    expect(sent(box.heard(heard(1, 2, true), 60_000))).toEqual(['3 after 2'])
+    expect(sent(box.onAcknowledgement(heard(1, 2), 60_000))).toEqual([])
+    expect(sent(box.onAcknowledgement(heard(1, 2, true), 60_000))).toEqual(['3 after 2'])
   })
 
   it('delays a resend to a newly started entity by 250 ms, and omits messages that are confirmed meanwhile', () => {
     const box = outbox({ resendMinMs: 2_000 })
     for (let n = 1; n <= 3; n++) post(box, 'a')
 
-    expect(sent(box.heard(heard(0, 0), 1_000))).toEqual([])
-    box.heard(heard(1), 1_100)
+    expect(sent(box.onAcknowledgement(heard(0, 0), 1_000))).toEqual([])
+    box.onAcknowledgement(heard(1), 1_100)
     expect(sent(box.tick(1_249))).toEqual([])
 
     expect(sent(box.tick(1_250))).toEqual(['2 after 0', '3 after 2'])
     // It was asked for before the copies have come.
-    box.heard(heard(0, 0), 1_300)
+    box.onAcknowledgement(heard(0, 0), 1_300)
     expect(sent(box.tick(3_000))).toEqual([])
   })
 
@@ -95,7 +99,7 @@ describe('Outbox', () => {
     )
 
     expect(reminders).toEqual([2, 6, 11, 16])
-    box.heard(heard(1), 20_000)
+    box.onAcknowledgement(heard(1), 20_000)
     expect([sent(box.tick(21_000)), sent(box.tick(22_000))]).toEqual([[], ['all up to 2?']])
   })
 
@@ -103,12 +107,12 @@ describe('Outbox', () => {
     const box = outbox({ forgetAfterMs: 10_000 })
     post(box, 'a')
     post(box, 'b')
-    box.heard(heard(1), 1_000)
+    box.onAcknowledgement(heard(1), 1_000)
 
     box.tick(10_999)
-    expect(box.entities).toBe(2)
+    expect(box.entityCount).toBe(2)
     box.tick(11_000)
-    expect([box.entities, [...box.open]]).toEqual([1, ['b']])
+    expect([box.entityCount, [...box.entitiesWithDemand]]).toEqual([1, ['b']])
     expect(post(box, 'a', 11_000)).toEqual(['3 after 0'])
   })
 
@@ -118,9 +122,9 @@ describe('Outbox', () => {
     expect(box.accept(first, 0).effects).toEqual([{ type: 'Store', letter: first }])
     expect(post(box, 'a')).toEqual([])
 
-    expect(sent(box.stored({ ...first, seqNr: 2 }, 0))).toEqual([])
+    expect(sent(box.onStored({ ...first, seqNr: 2 }, 0))).toEqual([])
     expect(sent(box.tick(60_000))).toEqual([])
-    expect(sent(box.stored(first, 0))).toEqual(['1 after 0', '2 after 1'])
+    expect(sent(box.onStored(first, 0))).toEqual(['1 after 0', '2 after 1'])
   })
 
   it('ignores confirmations from unknown entities or with invalid sequence numbers, and never confirms an unsent message', () => {
@@ -128,14 +132,14 @@ describe('Outbox', () => {
     post(box, 'a')
     post(box, 'a')
 
-    expect(box.heard({ ...heard(1), entityId: 'b' }, 0)).toEqual([])
-    expect(box.heard(heard(NaN), 0)).toEqual([])
+    expect(box.onAcknowledgement({ ...heard(1), entityId: 'b' }, 0)).toEqual([])
+    expect(box.onAcknowledgement(heard(NaN), 0)).toEqual([])
     // No entity has confirmed what it was never sent.
-    box.heard(heard(99), 0)
+    box.onAcknowledgement(heard(99), 0)
     expect(box.unconfirmed.map(({ seqNr }) => seqNr)).toEqual([2])
-    box.heard(heard(1, 1), 0)
+    box.onAcknowledgement(heard(1, 1), 0)
     // There is nothing that could be missing.
-    box.heard(heard(2, 0), 0)
+    box.onAcknowledgement(heard(2, 0), 0)
     expect(post(box, 'a')).toEqual(['3 after 0'])
     expect(sent(box.tick(1_000))).toEqual([])
   })

@@ -15,7 +15,7 @@ export type OutboxEffect<A> =
     }
   /** Ask a silent entity whether it has all messages up to `seqNr`, the last one sent to it. */
   | { readonly type: 'Remind'; readonly entityId: string; readonly seqNr: number }
-  /** Persist the message, then call `stored`. */
+  /** Persist the message, then call `onStored`. */
   | { readonly type: 'Store'; readonly letter: Letter<A> }
   /** The entity has confirmed these messages. */
   | { readonly type: 'Confirmed'; readonly letters: readonly Letter<A>[] }
@@ -29,7 +29,7 @@ export interface OutboxSettings {
 }
 
 /** The state loaded from a durable queue. */
-export interface Kept<A> {
+export interface StoredOutbox<A> {
   /** The last assigned sequence number, or 0. */
   readonly currentSeqNr: number
   /** The unconfirmed messages, oldest first. */
@@ -37,7 +37,7 @@ export interface Kept<A> {
 }
 
 /** An entity's acknowledgement; see `Receipt`. */
-export interface Progress {
+export interface Acknowledgement {
   readonly entityId: string
   readonly confirmedSeqNr: number
   readonly resendAfterSeqNr: number | undefined
@@ -59,22 +59,22 @@ export interface Progress {
  *   its predecessor's confirmations may still be in flight.
  *
  * Invariants: a message is confirmed once, and never sent afterwards. A stream's first `sent` messages are in flight or
- * at the entity. Each tracked entity is in exactly one of `open` and `busy`.
+ * at the entity. Each tracked entity is in exactly one of `entitiesWithDemand` and `bufferedByEntity`.
  */
 export class Outbox<A> {
   /** The entities with room in their send window. */
-  readonly open: Set<string> = new Set()
+  readonly entitiesWithDemand: Set<string> = new Set()
   /** The number of buffered messages for each entity whose window is full. */
-  readonly busy: Map<string, number> = new Map()
+  readonly bufferedByEntity: Map<string, number> = new Map()
   readonly #settings: OutboxSettings
   readonly #isDurable: boolean
   readonly #streams = new Map<string, Stream<A>>()
-  readonly #unstored = new Set<number>()
-  #last = 0
+  readonly #unstoredSeqNrs = new Set<number>()
+  #lastSeqNr = 0
   #size = 0
-  #waiting = 0
+  #bufferedCount = 0
 
-  /** If `isDurable`, a message is sent only after `stored` is called for it. */
+  /** If `isDurable`, a message is sent only after `onStored` is called for it. */
   constructor(settings: OutboxSettings, isDurable = false) {
     this.#settings = settings
     this.#isDurable = isDurable
@@ -86,12 +86,12 @@ export class Outbox<A> {
   }
 
   /** The number of messages waiting for room in their entity's window. */
-  get waiting(): number {
-    return this.#waiting
+  get bufferedCount(): number {
+    return this.#bufferedCount
   }
 
   /** The number of entities with recent or unconfirmed messages. */
-  get entities(): number {
+  get entityCount(): number {
     return this.#streams.size
   }
 
@@ -101,11 +101,11 @@ export class Outbox<A> {
   }
 
   /** Resumes with a durable queue's messages, even beyond `bufferMax`. */
-  restore({ currentSeqNr, unconfirmed }: Kept<A>, now: number): OutboxEffect<A>[] {
-    assert(this.#last === 0, 'stored messages are restored first')
-    this.#last = currentSeqNr
+  restore({ currentSeqNr, unconfirmed }: StoredOutbox<A>, now: number): OutboxEffect<A>[] {
+    assert(this.#lastSeqNr === 0, 'stored messages are restored first')
+    this.#lastSeqNr = currentSeqNr
     for (const letter of unconfirmed) this.#add(letter, now)
-    return [...this.#streams].flatMap(([id, stream]) => this.#pump(id, stream, now, []))
+    return [...this.#streams].flatMap(([id, stream]) => this.#sendWithinWindow(id, stream, now, []))
   }
 
   /** Queues a message, and returns its sequence number and effects. Requires `size` < `bufferMax`. */
@@ -114,45 +114,45 @@ export class Outbox<A> {
     now: number,
   ): { readonly seqNr: number; readonly effects: OutboxEffect<A>[] } {
     assert(this.#size < this.#settings.bufferMax, 'the caller has checked the buffer limit')
-    const letter = { entityId, message, seqNr: ++this.#last }
+    const letter = { entityId, message, seqNr: ++this.#lastSeqNr }
     const stream = this.#add(letter, now)
     const effects: OutboxEffect<A>[] = []
     if (this.#isDurable) {
-      this.#unstored.add(letter.seqNr)
+      this.#unstoredSeqNrs.add(letter.seqNr)
       effects.push({ type: 'Store', letter })
     }
-    return { seqNr: letter.seqNr, effects: this.#pump(entityId, stream, now, effects) }
+    return { seqNr: letter.seqNr, effects: this.#sendWithinWindow(entityId, stream, now, effects) }
   }
 
   /** Marks a message as persisted, so that it can be sent. */
-  stored({ entityId, seqNr }: Letter<A>, now: number): OutboxEffect<A>[] {
-    this.#unstored.delete(seqNr)
+  onStored({ entityId, seqNr }: Letter<A>, now: number): OutboxEffect<A>[] {
+    this.#unstoredSeqNrs.delete(seqNr)
     const stream = this.#streams.get(entityId)
-    return stream === undefined ? [] : this.#pump(entityId, stream, now, [])
+    return stream === undefined ? [] : this.#sendWithinWindow(entityId, stream, now, [])
   }
 
   /** Applies an entity's confirmations and resend request. Outdated ones are ignored. */
-  heard(progress: Progress, now: number): OutboxEffect<A>[] {
+  onAcknowledgement(progress: Acknowledgement, now: number): OutboxEffect<A>[] {
     const { entityId, confirmedSeqNr, resendAfterSeqNr, isAnswer } = progress
     const stream = this.#streams.get(entityId)
     if (stream === undefined) return []
     const effects: OutboxEffect<A>[] = []
-    const letters = stream.letters.splice(0, sentUpTo(stream, confirmedSeqNr))
+    const letters = stream.letters.splice(0, countSentUpTo(stream, confirmedSeqNr))
     stream.sent -= letters.length
     if (letters.length > 0) {
-      stream.heardAt = now
+      stream.silentSince = now
       this.#size -= letters.length
       stream.usedAt = now
       stream.pauseMs = this.#settings.resendMinMs
       effects.push({ type: 'Confirmed', letters })
     }
     if (isAnswer) stream.resentFrom = undefined
-    if (stream.letters.length === 0) stream.begunAt = undefined
+    if (stream.letters.length === 0) stream.emptyReportedAt = undefined
     else if (resendAfterSeqNr !== undefined && stream.letters[0]?.seqNr !== stream.resentFrom) {
-      if (resendAfterSeqNr === 0) stream.begunAt ??= now
-      else takeBack(stream, resendAfterSeqNr, now)
+      if (resendAfterSeqNr === 0) stream.emptyReportedAt ??= now
+      else rewindForResend(stream, resendAfterSeqNr, now)
     }
-    return this.#pump(entityId, stream, now, effects)
+    return this.#sendWithinWindow(entityId, stream, now, effects)
   }
 
   /** Sends due reminders and resends. Call regularly, several times per `resendMinMs`. */
@@ -160,15 +160,15 @@ export class Outbox<A> {
     const { resendMinMs, resendMaxMs, forgetAfterMs } = this.#settings
     const effects: OutboxEffect<A>[] = []
     for (const [entityId, stream] of this.#streams) {
-      const { begunAt } = stream
-      if (begunAt !== undefined && now - begunAt >= resendMinMs * MOMENT) {
-        takeBack(stream, 0, now)
-        this.#pump(entityId, stream, now, effects)
+      const { emptyReportedAt } = stream
+      if (emptyReportedAt !== undefined && now - emptyReportedAt >= resendMinMs * GRACE_SHARE) {
+        rewindForResend(stream, 0, now)
+        this.#sendWithinWindow(entityId, stream, now, effects)
       }
       if (stream.letters.length === 0) {
-        if (now - stream.usedAt >= forgetAfterMs) this.#forget(entityId)
-      } else if (stream.sent > 0 && now - stream.heardAt >= stream.pauseMs) {
-        stream.heardAt = now
+        if (now - stream.usedAt >= forgetAfterMs) this.#forgetEntity(entityId)
+      } else if (stream.sent > 0 && now - stream.silentSince >= stream.pauseMs) {
+        stream.silentSince = now
         stream.pauseMs = Math.min(2 * stream.pauseMs, resendMaxMs)
         const seqNr = stream.letters[stream.sent - 1]?.seqNr ?? 0
         effects.push({ type: 'Remind', entityId, seqNr })
@@ -184,8 +184,8 @@ export class Outbox<A> {
         letters: [],
         sent: 0,
         resentFrom: undefined,
-        begunAt: undefined,
-        heardAt: now,
+        emptyReportedAt: undefined,
+        silentSince: now,
         usedAt: now,
         pauseMs: this.#settings.resendMinMs,
       }
@@ -198,7 +198,7 @@ export class Outbox<A> {
   }
 
   /** Sends unsent messages as far as the window allows. */
-  #pump(
+  #sendWithinWindow(
     entityId: string,
     stream: Stream<A>,
     now: number,
@@ -207,34 +207,34 @@ export class Outbox<A> {
     const { letters } = stream
     const { windowMax } = this.#settings
     // The reminder timeout starts with the first message in flight.
-    if (stream.sent === 0) stream.heardAt = now
+    if (stream.sent === 0) stream.silentSince = now
     while (stream.sent < windowMax) {
       const letter = letters[stream.sent]
-      if (letter === undefined || this.#unstored.has(letter.seqNr)) break
+      if (letter === undefined || this.#unstoredSeqNrs.has(letter.seqNr)) break
       const previousSeqNr = letters[stream.sent - 1]?.seqNr ?? 0
       effects.push({ type: 'Send', letter, previousSeqNr })
       stream.sent++
     }
-    this.#show(entityId, letters.length - windowMax)
+    this.#updateDemand(entityId, letters.length - windowMax)
     return effects
   }
 
-  /** Updates `open` and `busy`. `excess` is the entity's message count minus `windowMax`. */
-  #show(entityId: string, excess: number): void {
-    this.#waiting -= this.busy.get(entityId) ?? 0
+  /** Updates `entitiesWithDemand` and `bufferedByEntity`. `excess` is the entity's message count minus `windowMax`. */
+  #updateDemand(entityId: string, excess: number): void {
+    this.#bufferedCount -= this.bufferedByEntity.get(entityId) ?? 0
     if (excess < 0) {
-      this.busy.delete(entityId)
-      this.open.add(entityId)
+      this.bufferedByEntity.delete(entityId)
+      this.entitiesWithDemand.add(entityId)
     } else {
-      this.open.delete(entityId)
-      this.busy.set(entityId, excess)
-      this.#waiting += excess
+      this.entitiesWithDemand.delete(entityId)
+      this.bufferedByEntity.set(entityId, excess)
+      this.#bufferedCount += excess
     }
   }
 
-  #forget(entityId: string): void {
+  #forgetEntity(entityId: string): void {
     this.#streams.delete(entityId)
-    this.open.delete(entityId)
+    this.entitiesWithDemand.delete(entityId)
   }
 }
 
@@ -246,28 +246,28 @@ interface Stream<A> {
   /** The oldest unconfirmed `seqNr` at the last resend. A reply to a reminder clears it. */
   resentFrom: number | undefined
   /** When the entity reported having no messages. The next resend clears it. */
-  begunAt: number | undefined
+  emptyReportedAt: number | undefined
   /** When the reminder timeout last restarted: at the first send, a confirmation, a resend or a reminder. */
-  heardAt: number
+  silentSince: number
   /** The time of the last new message or confirmation. */
   usedAt: number
   pauseMs: number
 }
 
 /** Marks the messages after `seqNr` as unsent, so that they are resent. */
-function takeBack(stream: Stream<unknown>, seqNr: number, now: number): void {
-  stream.sent = sentUpTo(stream, seqNr)
+function rewindForResend(stream: Stream<unknown>, seqNr: number, now: number): void {
+  stream.sent = countSentUpTo(stream, seqNr)
   stream.resentFrom = stream.letters[0]?.seqNr
-  stream.begunAt = undefined
-  stream.heardAt = now
+  stream.emptyReportedAt = undefined
+  stream.silentSince = now
 }
 
 /** Counts the sent messages numbered up to `seqNr`. */
-function sentUpTo({ letters, sent }: Stream<unknown>, seqNr: number): number {
+function countSentUpTo({ letters, sent }: Stream<unknown>, seqNr: number): number {
   let count = 0
   while (count < sent && (letters[count]?.seqNr ?? Infinity) <= seqNr) count++
   return count
 }
 
 /** How long to wait for a previous incarnation's late confirmations, as a fraction of `resendMinMs`. */
-const MOMENT = 1 / 8
+const GRACE_SHARE = 1 / 8

@@ -40,19 +40,19 @@ export function shardingProducerSettings(
   const settings = { ...defaultShardingProducerSettings, ...overrides }
   for (const [name, value] of Object.entries(settings)) {
     if (!(name in defaultShardingProducerSettings))
-      refuse(unknownName(name, defaultShardingProducerSettings))
+      throwInvalid(unknownName(name, defaultShardingProducerSettings))
     const isCount = COUNTS.has(name)
     if (Number.isFinite(value) && value > 0 && (!isCount || Number.isSafeInteger(value))) continue
-    refuse(`${name} must be a ${isCount ? 'whole ' : ''}number > 0, got ${String(value)}`)
+    throwInvalid(`${name} must be a ${isCount ? 'whole ' : ''}number > 0, got ${String(value)}`)
   }
   const { resendMinMs, resendMaxMs } = settings
   if (resendMaxMs < resendMinMs) {
-    refuse(`resendMaxMs must be a number >= ${resendMinMs}, got ${resendMaxMs}`)
+    throwInvalid(`resendMaxMs must be a number >= ${resendMinMs}, got ${resendMaxMs}`)
   }
   return settings
 }
 
-function refuse(message: string): never {
+function throwInvalid(message: string): never {
   throw new ShardingError('INVALID_SETTING', message)
 }
 

@@ -58,7 +58,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
 
   aroundStart(_context: unknown, start: () => Behavior<unknown>): Behavior<unknown> {
     // A restarted behavior has lost its unconfirmed delivery, so it must be resent.
-    for (const { inbox } of this.#senders.values()) inbox.interrupted()
+    for (const { inbox } of this.#senders.values()) inbox.discardUnconfirmed()
     return start()
   }
 
@@ -67,22 +67,22 @@ class DeliveryInterceptor implements Interceptor<unknown> {
     _context: unknown,
     receive: (message: unknown) => Next<unknown>,
   ): Next<unknown> {
-    if (isOf<Dispatch<unknown>>(message, 'Dispatch')) {
-      const sender = this.#senderOf(message)
+    if (hasType<Dispatch<unknown>>(message, 'Dispatch')) {
+      const sender = this.#senderStateOf(message)
       const carried = captureCarried(this.#cell.system, this.#cell, message)
       if (carried !== undefined) traces.set(message, carried)
-      return this.#perform(sender, sender.inbox.received(message), receive, message)
+      return this.#perform(sender, sender.inbox.onMessage(message), receive, message)
     }
-    if (isOf<Reminder>(message, 'DeliveryReminder')) {
-      const sender = this.#senderOf(message)
-      tellProducer(sender, sender.inbox.reminded(message.seqNr))
+    if (hasType<Reminder>(message, 'DeliveryReminder')) {
+      const sender = this.#senderStateOf(message)
+      sendAcks(sender, sender.inbox.onReminder(message.seqNr))
       return Behaviors.same
     }
-    if (!isOf<NextDelivery>(message, 'NextDelivery')) return receive(message)
+    if (!hasType<NextDelivery>(message, 'NextDelivery')) return receive(message)
     const sender = this.#senders.get(message.incarnation)
     return sender === undefined
       ? Behaviors.same
-      : this.#perform(sender, sender.inbox.next(), receive)
+      : this.#perform(sender, sender.inbox.deliverNext(), receive)
   }
 
   aroundSignal(
@@ -92,7 +92,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
   ): Behavior<unknown> {
     const next = handle(signal)
     if (signal.type === 'PostStop') {
-      for (const sender of this.#senders.values()) tellProducer(sender, sender.inbox.ended())
+      for (const sender of this.#senders.values()) sendAcks(sender, sender.inbox.onEntityStopped())
     }
     return next
   }
@@ -103,7 +103,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
     receive: (message: unknown) => Next<unknown>,
     arrived?: Dispatch<unknown>,
   ): Next<unknown> {
-    tellProducer(sender, effects)
+    sendAcks(sender, effects)
     for (const effect of effects) {
       if (effect.type !== 'Deliver') continue
       const { message } = effect
@@ -134,10 +134,10 @@ class DeliveryInterceptor implements Interceptor<unknown> {
       confirmTo,
     }
     // Keep a stashed delivery from being passed to the next incarnation, since the producer resends it.
-    if (this.#cell instanceof EntityCell) this.#cell.direct = delivery
+    if (this.#cell instanceof EntityCell) this.#cell.lastDirectMessage = delivery
     // Redeliver after a failure even if supervision resumes the entity without a restart.
     const failed = (error: unknown): never => {
-      inbox.interrupted()
+      inbox.discardUnconfirmed()
       throw error
     }
     try {
@@ -148,14 +148,14 @@ class DeliveryInterceptor implements Interceptor<unknown> {
     }
   }
 
-  #senderOf(first: Deliverable<unknown>): Sender {
+  #senderStateOf(first: Deliverable<unknown>): Sender {
     const { incarnation } = first
     const known = this.#senders.get(incarnation)
     if (known !== undefined) return known
-    this.#forgetOne()
+    this.#evictIdleSender()
     const inbox = new Inbox<Dispatch<unknown>>()
     const confirmTo = new ConfirmationRef(this.#cell, (seqNr) => {
-      tellProducer(sender, inbox.confirmed(seqNr))
+      sendAcks(sender, inbox.onConfirmed(seqNr))
       if (!inbox.hasNext) return
       this.#self.tell({ type: 'NextDelivery', incarnation, [SUPPRESS_DEAD_LETTER]: true })
     }) as unknown as ActorRef<Confirmed>
@@ -165,7 +165,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
   }
 
   /** Evicts the oldest idle producer at `SENDERS_MAX`. If it sends again, at worst it has to resend. */
-  #forgetOne(): void {
+  #evictIdleSender(): void {
     if (this.#senders.size < SENDERS_MAX) return
     for (const [incarnation, { inbox }] of this.#senders) {
       if (!inbox.isEmpty) continue
@@ -188,19 +188,19 @@ interface Sender {
  * further turn, so that message would be processed twice.
  */
 class ConfirmationRef extends FunctionRef {
-  readonly #confirmed: (seqNr: number) => void
+  readonly #onConfirmed: (seqNr: number) => void
 
   constructor(cell: ActorCell, confirmed: (seqNr: number) => void) {
     super(cell, `$${cell.extra().nameless++}`, () => undefined)
-    this.#confirmed = confirmed
+    this.#onConfirmed = confirmed
   }
 
   override tellUnchecked(message: unknown): void {
-    this.#confirmed((message as Confirmed).seqNr)
+    this.#onConfirmed((message as Confirmed).seqNr)
   }
 }
 
-function tellProducer(
+function sendAcks(
   { first: { producer, entityId, incarnation } }: Sender,
   effects: readonly InboxEffect<unknown>[],
 ): void {
@@ -209,7 +209,7 @@ function tellProducer(
   }
 }
 
-function isOf<T extends { readonly type: string }>(
+function hasType<T extends { readonly type: string }>(
   message: unknown,
   type: T['type'],
 ): message is T {

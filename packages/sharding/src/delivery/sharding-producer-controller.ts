@@ -21,7 +21,7 @@ import { entityPath } from '../entity-ref.ts'
 import { ShardingError } from '../errors.ts'
 import { isEntityId } from '../shard-id.ts'
 import type { Shards } from '../shards.ts'
-import { DeliveryTally } from './delivery-tally.ts'
+import { DeliveryMetrics } from './delivery-metrics.ts'
 import type { Addressed, Deliver, Deliverable, EntityRequestNext, Receipt } from './messages.ts'
 import { type Letter, Outbox, type OutboxEffect } from './outbox.ts'
 import { type ShardingProducerSettings, shardingProducerSettings } from './settings.ts'
@@ -75,7 +75,7 @@ export const ShardingProducerController: {
       )
       return Behaviors.receive<Message<A>>(
         (message) => driver.handle(message),
-        (signal) => driver.signalled(signal),
+        (signal) => driver.onSignal(signal),
       )
     })
   },
@@ -98,23 +98,23 @@ class ProducerDriver<A> {
   readonly #durableQueue: DurableProducerQueue<Addressed<A>> | undefined
   readonly #incarnation: string
   readonly #outbox: Outbox<A>
-  readonly #tally: DeliveryTally
-  readonly #queue: QueueClient<Addressed<A>> | undefined
+  readonly #metrics: DeliveryMetrics
+  readonly #queueClient: QueueClient<Addressed<A>> | undefined
   readonly #sendNextTo: ActorRef<Deliver<A>>
   /** The pending `replyTo` addresses, by sequence number. */
-  readonly #receipts = new Map<number, ActorRef<StatusReply<number>>>()
+  readonly #replyToBySeqNr = new Map<number, ActorRef<StatusReply<number>>>()
   /** The trace in which each unconfirmed message was accepted. */
-  readonly #traces = new Map<number, unknown>()
+  readonly #tracesBySeqNr = new Map<number, unknown>()
   #producer: ActorRef<EntityRequestNext<A>> | undefined
   /** Whether a `RequestNext` is outstanding, which reserves room for one message. */
-  #isAsked = false
+  #hasRequestedNext = false
   /** Messages received while the durable queue loads. Undefined at other times. */
-  #early: (Deliver<A> & { readonly carried: unknown })[] | undefined
+  #stashedWhileLoading: (Deliver<A> & { readonly carried: unknown })[] | undefined
   /** Whether the node is leaving, so that no more `RequestNext` is sent. */
   #isLeaving = false
   /** The pending `Drain` request's reply address. */
-  #drained: ActorRef<'Done'> | undefined
-  readonly #endTask: () => boolean
+  #drainReplyTo: ActorRef<'Done'> | undefined
+  readonly #removeShutdownTask: () => boolean
 
   constructor(
     context: ActorContext<Message<A>>,
@@ -131,12 +131,12 @@ class ProducerDriver<A> {
     this.#durableQueue = durableQueue
     this.#incarnation = system.platform.random.id()
     this.#outbox = new Outbox(settings, durableQueue !== undefined)
-    this.#tally = DeliveryTally.of(system, entities.typeName)
-    this.#tally.outboxes.add(this.#outbox)
+    this.#metrics = DeliveryMetrics.of(system, entities.typeName)
+    this.#metrics.outboxes.add(this.#outbox)
     this.#sendNextTo = context.messageAdapter<Deliver<A>>((command) => ({ type: 'Asked', command }))
     timers.startTimerWithFixedDelay('tick', { type: 'Tick' }, settings.resendMinMs / 4)
     const { self } = context
-    this.#endTask = system.coordinatedShutdown.addTask(
+    this.#removeShutdownTask = system.coordinatedShutdown.addTask(
       'service-stop',
       `have entities confirm what ${producerId} has sent`,
       async ({ timeoutMs }) => {
@@ -144,7 +144,7 @@ class ProducerDriver<A> {
         const isOut = Cluster.get(system).isShutDown
         await self
           .ask<'Done'>((replyTo) => ({ type: 'Drain', replyTo }), {
-            timeoutMs: isOut ? 1 : timeoutMs * PATIENCE,
+            timeoutMs: isOut ? 1 : timeoutMs * DRAIN_SHARE,
           })
           .catch(() => {
             // The remaining messages are in the durable queue, or will become dead letters.
@@ -154,45 +154,45 @@ class ProducerDriver<A> {
       },
     )
     if (durableQueue === undefined) return
-    this.#early = []
-    this.#queue = new QueueClient(context, durableQueue, settings)
-    this.#queue.load()
+    this.#stashedWhileLoading = []
+    this.#queueClient = new QueueClient(context, durableQueue, settings)
+    this.#queueClient.load()
   }
 
   handle(message: Message<A>): Behavior<Message<A>> {
     switch (message.type) {
       case 'Deliver':
-        this.#deliver(message, this.#isAsked)
+        this.#acceptOrRefuse(message, this.#hasRequestedNext)
         break
       case 'Asked':
-        this.#asked(message.command)
+        this.#onRequestedMessage(message.command)
         break
       case 'Receipt':
         if (message.incarnation !== this.#incarnation) break
-        this.#perform(this.#outbox.heard(message, this.#now()))
+        this.#perform(this.#outbox.onAcknowledgement(message, this.#now()))
         break
       case 'Tick':
         this.#perform(this.#outbox.tick(this.#now()))
         break
       case 'Start':
-        this.#start(message.producer)
+        this.#registerProducer(message.producer)
         break
       case 'Drain':
         this.#isLeaving = true
-        this.#drained = message.replyTo
+        this.#drainReplyTo = message.replyTo
         break
       case 'Loaded':
-        this.#loaded(message.state)
+        this.#onQueueLoaded(message.state)
         break
       case 'Stored':
         for (const { seqNr, payload } of message.entries) {
-          this.#reply(seqNr)
+          this.#replySuccess(seqNr)
           if (payload.type !== 'Whole') continue
-          this.#perform(this.#outbox.stored({ ...payload.message, seqNr }, this.#now()))
+          this.#perform(this.#outbox.onStored({ ...payload.message, seqNr }, this.#now()))
         }
         break
       case 'ConfirmationsStored':
-        this.#queue?.confirmationsStored()
+        this.#queueClient?.confirmationsStored()
         break
       case 'QueueFailed':
         throw message.cause
@@ -200,21 +200,21 @@ class ProducerDriver<A> {
         return message satisfies never
     }
     this.#requestNext()
-    if (this.#outbox.size === 0 && this.#early === undefined) {
-      this.#drained?.tell('Done')
-      this.#drained = undefined
+    if (this.#outbox.size === 0 && this.#stashedWhileLoading === undefined) {
+      this.#drainReplyTo?.tell('Done')
+      this.#drainReplyTo = undefined
     }
     return Behaviors.same
   }
 
-  signalled(signal: Signal): Behavior<Message<A>> {
+  onSignal(signal: Signal): Behavior<Message<A>> {
     switch (signal.type) {
       case 'Terminated':
       case 'ChildFailed':
         return this.#producer?.equals(signal.ref) === true ? Behaviors.stopped : Behaviors.same
       case 'PreRestart':
       case 'PostStop':
-        this.#end()
+        this.#onStop()
         return Behaviors.same
       case 'MessageAdaptionFailure':
         return Behaviors.unhandled
@@ -225,38 +225,38 @@ class ProducerDriver<A> {
 
   // ---- the producer ----
 
-  #start(producer: ActorRef<EntityRequestNext<A>>): void {
+  #registerProducer(producer: ActorRef<EntityRequestNext<A>>): void {
     if (this.#producer?.equals(producer) !== true) {
       if (this.#producer !== undefined) this.#context.unwatch(this.#producer)
       this.#context.watch(producer)
     }
     this.#producer = producer
-    this.#isAsked = false
+    this.#hasRequestedNext = false
   }
 
   #requestNext(): void {
-    const { size, open, busy } = this.#outbox
-    if (this.#producer === undefined || this.#isAsked || this.#isLeaving) return
-    if (this.#early !== undefined || size >= this.#bufferMax) return
-    this.#isAsked = true
+    const { size, entitiesWithDemand, bufferedByEntity } = this.#outbox
+    if (this.#producer === undefined || this.#hasRequestedNext || this.#isLeaving) return
+    if (this.#stashedWhileLoading !== undefined || size >= this.#bufferMax) return
+    this.#hasRequestedNext = true
     this.#producer.tell({
       type: 'RequestNext',
       sendNextTo: this.#sendNextTo,
-      entitiesWithDemand: open,
-      bufferedForEntitiesWithoutDemand: busy,
+      entitiesWithDemand,
+      bufferedForEntitiesWithoutDemand: bufferedByEntity,
     })
   }
 
-  #asked(command: Deliver<A>): void {
+  #onRequestedMessage(command: Deliver<A>): void {
     // This uses up the reserved room, so extra messages from the producer may be refused.
-    this.#isAsked = false
-    this.#deliver(command, false)
+    this.#hasRequestedNext = false
+    this.#acceptOrRefuse(command, false)
   }
 
   // ---- sending messages ----
 
   /** Accepts or refuses a message. `isRoomKept` reserves the buffer's last place for an outstanding `RequestNext`. */
-  #deliver(command: Deliver<A>, isRoomKept: boolean): void {
+  #acceptOrRefuse(command: Deliver<A>, isRoomKept: boolean): void {
     const { entityId, replyTo } = command
     const bufferMax = this.#bufferMax
     try {
@@ -266,22 +266,22 @@ class ProducerDriver<A> {
       return
     }
     const carried = captureCarried(this.#context.system, this.#context.self, command)
-    const size = this.#early?.length ?? this.#outbox.size
+    const size = this.#stashedWhileLoading?.length ?? this.#outbox.size
     if (size + (isRoomKept ? 1 : 0) >= bufferMax) {
       this.#refuse(command, 'DeliveryBufferFull', `${bufferMax} messages are not confirmed yet`)
     } else if (!isEntityId(entityId)) {
       this.#refuse(command, 'InvalidEntityId', 'the entity id is invalid')
-    } else if (this.#early === undefined) {
+    } else if (this.#stashedWhileLoading === undefined) {
       const { seqNr, effects } = this.#outbox.accept(command, this.#now())
-      if (carried !== undefined) this.#traces.set(seqNr, carried)
-      if (replyTo !== undefined) this.#receipts.set(seqNr, replyTo)
+      if (carried !== undefined) this.#tracesBySeqNr.set(seqNr, carried)
+      if (replyTo !== undefined) this.#replyToBySeqNr.set(seqNr, replyTo)
       this.#perform(effects)
-    } else this.#early.push({ ...command, carried })
+    } else this.#stashedWhileLoading.push({ ...command, carried })
   }
 
   #refuse({ entityId, message, replyTo }: Deliver<A>, reason: string, why: string): void {
-    this.#tally.refuse(reason)
-    if (replyTo === undefined) this.#drop({ entityId, message }, reason)
+    this.#metrics.countRefusal(reason)
+    if (replyTo === undefined) this.#sendToDeadLetters({ entityId, message }, reason)
     else replyTo.tell(StatusReply.error(`${reason}: ${why}`))
   }
 
@@ -289,19 +289,19 @@ class ProducerDriver<A> {
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
-          withCarried(this.#context.system, this.#traces.get(effect.letter.seqNr), () =>
+          withCarried(this.#context.system, this.#tracesBySeqNr.get(effect.letter.seqNr), () =>
             this.#send(effect),
           )
           break
         case 'Remind':
-          this.#tally.reminders++
-          this.#remind(effect)
+          this.#metrics.reminderCount++
+          this.#sendReminder(effect)
           break
         case 'Store':
-          this.#queue?.storeSent([entryOf(effect.letter)])
+          this.#queueClient?.storeSent([toQueueEntry(effect.letter)])
           break
         case 'Confirmed':
-          this.#confirmed(effect.letters)
+          this.#onConfirmed(effect.letters)
           break
         default:
           effect satisfies never
@@ -325,7 +325,7 @@ class ProducerDriver<A> {
     })
   }
 
-  #remind({ entityId, seqNr }: OutboxEffect<A> & { type: 'Remind' }): void {
+  #sendReminder({ entityId, seqNr }: OutboxEffect<A> & { type: 'Remind' }): void {
     this.#entities.entityRef(entityId).tell({
       type: 'DeliveryReminder',
       entityId,
@@ -335,42 +335,43 @@ class ProducerDriver<A> {
     })
   }
 
-  #confirmed(letters: readonly Letter<A>[]): void {
-    this.#tally.confirmed += letters.length
-    for (const { seqNr } of letters) this.#traces.delete(seqNr)
-    if (this.#queue !== undefined) this.#queue.storeConfirmed(letters.map(({ seqNr }) => seqNr))
-    else for (const { seqNr } of letters) this.#reply(seqNr)
+  #onConfirmed(letters: readonly Letter<A>[]): void {
+    this.#metrics.confirmedCount += letters.length
+    for (const { seqNr } of letters) this.#tracesBySeqNr.delete(seqNr)
+    if (this.#queueClient !== undefined)
+      this.#queueClient.storeConfirmed(letters.map(({ seqNr }) => seqNr))
+    else for (const { seqNr } of letters) this.#replySuccess(seqNr)
   }
 
-  #reply(seqNr: number): void {
-    this.#receipts.get(seqNr)?.tell(StatusReply.success(seqNr))
-    this.#receipts.delete(seqNr)
+  #replySuccess(seqNr: number): void {
+    this.#replyToBySeqNr.get(seqNr)?.tell(StatusReply.success(seqNr))
+    this.#replyToBySeqNr.delete(seqNr)
   }
 
-  #loaded({ currentSeqNr, unconfirmed }: DurableState<Addressed<A>>): void {
-    const letters = unconfirmed.map(letterOf)
+  #onQueueLoaded({ currentSeqNr, unconfirmed }: DurableState<Addressed<A>>): void {
+    const letters = unconfirmed.map(fromQueueEntry)
     this.#perform(this.#outbox.restore({ currentSeqNr, unconfirmed: letters }, this.#now()))
-    const early = this.#early ?? []
-    this.#early = undefined
+    const early = this.#stashedWhileLoading ?? []
+    this.#stashedWhileLoading = undefined
     for (const { carried, ...command } of early)
-      withCarried(this.#context.system, carried, () => this.#deliver(command, false))
+      withCarried(this.#context.system, carried, () => this.#acceptOrRefuse(command, false))
   }
 
-  #end(): void {
-    this.#endTask()
-    this.#tally.outboxes.delete(this.#outbox)
-    for (const replyTo of this.#receipts.values()) replyTo.tell(STOPPED)
-    this.#receipts.clear()
-    for (const command of this.#early ?? []) {
-      if (command.replyTo === undefined) this.#drop(command, 'Unconfirmed')
+  #onStop(): void {
+    this.#removeShutdownTask()
+    this.#metrics.outboxes.delete(this.#outbox)
+    for (const replyTo of this.#replyToBySeqNr.values()) replyTo.tell(STOPPED)
+    this.#replyToBySeqNr.clear()
+    for (const command of this.#stashedWhileLoading ?? []) {
+      if (command.replyTo === undefined) this.#sendToDeadLetters(command, 'Unconfirmed')
       else command.replyTo.tell(STOPPED)
     }
-    if (this.#queue === undefined) {
-      for (const letter of this.#outbox.unconfirmed) this.#drop(letter, 'Unconfirmed')
-    } else this.#queue.end()
+    if (this.#queueClient === undefined) {
+      for (const letter of this.#outbox.unconfirmed) this.#sendToDeadLetters(letter, 'Unconfirmed')
+    } else this.#queueClient.end()
   }
 
-  #drop({ entityId, message }: Addressed<A>, reason: string): void {
+  #sendToDeadLetters({ entityId, message }: Addressed<A>, reason: string): void {
     const { system } = this.#context
     const recipient = new DeadRef(system, entityPath(this.#entities.typeName, entityId))
     system.deadLetters.drop(message, recipient, reason)
@@ -382,17 +383,17 @@ class ProducerDriver<A> {
 }
 
 /** The fraction of the shutdown phase's timeout spent waiting for confirmations. */
-const PATIENCE = 0.9
+const DRAIN_SHARE = 0.9
 
 const STOPPED: StatusReply<never> = StatusReply.error(
   'Unconfirmed: the controller of the producer has stopped; the message may have been delivered',
 )
 
-function entryOf<A>({ seqNr, entityId, message }: Letter<A>): Entry<Addressed<A>> {
+function toQueueEntry<A>({ seqNr, entityId, message }: Letter<A>): Entry<Addressed<A>> {
   return { seqNr, ack: false, payload: { type: 'Whole', message: { entityId, message } } }
 }
 
-function letterOf<A>({ seqNr, payload }: Entry<Addressed<A>>): Letter<A> {
+function fromQueueEntry<A>({ seqNr, payload }: Entry<Addressed<A>>): Letter<A> {
   if (payload.type === 'Whole') return { ...payload.message, seqNr }
   const message = `message ${seqNr} is chunked: this durable queue belongs to another kind of controller`
   throw new ActorError('QUEUE_DAMAGED', message)

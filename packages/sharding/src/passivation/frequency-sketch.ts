@@ -7,7 +7,7 @@ export class FrequencySketch {
   readonly #counters: Uint8Array
   readonly #mask: number
   readonly #sampleSize: number
-  #counted = 0
+  #samplesSeen = 0
 
   /** `capacity` is the number of distinct items to estimate accurately. */
   constructor(capacity: number) {
@@ -18,14 +18,14 @@ export class FrequencySketch {
   }
 
   /** Counts one occurrence. `hash` must be well distributed over 32 bits. */
-  count(hash: number): void {
+  increment(hash: number): void {
     for (let row = 0; row < ROWS; row++) {
-      const at = this.#at(hash, row)
+      const at = this.#counterIndex(hash, row)
       const count = this.#counters[at] ?? 0
       if (count < COUNT_MAX) this.#counters[at] = count + 1
     }
-    if (++this.#counted < this.#sampleSize) return
-    this.#counted >>>= 1
+    if (++this.#samplesSeen < this.#sampleSize) return
+    this.#samplesSeen >>>= 1
     for (let at = 0; at <= this.#mask; at++) this.#counters[at] = (this.#counters[at] ?? 0) >>> 1
   }
 
@@ -33,12 +33,12 @@ export class FrequencySketch {
   estimate(hash: number): number {
     let lowest = COUNT_MAX
     for (let row = 0; row < ROWS; row++) {
-      lowest = Math.min(lowest, this.#counters[this.#at(hash, row)] ?? 0)
+      lowest = Math.min(lowest, this.#counters[this.#counterIndex(hash, row)] ?? 0)
     }
     return lowest
   }
 
-  #at(hash: number, row: number): number {
+  #counterIndex(hash: number, row: number): number {
     const mixed = Math.imul(hash ^ (hash >>> 15), SEEDS[row] ?? 1)
     return (mixed ^ (mixed >>> 16)) & this.#mask
   }

@@ -31,6 +31,6 @@ export type PassivationOrder =
 export const PASSIVATION_ORDERS: readonly string[] = Object.keys(STRATEGIES)
 
 /** Creates a strategy that keeps at most `entitiesMax` entities running. */
-export function passivationBy(order: PassivationOrder, entitiesMax: number): PassivationStrategy {
+export function strategyFor(order: PassivationOrder, entitiesMax: number): PassivationStrategy {
   return new STRATEGIES[order](entitiesMax)
 }

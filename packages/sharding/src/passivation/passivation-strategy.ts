@@ -1,38 +1,38 @@
-import { type HasWork, preferIdle, RecencyList, type Slot } from './recency-list.ts'
+import { type HasWork, findIdleVictim, RecencyList, type LruEntry } from './recency-list.ts'
 
 /** Chooses the entities to passivate when a node exceeds `entitiesMax`. */
 export interface PassivationStrategy {
   /** Adds a started entity. If that exceeds the limit, removes and returns the entity to passivate. */
-  add(slot: Slot, hasWork?: HasWork): Slot | undefined
+  add(entry: LruEntry, hasWork?: HasWork): LruEntry | undefined
   /** Records a message to a running entity. */
-  use(slot: Slot): void
+  touch(entry: LruEntry): void
   /** Removes an entity that stops without being chosen by `add`. */
-  remove(slot: Slot): void
+  remove(entry: LruEntry): void
 }
 
 /** Prefers to passivate the least recently used entity. A scan over all ids displaces even frequently used ones. */
 export class LeastRecentlyUsed implements PassivationStrategy {
-  readonly #max: number
+  readonly #entitiesMax: number
   readonly #running = new RecencyList()
 
   constructor(max: number) {
-    this.#max = max
+    this.#entitiesMax = max
   }
 
-  add(slot: Slot, hasWork?: HasWork): Slot | undefined {
-    this.#running.use(slot)
-    if (this.#running.size <= this.#max) return undefined
-    const loser = preferIdle(this.#running.oldest, 'newer', slot, hasWork)
-    if (loser !== undefined) this.#running.remove(loser)
-    return loser
+  add(entry: LruEntry, hasWork?: HasWork): LruEntry | undefined {
+    this.#running.moveToNewest(entry)
+    if (this.#running.size <= this.#entitiesMax) return undefined
+    const victim = findIdleVictim(this.#running.oldest, 'newer', entry, hasWork)
+    if (victim !== undefined) this.#running.remove(victim)
+    return victim
   }
 
-  use(slot: Slot): void {
-    this.#running.use(slot)
+  touch(entry: LruEntry): void {
+    this.#running.moveToNewest(entry)
   }
 
-  remove(slot: Slot): void {
-    this.#running.remove(slot)
+  remove(entry: LruEntry): void {
+    this.#running.remove(entry)
   }
 }
 
@@ -41,27 +41,27 @@ export class LeastRecentlyUsed implements PassivationStrategy {
  * than fit, where the one just used is needed last.
  */
 export class MostRecentlyUsed implements PassivationStrategy {
-  readonly #max: number
+  readonly #entitiesMax: number
   readonly #running = new RecencyList()
 
   constructor(max: number) {
-    this.#max = max
+    this.#entitiesMax = max
   }
 
-  add(slot: Slot, hasWork?: HasWork): Slot | undefined {
-    const last = preferIdle(this.#running.newest, 'older', slot, hasWork)
-    this.#running.use(slot)
-    if (this.#running.size <= this.#max || last === undefined) return undefined
+  add(entry: LruEntry, hasWork?: HasWork): LruEntry | undefined {
+    const last = findIdleVictim(this.#running.newest, 'older', entry, hasWork)
+    this.#running.moveToNewest(entry)
+    if (this.#running.size <= this.#entitiesMax || last === undefined) return undefined
     this.#running.remove(last)
     return last
   }
 
-  use(slot: Slot): void {
-    this.#running.use(slot)
+  touch(entry: LruEntry): void {
+    this.#running.moveToNewest(entry)
   }
 
-  remove(slot: Slot): void {
-    this.#running.remove(slot)
+  remove(entry: LruEntry): void {
+    this.#running.remove(entry)
   }
 }
 
@@ -69,52 +69,53 @@ export class MostRecentlyUsed implements PassivationStrategy {
  * Passivates an entity with the fewest messages since it started, preferably the least recently used. Counts never
  * decay, so formerly popular entities linger.
  *
- * Invariant: while there are entities, `#lowest` is their smallest message count.
+ * Invariant: while there are entities, `#fewestUses` is their smallest message count.
  */
 export class LeastFrequentlyUsed implements PassivationStrategy {
-  readonly #max: number
+  readonly #entitiesMax: number
   /** The entities grouped by message count. No list is empty. */
-  readonly #ranks = new Map<number, RecencyList>()
-  #lowest = 1
+  readonly #listsByUses = new Map<number, RecencyList>()
+  #fewestUses = 1
   #size = 0
 
   constructor(max: number) {
-    this.#max = max
+    this.#entitiesMax = max
   }
 
-  add(slot: Slot, hasWork?: HasWork): Slot | undefined {
-    const first = this.#size < this.#max ? undefined : this.#ranks.get(this.#lowest)?.oldest
-    const loser = preferIdle(first, 'newer', slot, hasWork)
-    this.#put(slot, 1)
-    this.#lowest = 1
+  add(entry: LruEntry, hasWork?: HasWork): LruEntry | undefined {
+    const first =
+      this.#size < this.#entitiesMax ? undefined : this.#listsByUses.get(this.#fewestUses)?.oldest
+    const victim = findIdleVictim(first, 'newer', entry, hasWork)
+    this.#moveToList(entry, 1)
+    this.#fewestUses = 1
     this.#size++
-    if (loser !== undefined) this.remove(loser)
-    return loser
+    if (victim !== undefined) this.remove(victim)
+    return victim
   }
 
-  use(slot: Slot): void {
-    const uses = slot.list?.rank ?? 0
-    this.#put(slot, uses + 1)
-    if (this.#dropIfEmpty(uses) && this.#lowest === uses) this.#lowest = uses + 1
+  touch(entry: LruEntry): void {
+    const uses = entry.list?.useCount ?? 0
+    this.#moveToList(entry, uses + 1)
+    if (this.#dropListIfEmpty(uses) && this.#fewestUses === uses) this.#fewestUses = uses + 1
   }
 
-  remove(slot: Slot): void {
-    const uses = slot.list?.rank ?? 0
-    slot.list?.remove(slot)
+  remove(entry: LruEntry): void {
+    const uses = entry.list?.useCount ?? 0
+    entry.list?.remove(entry)
     this.#size--
     // This scan never runs during `add`, where the new entity already has the lowest count.
-    if (this.#dropIfEmpty(uses) && this.#lowest === uses) {
-      this.#lowest = Math.min(...this.#ranks.keys())
+    if (this.#dropListIfEmpty(uses) && this.#fewestUses === uses) {
+      this.#fewestUses = Math.min(...this.#listsByUses.keys())
     }
   }
 
-  #put(slot: Slot, uses: number): void {
-    let rank = this.#ranks.get(uses)
-    if (rank === undefined) this.#ranks.set(uses, (rank = new RecencyList(uses)))
-    rank.use(slot)
+  #moveToList(entry: LruEntry, uses: number): void {
+    let rank = this.#listsByUses.get(uses)
+    if (rank === undefined) this.#listsByUses.set(uses, (rank = new RecencyList(uses)))
+    rank.moveToNewest(entry)
   }
 
-  #dropIfEmpty(uses: number): boolean {
-    return this.#ranks.get(uses)?.size === 0 && this.#ranks.delete(uses)
+  #dropListIfEmpty(uses: number): boolean {
+    return this.#listsByUses.get(uses)?.size === 0 && this.#listsByUses.delete(uses)
   }
 }

@@ -1,18 +1,18 @@
 import { describe, expect, it } from 'vitest'
-import { passivationBy, type PassivationOrder } from './passivation-order.ts'
+import { strategyFor, type PassivationOrder } from './passivation-order.ts'
 import type { PassivationStrategy } from './passivation-strategy.ts'
-import { Slot } from './recency-list.ts'
+import { LruEntry } from './recency-list.ts'
 
 /** The entities of a node as a strategy has them run. */
 class Node {
-  readonly running = new Map<string, Slot>()
+  readonly running = new Map<string, LruEntry>()
   readonly #strategy: PassivationStrategy
   readonly #max: number
   hits = 0
   messages = 0
 
   constructor(order: PassivationOrder, max: number) {
-    this.#strategy = passivationBy(order, max)
+    this.#strategy = strategyFor(order, max)
     this.#max = max
   }
 
@@ -26,10 +26,10 @@ class Node {
     const known = this.running.get(id)
     if (known !== undefined) {
       this.hits++
-      this.#strategy.use(known)
+      this.#strategy.touch(known)
       return
     }
-    const slot = new Slot(id)
+    const slot = new LruEntry(id)
     this.running.set(id, slot)
     const loser = this.#strategy.add(slot)
     if (loser !== undefined) this.running.delete(loser.entityId)

@@ -1,14 +1,14 @@
 import { hashOf } from '../shard-id.ts'
 
 /** An entity's node in a passivation strategy's linked lists. */
-export class Slot {
+export class LruEntry {
   readonly entityId: string
   /** The hash of `entityId`. */
   readonly hash: number
   /** The list that currently contains this entity. */
   list: RecencyList | undefined
-  newer: Slot | undefined
-  older: Slot | undefined
+  newer: LruEntry | undefined
+  older: LruEntry | undefined
 
   constructor(entityId: string) {
     this.entityId = entityId
@@ -21,13 +21,13 @@ export class RecencyList {
   /**
    * The number of messages that each entity in this list has received. `LeastFrequentlyUsed` keeps one list per count.
    */
-  readonly rank: number
-  #newest: Slot | undefined
-  #oldest: Slot | undefined
+  readonly useCount: number
+  #newest: LruEntry | undefined
+  #oldest: LruEntry | undefined
   #size = 0
 
   constructor(rank = 0) {
-    this.rank = rank
+    this.useCount = rank
   }
 
   get size(): number {
@@ -35,56 +35,56 @@ export class RecencyList {
   }
 
   /** The most recently used entity. */
-  get newest(): Slot | undefined {
+  get newest(): LruEntry | undefined {
     return this.#newest
   }
 
   /** The least recently used entity. */
-  get oldest(): Slot | undefined {
+  get oldest(): LruEntry | undefined {
     return this.#oldest
   }
 
-  /** Makes `slot` this list's newest entry, unlinking it from any list first. */
-  use(slot: Slot): void {
-    if (this.#newest === slot) return
-    slot.list?.remove(slot)
-    slot.list = this
-    slot.older = this.#newest
-    if (this.#newest === undefined) this.#oldest = slot
-    else this.#newest.newer = slot
-    this.#newest = slot
+  /** Makes `entry` this list's newest entry, unlinking it from any list first. */
+  moveToNewest(entry: LruEntry): void {
+    if (this.#newest === entry) return
+    entry.list?.remove(entry)
+    entry.list = this
+    entry.older = this.#newest
+    if (this.#newest === undefined) this.#oldest = entry
+    else this.#newest.newer = entry
+    this.#newest = entry
     this.#size++
   }
 
-  /** Unlinks `slot`, which must be in this list. */
-  remove(slot: Slot): void {
-    const { newer, older } = slot
+  /** Unlinks `entry`, which must be in this list. */
+  remove(entry: LruEntry): void {
+    const { newer, older } = entry
     if (newer === undefined) this.#newest = older
     else newer.older = older
     if (older === undefined) this.#oldest = newer
     else older.newer = newer
-    slot.list = slot.newer = slot.older = undefined
+    entry.list = entry.newer = entry.older = undefined
     this.#size--
   }
 }
 
 /** Whether the entity has pending work, so that another should be evicted instead. */
-export type HasWork = (slot: Slot) => boolean
+export type HasWork = (entry: LruEntry) => boolean
 
 /**
  * Searches up to `CANDIDATES_MAX` entities from `first` on for one without pending work, other than `newcomer`. Falls
  * back to `first`.
  */
-export function preferIdle(
-  first: Slot | undefined,
+export function findIdleVictim(
+  first: LruEntry | undefined,
   direction: 'newer' | 'older',
-  newcomer: Slot | undefined,
+  newcomer: LruEntry | undefined,
   hasWork: HasWork | undefined,
-): Slot | undefined {
-  let slot = first
-  for (let left = CANDIDATES_MAX; slot !== undefined && left > 0; left--) {
-    if (slot !== newcomer && hasWork?.(slot) !== true) return slot
-    slot = slot[direction]
+): LruEntry | undefined {
+  let entry = first
+  for (let left = CANDIDATES_MAX; entry !== undefined && left > 0; left--) {
+    if (entry !== newcomer && hasWork?.(entry) !== true) return entry
+    entry = entry[direction]
   }
   return first
 }

@@ -1,6 +1,6 @@
 import { FrequencySketch } from './frequency-sketch.ts'
 import type { PassivationStrategy } from './passivation-strategy.ts'
-import { type HasWork, preferIdle, RecencyList, type Slot } from './recency-list.ts'
+import { type HasWork, findIdleVictim, RecencyList, type LruEntry } from './recency-list.ts'
 
 /**
  * Passivates entities with few recent messages, with some room reserved for new entities.
@@ -14,94 +14,95 @@ import { type HasWork, preferIdle, RecencyList, type Slot } from './recency-list
  * Source: W-TinyLFU (Einziger, Friedman, Manes, 2017) with hill climbing (Einziger, Eytan, Friedman, Manes, 2018).
  */
 export class TinyLfu implements PassivationStrategy {
-  readonly #max: number
+  readonly #entitiesMax: number
   readonly #sketch: FrequencySketch
   readonly #window = new RecencyList()
   readonly #probation = new RecencyList()
   readonly #protected = new RecencyList()
   #windowMax: number
-  readonly #climber: HillClimber
+  readonly #windowTuner: HillClimber
 
   constructor(max: number) {
-    this.#max = max
+    this.#entitiesMax = max
     this.#sketch = new FrequencySketch(max)
     this.#windowMax = Math.max(1, Math.round(max * WINDOW_SHARE))
-    this.#climber = new HillClimber(max)
+    this.#windowTuner = new HillClimber(max)
   }
 
-  add(slot: Slot, hasWork?: HasWork): Slot | undefined {
-    this.#count(slot, false)
-    this.#window.use(slot)
+  add(entry: LruEntry, hasWork?: HasWork): LruEntry | undefined {
+    this.#recordAccess(entry, false)
+    this.#window.moveToNewest(entry)
     const newcomer = this.#window.size > this.#windowMax ? this.#window.oldest : undefined
-    if (newcomer !== undefined) this.#probation.use(newcomer)
-    if (this.#window.size + this.#probation.size + this.#protected.size <= this.#max) {
+    if (newcomer !== undefined) this.#probation.moveToNewest(newcomer)
+    if (this.#window.size + this.#probation.size + this.#protected.size <= this.#entitiesMax) {
       return undefined
     }
-    const loser = this.#loser(newcomer, hasWork)
-    if (loser !== undefined) this.remove(loser)
-    return loser
+    const victim = this.#pickVictim(newcomer, hasWork)
+    if (victim !== undefined) this.remove(victim)
+    return victim
   }
 
-  #loser(newcomer: Slot | undefined, hasWork: HasWork | undefined): Slot | undefined {
+  #pickVictim(newcomer: LruEntry | undefined, hasWork: HasWork | undefined): LruEntry | undefined {
     const { oldest } = this.#probation
     const first = (oldest === newcomer ? undefined : oldest) ?? this.#protected.oldest
-    const quiet = preferIdle(first, 'newer', newcomer, hasWork)
+    const quiet = findIdleVictim(first, 'newer', newcomer, hasWork)
     // The entity just added to the window is never a candidate, because its first message is still unhandled.
     if (newcomer === undefined || quiet === undefined) return quiet ?? newcomer
     if (hasWork && hasWork(newcomer) !== hasWork(quiet)) return hasWork(quiet) ? newcomer : quiet
     return this.#frequency(newcomer) > this.#frequency(quiet) ? quiet : newcomer
   }
 
-  use(slot: Slot): void {
-    this.#count(slot, true)
-    if (slot.list === this.#window) this.#window.use(slot)
-    else this.#protected.use(slot)
-    const seats = (this.#max - this.#windowMax) * PROTECTED_SHARE
+  touch(entry: LruEntry): void {
+    this.#recordAccess(entry, true)
+    if (entry.list === this.#window) this.#window.moveToNewest(entry)
+    else this.#protected.moveToNewest(entry)
+    const seats = (this.#entitiesMax - this.#windowMax) * PROTECTED_SHARE
     const { size, oldest } = this.#protected
-    if (size > seats && oldest !== undefined) this.#probation.use(oldest)
+    if (size > seats && oldest !== undefined) this.#probation.moveToNewest(oldest)
   }
 
-  remove(slot: Slot): void {
-    slot.list?.remove(slot)
+  remove(entry: LruEntry): void {
+    entry.list?.remove(entry)
   }
 
-  #count(slot: Slot, isHit: boolean): void {
-    this.#sketch.count(slot.hash)
-    const step = this.#climber.count(isHit)
+  #recordAccess(entry: LruEntry, isHit: boolean): void {
+    this.#sketch.increment(entry.hash)
+    const step = this.#windowTuner.recordAccess(isHit)
     if (step === 0) return
-    const largest = Math.floor(this.#max * WINDOW_SHARE_MAX)
+    const largest = Math.floor(this.#entitiesMax * WINDOW_SHARE_MAX)
     this.#windowMax = Math.max(1, Math.min(largest, this.#windowMax + step))
   }
 
-  #frequency({ hash }: Slot): number {
+  #frequency({ hash }: LruEntry): number {
     return this.#sketch.estimate(hash)
   }
 }
 
 /** Tunes the window's size, by stepping in one direction as long as the hit rate improves. */
 class HillClimber {
-  readonly #max: number
+  readonly #entitiesMax: number
   #hits = 0
-  #count = 0
-  #lastRate = 0
+  #accesses = 0
+  #lastHitRate = 0
   #step: number
 
   constructor(max: number) {
-    this.#max = max
+    this.#entitiesMax = max
     this.#step = max * STEP_SHARE
   }
 
   /** Records a hit or miss. Returns the change in window size, usually 0. */
-  count(isHit: boolean): number {
+  recordAccess(isHit: boolean): number {
     if (isHit) this.#hits++
-    if (++this.#count < this.#max * SAMPLES) return 0
-    const rate = this.#hits / this.#count
-    const change = rate - this.#lastRate
-    this.#hits = this.#count = 0
-    this.#lastRate = rate
+    if (++this.#accesses < this.#entitiesMax * SAMPLES) return 0
+    const rate = this.#hits / this.#accesses
+    const change = rate - this.#lastHitRate
+    this.#hits = this.#accesses = 0
+    this.#lastHitRate = rate
     const direction = change >= 0 ? Math.sign(this.#step) : -Math.sign(this.#step)
     // A large change in hit rate indicates a new workload, so restart with large steps.
-    const size = Math.abs(change) >= RESTART_CHANGE ? this.#max * STEP_SHARE : Math.abs(this.#step)
+    const size =
+      Math.abs(change) >= RESTART_CHANGE ? this.#entitiesMax * STEP_SHARE : Math.abs(this.#step)
     this.#step = direction * size * STEP_DECAY
     return Math.round(this.#step)
   }

@@ -39,7 +39,7 @@ export class AskTracker {
   }
 
   /** Adds or removes a `user`. The tracker is on while it has any. */
-  need(user: object, isNeeded: boolean): void {
+  setNeededBy(user: object, isNeeded: boolean): void {
     if (isNeeded) this.#users.add(user)
     else this.#users.delete(user)
     if (this.isOn === this.#users.size > 0) return
@@ -52,7 +52,7 @@ export class AskTracker {
    * Runs an entity's handler with ask tracking. `onAsk` is set for a stopping entity, and is called whenever it asks an
    * entity.
    */
-  run<T>(onAsk: (() => void) | undefined, handler: () => T): T {
+  runTracked<T>(onAsk: (() => void) | undefined, handler: () => T): T {
     return this.isOn ? current.run({ onAsk }, handler) : handler()
   }
 
@@ -77,6 +77,6 @@ const trackerExtension: Extension<AskTracker> = {
 }
 
 /** Records that the calling code sends an ask to an entity. */
-export function noteAsk(): void {
+export function recordAskSent(): void {
   if (activeTrackers > 0) current.getStore()?.onAsk?.()
 }

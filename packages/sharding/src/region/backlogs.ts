@@ -45,7 +45,7 @@ export class Backlogs {
       for (const { node } of hostingMembers(cluster.state, role)) {
         if (node.uid === cluster.self.uid) continue
         announced.peers.add(node.uid)
-        links.aboutHandOff(node, { type: 'BacklogFollows', shard, epoch })
+        links.sendHandOff(node, { type: 'BacklogFollows', shard, epoch })
       }
     }
     if (announced.peers.size === 0) return true
@@ -58,14 +58,14 @@ export class Backlogs {
   }
 
   /** Handles `BacklogFollows` from the old owner. */
-  onFollows(node: UniqueAddress, shard: ShardId, epoch: number, now: number): void {
+  onAnnouncement(node: UniqueAddress, shard: ShardId, epoch: number, now: number): void {
     const { leaveTimeoutMs, handOffTimeoutMs } = this.#env.settings
     this.#region.expectBacklog(shard, { node, epoch }, now + leaveTimeoutMs + handOffTimeoutMs)
-    this.#env.links.aboutHandOff(node, { type: 'BacklogAwaited', shard, epoch })
+    this.#env.links.sendHandOff(node, { type: 'BacklogAwaited', shard, epoch })
   }
 
   /** Handles a host's `BacklogAwaited`. Returns false if it is for another epoch than the hosted one. */
-  onAwaited({ uid }: UniqueAddress, shard: ShardId, epoch: number): boolean {
+  onAcknowledged({ uid }: UniqueAddress, shard: ShardId, epoch: number): boolean {
     this.#hostsTakingBacklogs.add(uid)
     if (epoch !== this.#region.epochOf(shard)) return false
     this.#announced.get(shard)?.peers.delete(uid)
@@ -85,7 +85,7 @@ export class Backlogs {
       if (((features ?? 0) & FEATURES.EntityRows) === 0)
         return links.drop(envelope, features === undefined ? 'NotSent' : 'OlderRelease')
     }
-    links.flushToPeer(to, { type: 'Envelope', ...envelope })
+    links.queueForPeer(to, { type: 'Envelope', ...envelope })
   }
 
   /** Warns of each backlog that has not arrived in time, and calls `stopWaiting` for it. */

@@ -4,7 +4,7 @@ import type { EntityCell } from './entity-cell.ts'
 import type { GracefulStop } from './graceful-stop.ts'
 import type { Envelope } from '../messages.ts'
 import type { PassivationStrategy } from '../passivation/passivation-strategy.ts'
-import { Slot } from '../passivation/recency-list.ts'
+import { LruEntry } from '../passivation/recency-list.ts'
 import type { ShardId } from '../shard-id.ts'
 
 /** An entity running on this node. */
@@ -18,9 +18,9 @@ export interface Entity {
    */
   usedAt: number
   /** The entity's entry in the passivation strategy, if `entitiesMax` is set. Cleared when it begins to stop. */
-  slot: Slot | undefined
+  recency: LruEntry | undefined
   /** Set once the entity is stopping. Later messages wait for its next incarnation. */
-  ending: GracefulStop | undefined
+  stop: GracefulStop | undefined
 }
 
 /**
@@ -30,17 +30,17 @@ export interface Entity {
 export class Entities {
   readonly #byId = new Map<string, Entity>()
   readonly #byShard = new Map<ShardId, Set<Entity>>()
-  readonly #ending = new Set<Entity>()
+  readonly #stoppingEntities = new Set<Entity>()
   /** The messages buffered for each entity's next incarnation. */
-  readonly #waiting = new Map<string, Envelope[]>()
-  readonly #limit: PassivationStrategy | undefined
-  #waitingCount = 0
-  #waitedTotal = 0
-  #checks = 0
+  readonly #bufferedById = new Map<string, Envelope[]>()
+  readonly #passivationStrategy: PassivationStrategy | undefined
+  #bufferedCount = 0
+  #bufferedTotal = 0
+  #idleCheckCount = 0
 
   /** `limit` chooses the entities to passivate when too many run. Default: no limit. */
   constructor(limit?: PassivationStrategy) {
-    this.#limit = limit
+    this.#passivationStrategy = limit
   }
 
   get size(): number {
@@ -48,13 +48,13 @@ export class Entities {
   }
 
   /** The number of messages waiting for their entity's next incarnation. */
-  get waitingCount(): number {
-    return this.#waitingCount
+  get bufferedCount(): number {
+    return this.#bufferedCount
   }
 
-  /** The number of messages ever buffered by `wait`. */
-  get waitedTotal(): number {
-    return this.#waitedTotal
+  /** The number of messages ever buffered by `buffer`. */
+  get bufferedTotal(): number {
+    return this.#bufferedTotal
   }
 
   get(id: string): Entity | undefined {
@@ -76,7 +76,7 @@ export class Entities {
   }
 
   /** The number of entities in each non-empty shard. */
-  get counts(): ReadonlyMap<ShardId, number> {
+  get countsByShard(): ReadonlyMap<ShardId, number> {
     return new Map([...this.#byShard].map(([shard, { size }]) => [shard, size]))
   }
 
@@ -84,14 +84,14 @@ export class Entities {
     return this.#byShard.has(shard)
   }
 
-  started(id: string, shard: ShardId, ref: EntityCell): Entity {
+  add(id: string, shard: ShardId, ref: EntityCell): Entity {
     // The fields that every message needs come first, so that they share a CPU cache line.
     const entity: Entity = {
       ref,
       shard,
-      ending: undefined,
-      usedAt: this.#checks,
-      slot: undefined,
+      stop: undefined,
+      usedAt: this.#idleCheckCount,
+      recency: undefined,
       id,
     }
     this.#byId.set(id, entity)
@@ -103,98 +103,98 @@ export class Entities {
   }
 
   /** Adds a new entity to the passivation strategy. Returns the entity to passivate, if too many run. */
-  makeRoomFor(entity: Entity, hasWork: (entity: Entity) => boolean): Entity | undefined {
-    if (this.#limit === undefined) return undefined
-    entity.slot = new Slot(entity.id)
-    const loser = this.#limit.add(entity.slot, ({ entityId }) =>
+  chooseEvictionFor(entity: Entity, hasWork: (entity: Entity) => boolean): Entity | undefined {
+    if (this.#passivationStrategy === undefined) return undefined
+    entity.recency = new LruEntry(entity.id)
+    const loser = this.#passivationStrategy.add(entity.recency, ({ entityId }) =>
       hasWork(this.#byId.get(entityId) ?? entity),
     )
     const ending = loser && this.#byId.get(loser.entityId)
-    if (ending !== undefined) ending.slot = undefined
+    if (ending !== undefined) ending.recency = undefined
     return ending
   }
 
-  used(entity: Entity): void {
+  markUsed(entity: Entity): void {
     // Skip redundant writes, which would dirty the CPU cache line.
-    if (entity.usedAt !== this.#checks) entity.usedAt = this.#checks
-    if (entity.slot !== undefined) this.#limit?.use(entity.slot)
+    if (entity.usedAt !== this.#idleCheckCount) entity.usedAt = this.#idleCheckCount
+    if (entity.recency !== undefined) this.#passivationStrategy?.touch(entity.recency)
   }
 
   /** Marks the entity as stopping. */
-  ends(entity: Entity, ending: GracefulStop): void {
-    this.#leaveSlot(entity)
-    entity.ending = ending
-    this.#ending.add(entity)
+  markStopping(entity: Entity, ending: GracefulStop): void {
+    this.#removeFromStrategy(entity)
+    entity.stop = ending
+    this.#stoppingEntities.add(entity)
   }
 
   /** Buffers a message for an incarnation that cannot start yet. */
-  wait(envelope: Envelope): void {
-    const waiting = this.#waiting.get(envelope.entityId)
-    if (waiting === undefined) this.#waiting.set(envelope.entityId, [envelope])
+  buffer(envelope: Envelope): void {
+    const waiting = this.#bufferedById.get(envelope.entityId)
+    if (waiting === undefined) this.#bufferedById.set(envelope.entityId, [envelope])
     else waiting.push(envelope)
-    this.#waitingCount++
-    this.#waitedTotal++
+    this.#bufferedCount++
+    this.#bufferedTotal++
   }
 
-  isAwaited(id: string): boolean {
-    return this.#waiting.has(id)
+  hasBuffered(id: string): boolean {
+    return this.#bufferedById.has(id)
   }
 
-  takeWaiting(id: string): readonly Envelope[] {
-    const waiting = this.#waiting.get(id) ?? []
-    this.#waiting.delete(id)
-    this.#waitingCount -= waiting.length
+  takeBuffered(id: string): readonly Envelope[] {
+    const waiting = this.#bufferedById.get(id) ?? []
+    this.#bufferedById.delete(id)
+    this.#bufferedCount -= waiting.length
     return waiting
   }
 
   /** Takes all buffered messages. Given a `shard`, takes only those for its entities without a live incarnation. */
-  takeAllWaiting(shard?: ShardId): readonly Envelope[] {
+  takeAllBuffered(shard?: ShardId): readonly Envelope[] {
     const isMeant = ([id, [first]]: [string, Envelope[]]): boolean =>
       shard === undefined || (first?.shard === shard && !this.#byId.has(id))
-    return [...this.#waiting].filter(isMeant).flatMap(([id]) => this.takeWaiting(id))
+    return [...this.#bufferedById].filter(isMeant).flatMap(([id]) => this.takeBuffered(id))
   }
 
   /** Removes and returns the entity of a terminated actor. */
-  ended(ref: ActorRef<never>): Entity | undefined {
+  remove(ref: ActorRef<never>): Entity | undefined {
     const entity = this.ofActor(ref)
     if (entity === undefined) return undefined
     this.#byId.delete(entity.id)
-    this.#ending.delete(entity)
-    this.#leaveSlot(entity)
+    this.#stoppingEntities.delete(entity)
+    this.#removeFromStrategy(entity)
     const ofShard = this.#byShard.get(entity.shard)
     ofShard?.delete(entity)
     if (ofShard?.size === 0) this.#byShard.delete(entity.shard)
     return entity
   }
 
-  #leaveSlot(entity: Entity): void {
-    if (entity.slot !== undefined) this.#limit?.remove(entity.slot)
-    entity.slot = undefined
+  #removeFromStrategy(entity: Entity): void {
+    if (entity.recency !== undefined) this.#passivationStrategy?.remove(entity.recency)
+    entity.recency = undefined
   }
 
   /** Entities that were told to stop and still run. */
-  get ending(): ReadonlySet<Entity> {
-    return this.#ending
+  get stoppingEntities(): ReadonlySet<Entity> {
+    return this.#stoppingEntities
   }
 
   /**
    * Returns the entities that got no message during the last `checks` intervals between calls. Calling this
    * periodically avoids reading the clock for each message.
    */
-  idleFor(checks: number): readonly Entity[] {
-    this.#checks++
+  runIdleCheck(checks: number): readonly Entity[] {
+    this.#idleCheckCount++
     const idle: Entity[] = []
     for (const entity of this.#byId.values()) {
       const since = Math.max(entity.usedAt, ~entity.usedAt)
-      if (entity.ending === undefined && this.#checks - since > checks) idle.push(entity)
+      if (entity.stop === undefined && this.#idleCheckCount - since > checks) idle.push(entity)
     }
     return idle
   }
 
   /** Whether any entity was used within the last `checks` idle checks. */
-  hasRecent(checks: number): boolean {
+  hasRecentlyUsed(checks: number): boolean {
     for (const { usedAt } of this.#byId.values())
-      if (this.#checks - Math.max(usedAt, ~usedAt) <= checks) return true
+      if (this.#idleCheckCount - Math.max(usedAt, ~usedAt) <= checks) return true
     return false
   }
 }

@@ -13,55 +13,57 @@ import {
  */
 export class EntityCell extends ActorCell {
   /** The last handled message that was sent to this incarnation's ref, in case the handler stashes it. */
-  direct: unknown = undefined
+  lastDirectMessage: unknown = undefined
   intake:
     | { admits(message: unknown): boolean; readonly hasWork?: boolean; isMoving?: boolean }
     | undefined = undefined
   /** How many routed messages the mailbox has accepted. It wraps around, to stay a small integer. */
-  routed = 0
+  routedCount = 0
   /** The entity's id, by which the region finds its record. */
   entityId = ''
 
-  route(message: unknown): void {
+  enqueueRouted(message: unknown): void {
     const { tap } = this.dispatcher
     tap?.tracer?.routed(this, message)
     // Exempt the message from the dispatcher's load shedding: `intake` does its own, and needs every admitted message
     // delivered.
     if (this.intake !== undefined) this.dispatcher.attempts.forget(message)
     if (this.intake?.admits(message) === false) return
-    if (this.dispatcher.current === this) this.noteOwn()
-    this.routed = (this.routed + 1) & 0x3fff_ffff
+    if (this.dispatcher.current === this) this.recordIfSentInSetup()
+    this.routedCount = (this.routedCount + 1) & 0x3fff_ffff
     if (tap === null) this.enqueue(message)
     else tap.tell(this, message)
   }
 
-  private noteOwn(): void {
+  private recordIfSentInSetup(): void {
     if (this.system.inSetup !== this) return
-    sentInSetup.set(this, (sentInSetup.get(this) ?? new Set<number>()).add(this.routed))
+    sentInSetup.set(this, (sentInSetup.get(this) ?? new Set<number>()).add(this.routedCount))
   }
 
   /** Whether the entity's own setup has sent the routed message with this index. The next setup sends it again. */
-  isFromSetup(index: number): boolean {
+  wasSentInSetup(index: number): boolean {
     return sentInSetup.get(this)?.has(index) === true
   }
 
   /**
    * Whether the entity has received exactly `count` routed messages, excluding those from its setup, and consumed none.
    */
-  holdsOnly(count: number | undefined): boolean {
+  hasExactlyUnconsumed(count: number | undefined): boolean {
     const waiting = mailboxSize(this) + (this.extras?.stash?.size ?? 0)
-    return waiting >= this.routed && this.routed - (sentInSetup.get(this)?.size ?? 0) === count
+    return (
+      waiting >= this.routedCount && this.routedCount - (sentInSetup.get(this)?.size ?? 0) === count
+    )
   }
 
   override overflowed(entry: unknown): void {
-    if (isRouted(entry)) this.routed--
+    if (isRoutedById(entry)) this.routedCount--
   }
 
   override run(throughput: number): void {
     super.run(throughput)
     // Release the last message, so that an idle entity does not keep it in memory. If the actor is suspended (`held`),
     // an async handler may still stash it, and `stashEntry` must then recognize it.
-    if (this.extras?.held === undefined) this.direct = undefined
+    if (this.extras?.held === undefined) this.lastDirectMessage = undefined
   }
 
   override tell(message: unknown): void {
@@ -73,14 +75,14 @@ export class EntityCell extends ActorCell {
   override tellSpecial(special: RuntimeEntry): void {
     if (special.type === 'Adapted') {
       const adapt = special.subject as (reply: unknown) => unknown
-      special.subject = (reply: unknown): unknown => (this.direct = adapt(reply))
+      special.subject = (reply: unknown): unknown => (this.lastDirectMessage = adapt(reply))
     }
     super.tellSpecial(special)
   }
 
   override stashEntry(message: unknown): unknown {
-    const isDirect = message === this.direct
-    this.direct = undefined
+    const isDirect = message === this.lastDirectMessage
+    this.lastDirectMessage = undefined
     if (!isDirect) return super.stashEntry(message)
     return new RuntimeEntry(
       'Observed',
@@ -91,10 +93,10 @@ export class EntityCell extends ActorCell {
   }
 
   /** Whether routed messages are still unhandled. Queues a marker to find out, so callers must poll. */
-  hasRouted(): boolean {
+  hasUnhandledRouted(): boolean {
     const last = markers.get(this) ?? { routed: 0, isQueued: false }
-    if (last.routed === this.routed) return last.isQueued
-    const marker = { routed: this.routed, isQueued: true }
+    if (last.routed === this.routedCount) return last.isQueued
+    const marker = { routed: this.routedCount, isQueued: true }
     markers.set(this, marker)
     const withholds = (): boolean => {
       marker.isQueued = false
@@ -123,20 +125,20 @@ export class EntityCell extends ActorCell {
  * Whether a mailbox or stash entry was sent to the entity's id. Direct messages, even remote ones, have a `Gate` as
  * `subject`.
  */
-export function isRouted(entry: unknown): boolean {
+export function isRoutedById(entry: unknown): boolean {
   return (
     !(entry instanceof RuntimeEntry) || (entry.type === 'Observed' && entry.subject === undefined)
   )
 }
 
-/** The last marker that `hasRouted` has queued in a cell, and the count of routed messages ahead of it. */
+/** The last marker that `hasUnhandledRouted` has queued in a cell, and the count of routed messages ahead of it. */
 const markers = new WeakMap<EntityCell, { routed: number; isQueued: boolean }>()
 
 const sentInSetup = new WeakMap<EntityCell, Set<number>>()
 
 const DIRECT: Gate = {
   withholds: ({ value }, cell) => {
-    ;(cell as EntityCell).direct = value
+    ;(cell as EntityCell).lastDirectMessage = value
     return false
   },
 }

@@ -16,9 +16,14 @@ class Entities implements Recipients {
   readonly got: unknown[] = []
   readonly runningIds = new Set<string>()
   readonly ending = new Set<string>()
-  readonly totals = { counts: new Map<number, number>(), size: 0, waitedTotal: 0, waitingCount: 0 }
+  readonly entityCounts = {
+    countsByShard: new Map<number, number>(),
+    size: 0,
+    bufferedTotal: 0,
+    bufferedCount: 0,
+  }
 
-  running(id: string): Entity | undefined {
+  getRunning(id: string): Entity | undefined {
     return this.runningIds.has(id) ? ({ id, shard: shardOf(id, SHARDS) } as Entity) : undefined
   }
   isRunning({ id }: Entity): boolean {
@@ -27,7 +32,7 @@ class Entities implements Recipients {
   tell(_entity: Entity, message: unknown): void {
     this.got.push(message)
   }
-  mustWait(entityId: string): boolean {
+  mustBuffer(entityId: string): boolean {
     return this.ending.has(entityId)
   }
   deliver({ entityId, message }: Envelope): void {
@@ -52,13 +57,13 @@ function fixture(bufferMax = 10): {
   const sent: (readonly [string, RegionTraffic])[] = []
   const dropped: (readonly [unknown, string])[] = []
   const links = {
-    toPeer: (node: typeof a, traffic: RegionTraffic) => void sent.push([node.uid, traffic]),
+    sendToPeer: (node: typeof a, traffic: RegionTraffic) => void sent.push([node.uid, traffic]),
     drop: ({ message }: Envelope, reason: string) => void dropped.push([message, reason]),
-    hasBacklog: () => false,
-    backlogSize: 0,
-    dropBacklog: () => {},
-    unroutable: () => expect.unreachable(),
-    misplaced: () => expect.unreachable(),
+    hasQueueFor: () => false,
+    queuedCount: 0,
+    dropQueued: () => {},
+    dropUnroutable: () => expect.unreachable(),
+    warnMisplaced: () => expect.unreachable(),
   }
   const router = new EnvelopeRouter(
     {
@@ -107,10 +112,10 @@ describe('EnvelopeRouter, for a local entity', () => {
     router.route('x', 'm1')
     entities.runningIds.add('x')
     router.route('x', 'm2')
-    router.arrived(b, { type: 'Envelope', shard: X, entityId: 'x', message: 'm3' })
+    router.routeFromPeer(b, { type: 'Envelope', shard: X, entityId: 'x', message: 'm3' })
     expect(entities.got).toEqual([])
 
-    for (const route of mailbox.splice(0)) router.routed(route)
+    for (const route of mailbox.splice(0)) router.onRouteCommand(route)
     router.route('x', 'm4')
 
     expect(entities.got).toEqual(['m1', 'm2', 'm3', 'm4'])
@@ -121,10 +126,10 @@ describe('EnvelopeRouter, for a local entity', () => {
     const { region, router, entities, mailbox, dropped } = fixture(2)
     region.receive({ type: 'HostShard', shard: X, epoch: 1 })
     entities.ending.add('x')
-    entities.totals.waitingCount = 2
+    entities.entityCounts.bufferedCount = 2
     router.route('x', 'm1')
 
-    for (const route of mailbox) router.routed(route)
+    for (const route of mailbox) router.onRouteCommand(route)
 
     expect(dropped).toEqual([['m1', 'ShardBufferFull']])
   })
@@ -138,7 +143,9 @@ describe('EnvelopeRouter, for a remote entity', () => {
     router.route('x', 'm2')
     expect(sent).toEqual([])
 
-    const effects = mailbox.flatMap((route): readonly RegionEffect[] => router.routed(route))
+    const effects = mailbox.flatMap((route): readonly RegionEffect[] =>
+      router.onRouteCommand(route),
+    )
     router.route('x', 'm3')
 
     expect(effects.map((effect) => effect.type)).toEqual(['Forward', 'Forward'])
@@ -148,13 +155,15 @@ describe('EnvelopeRouter, for a remote entity', () => {
   it("buffers a message misrouted here by another node, and asks the coordinator for the shard's owner instead of forwarding it", () => {
     const { region, router, mailbox, sent } = fixture()
     region.receive({ type: 'Home', shard: X, home: { node: b, epoch: 1 } })
-    router.arrived(b, { type: 'Envelope', shard: X, entityId: 'x', message: 'm1' })
+    router.routeFromPeer(b, { type: 'Envelope', shard: X, entityId: 'x', message: 'm1' })
 
-    const effects = mailbox.flatMap((route): readonly RegionEffect[] => router.routed(route))
+    const effects = mailbox.flatMap((route): readonly RegionEffect[] =>
+      router.onRouteCommand(route),
+    )
 
     expect(effects).toEqual([{ type: 'ToCoordinator', message: { type: 'AskHome', shard: X } }])
     expect(sent).toEqual([])
-    expect(router.keptMessages).toBe(1)
+    expect(router.bufferedCount).toBe(1)
   })
 })
 
@@ -163,9 +172,9 @@ describe('EnvelopeRouter, for a shard with an unknown owner', () => {
     const { router, mailbox, dropped } = fixture(2)
     for (const message of ['m1', 'm2', 'm3']) router.route('x', message)
 
-    for (const route of mailbox) router.routed(route)
+    for (const route of mailbox) router.onRouteCommand(route)
 
-    expect(router.keptMessages).toBe(2)
+    expect(router.bufferedCount).toBe(2)
     expect(dropped).toEqual([['m3', 'ShardBufferFull']])
   })
 })
@@ -174,14 +183,14 @@ describe('a closed EnvelopeRouter', () => {
   it('drops buffered, queued and newly arriving messages with the reason given to the first close() call', () => {
     const { router, mailbox, dropped } = fixture()
     router.route('x', 'kept')
-    for (const route of mailbox.splice(0)) router.routed(route)
+    for (const route of mailbox.splice(0)) router.onRouteCommand(route)
     router.route('x', 'queued')
 
     router.close('NodeLeftCluster')
     router.close('ShardRegionStopped')
-    for (const route of mailbox) router.routed(route)
+    for (const route of mailbox) router.onRouteCommand(route)
     router.route('x', 'late')
-    router.arrived(b, { type: 'Envelope', shard: X, entityId: 'x', message: 'late too' })
+    router.routeFromPeer(b, { type: 'Envelope', shard: X, entityId: 'x', message: 'late too' })
 
     expect(dropped).toEqual(
       ['waited', 'kept', 'queued', 'late', 'late too'].map((each) => [each, 'NodeLeftCluster']),

@@ -21,7 +21,14 @@ export interface Route {
 /** The part of `EntityHost` that the router uses for local delivery. */
 export type Recipients = Pick<
   EntityHost<never>,
-  'deliver' | 'isRunning' | 'running' | 'tell' | 'mustWait' | 'stopAll' | 'totals' | 'routes'
+  | 'deliver'
+  | 'isRunning'
+  | 'getRunning'
+  | 'tell'
+  | 'mustBuffer'
+  | 'stopAll'
+  | 'entityCounts'
+  | 'routes'
 >
 
 /**
@@ -36,21 +43,21 @@ export type Recipients = Pick<
 export class EnvelopeRouter implements EntityRoutes {
   readonly #env: Environment
   readonly #region: Region
-  readonly #tracker: AskTracker
-  readonly #tellRegion: (route: Route) => void
+  readonly #askTracker: AskTracker
+  readonly #sendToRegion: (route: Route) => void
   /** The number of `Route` commands in the region's mailbox, by shard. */
-  readonly #queued: Int32Array
+  readonly #queuedByShard: Int32Array
   #entities: Recipients | undefined
   /** Room beyond `bufferMax` for messages that a mailbox or the buffer of another node has already accepted. */
-  extraRoom = 0
-  #closedBecause: string | undefined
+  extraCapacity = 0
+  #closeReason: string | undefined
 
   constructor(env: Environment, region: Region, tellRegion: (route: Route) => void) {
     this.#env = env
     this.#region = region
-    this.#tracker = AskTracker.get(env.cluster.system)
-    this.#tellRegion = tellRegion
-    this.#queued = new Int32Array(env.settings.shards)
+    this.#askTracker = AskTracker.get(env.cluster.system)
+    this.#sendToRegion = tellRegion
+    this.#queuedByShard = new Int32Array(env.settings.shards)
   }
 
   /** Enables local delivery, once the region actor has started. */
@@ -63,40 +70,44 @@ export class EnvelopeRouter implements EntityRoutes {
     return this.#entities
   }
 
-  get hasQueued(): boolean {
-    return this.#queued.some((count) => count > 0)
+  get hasQueuedRoutes(): boolean {
+    return this.#queuedByShard.some((count) => count > 0)
   }
 
   get isClosed(): boolean {
-    return this.#closedBecause !== undefined
+    return this.#closeReason !== undefined
   }
 
   /** The number of messages waiting for a shard owner, for room on a link, or for an entity's next incarnation. */
-  get keptMessages(): number {
+  get bufferedCount(): number {
     const { links } = this.#env
-    return this.#region.keptCount + links.backlogSize + (this.#entities?.totals.waitingCount ?? 0)
+    return (
+      this.#region.bufferedCount +
+      links.queuedCount +
+      (this.#entities?.entityCounts.bufferedCount ?? 0)
+    )
   }
 
   /** Routes a message from a local `EntityRef`; see `EntityRoutes`. */
   route(entityId: string, message: unknown, last?: Entity): Entity | undefined {
-    const entity = this.#deliveredTo(entityId, message, last)
+    const entity = this.#tryFastPath(entityId, message, last)
     if (entity !== undefined) return entity
     const { links, type, settings } = this.#env
     let shard: ShardId
     try {
       shard = type.shardOf(entityId, settings.shards)
     } catch (error) {
-      links.unroutable(entityId, message, error)
+      links.dropUnroutable(entityId, message, error)
       return undefined
     }
-    const carried = this.#capture(entityId, message)
-    const where = this.#isNext(shard) ? this.#region.destination(shard) : 'Keep'
-    if (where === 'Here' || where === 'Keep' || links.hasBacklog(where)) {
+    const carried = this.#captureTrace(entityId, message)
+    const where = this.#mayBypassMailbox(shard) ? this.#region.destination(shard) : 'Keep'
+    if (where === 'Here' || where === 'Keep' || links.hasQueueFor(where)) {
       this.#enqueue(
-        { shard, entityId, message, carried, ask: this.#tracker.originOf(message) },
+        { shard, entityId, message, carried, ask: this.#askTracker.originOf(message) },
         undefined,
       )
-    } else links.toPeer(where, { type: 'Envelope', shard, entityId, message, carried })
+    } else links.sendToPeer(where, { type: 'Envelope', shard, entityId, message, carried })
     return undefined
   }
 
@@ -108,59 +119,62 @@ export class EnvelopeRouter implements EntityRoutes {
   }
 
   /** Captures the trace of the code that is sending `message`. */
-  #capture(entityId: string, message: unknown): unknown {
+  #captureTrace(entityId: string, message: unknown): unknown {
     const system = this.#env.cluster.system as SystemCore
     return system.tap?.told(new DeadRef(system, entityPath(this.#env.type.name, entityId)), message)
   }
 
   /** Routes a message from another node's region. */
-  arrived(
+  routeFromPeer(
     from: UniqueAddress,
     { shard, entityId, message }: RegionTraffic & { readonly type: 'Envelope' },
   ): void {
     const isTimer = message instanceof CarriedTimer
-    if (!isTimer && this.#deliveredTo(entityId, message, undefined) !== undefined) return
+    if (!isTimer && this.#tryFastPath(entityId, message, undefined) !== undefined) return
     const { links, type, settings } = this.#env
-    if (tryShardOf(type, entityId, settings.shards) !== shard) links.misplaced(from, entityId)
-    const carried = this.#capture(entityId, message)
-    this.#enqueue({ shard, entityId, message, carried, ask: this.#tracker.originOf(message) }, from)
+    if (tryShardOf(type, entityId, settings.shards) !== shard) links.warnMisplaced(from, entityId)
+    const carried = this.#captureTrace(entityId, message)
+    this.#enqueue(
+      { shard, entityId, message, carried, ask: this.#askTracker.originOf(message) },
+      from,
+    )
   }
 
   /**
    * Tries the fast path: delivers directly to a running local entity, without looking up its shard. `last` is the
    * entity that got this id's previous message.
    */
-  #deliveredTo(entityId: string, message: unknown, last: Entity | undefined): Entity | undefined {
+  #tryFastPath(entityId: string, message: unknown, last: Entity | undefined): Entity | undefined {
     const entities = this.#entities
     if (entities === undefined) return undefined
     const isLast = last !== undefined && entities.isRunning(last)
-    const entity = isLast ? last : entities.running(entityId)
-    if (entity === undefined || !this.#isNext(entity.shard)) return undefined
+    const entity = isLast ? last : entities.getRunning(entityId)
+    if (entity === undefined || !this.#mayBypassMailbox(entity.shard)) return undefined
     entities.tell(entity, message)
     return entity
   }
 
   /** Whether a message for `shard` can bypass the region's mailbox without overtaking others. */
-  #isNext(shard: ShardId): boolean {
-    return this.#queued[shard] === 0 && this.#closedBecause === undefined
+  #mayBypassMailbox(shard: ShardId): boolean {
+    return this.#queuedByShard[shard] === 0 && this.#closeReason === undefined
   }
 
   #enqueue(envelope: Envelope, from: UniqueAddress | undefined): void {
-    if (this.#closedBecause !== undefined) {
-      this.#env.links.drop(envelope, this.#closedBecause)
+    if (this.#closeReason !== undefined) {
+      this.#env.links.drop(envelope, this.#closeReason)
       return
     }
-    this.#count(envelope.shard, 1)
-    this.#tellRegion({ type: 'Route', envelope, from })
+    this.#adjustQueuedCount(envelope.shard, 1)
+    this.#sendToRegion({ type: 'Route', envelope, from })
   }
 
-  #count(shard: ShardId, difference: number): void {
-    this.#queued[shard] = (this.#queued[shard] ?? 0) + difference
+  #adjustQueuedCount(shard: ShardId, difference: number): void {
+    this.#queuedByShard[shard] = (this.#queuedByShard[shard] ?? 0) + difference
   }
 
   /** Handles a `Route` command in the region's turn. */
-  routed({ envelope, from }: Route): readonly RegionEffect[] {
-    this.#count(envelope.shard, -1)
+  onRouteCommand({ envelope, from }: Route): readonly RegionEffect[] {
+    this.#adjustQueuedCount(envelope.shard, -1)
     const { type, cluster } = this.#env
     if (
       type.intake === undefined ||
@@ -174,34 +188,38 @@ export class EnvelopeRouter implements EntityRoutes {
   /** Delivers, forwards, buffers or drops a message, in the region's turn. */
   dispatch(envelope: Envelope, from: UniqueAddress | undefined): readonly RegionEffect[] {
     const { links } = this.#env
-    if (this.#closedBecause !== undefined) {
-      links.drop(envelope, this.#closedBecause)
+    if (this.#closeReason !== undefined) {
+      links.drop(envelope, this.#closeReason)
       return []
     }
     const { shard, entityId } = envelope
     const where = this.#region.destination(shard)
     if (where === 'Here') {
-      const isFull = this.#entities?.mustWait(entityId) === true && this.#isFull
+      const isFull = this.#entities?.mustBuffer(entityId) === true && this.#isBufferFull
       if (isFull) links.drop(envelope, BUFFER_FULL)
       else this.deliver(envelope)
       return []
     }
-    if (where !== 'Keep' && from === undefined && !(links.hasBacklog(where) && this.#isFull)) {
+    if (
+      where !== 'Keep' &&
+      from === undefined &&
+      !(links.hasQueueFor(where) && this.#isBufferFull)
+    ) {
       return [{ type: 'Forward', to: where, envelope }]
     }
     if (from !== undefined && this.#region.awaitsBacklog(shard)) {
-      this.extraRoom++
-      return this.#region.keep(envelope, from)
+      this.extraCapacity++
+      return this.#region.buffer(envelope, from)
     }
     // Buffer the message until the coordinator names the owner. Forwarding another node's message by this node's cached
     // owner could create a loop.
-    if (!this.#isFull) return this.#region.keep(envelope, from)
+    if (!this.#isBufferFull) return this.#region.buffer(envelope, from)
     links.drop(envelope, BUFFER_FULL)
     return []
   }
 
-  get #isFull(): boolean {
-    return this.keptMessages >= this.#env.settings.bufferMax + this.extraRoom
+  get #isBufferFull(): boolean {
+    return this.bufferedCount >= this.#env.settings.bufferMax + this.extraCapacity
   }
 
   deliver(envelope: Envelope): void {
@@ -210,11 +228,11 @@ export class EnvelopeRouter implements EntityRoutes {
 
   /** Stops all entities, and drops all buffered and future messages. */
   close(reason: string): void {
-    if (this.#closedBecause !== undefined) return
-    this.#closedBecause = reason
-    this.#env.links.dropBacklog(reason)
+    if (this.#closeReason !== undefined) return
+    this.#closeReason = reason
+    this.#env.links.dropQueued(reason)
     const waiting = this.#entities?.stopAll() ?? []
-    for (const envelope of [...waiting, ...this.#region.takeAllKept()]) {
+    for (const envelope of [...waiting, ...this.#region.takeAllBuffered()]) {
       this.#env.links.drop(envelope, reason)
     }
   }

@@ -8,6 +8,6 @@ it('HandOffAsks stops admitting external asks to a stalled shard once its handof
   const blocker = { isOriginal: false, isTracked: true, askedAt: 0 } as Blocker
   asks.begin(shard, 0)
 
-  expect(asks.admission(shard, [blocker], true, 65_999).external).toBe(true)
-  expect(asks.admission(shard, [blocker], true, 66_000).external).toBe(false)
+  expect(asks.selectAsksToServe(shard, [blocker], true, 65_999).external).toBe(true)
+  expect(asks.selectAsksToServe(shard, [blocker], true, 66_000).external).toBe(false)
 })

@@ -9,7 +9,7 @@ import type { Blocker } from './ask-tracker.ts'
  * Returns a filter for the asks that a stopping shard serves. `busy` entities get only asks that a stopping entity
  * awaits.
  */
-export function admits(
+export function admissionFilter(
   { other, external, stalled }: Admission,
   busy: Pick<ReadonlySet<string>, 'has'>,
 ): (envelope: Envelope) => boolean {
@@ -45,56 +45,61 @@ interface Stopping {
 export class HandOffAsks {
   readonly #timeoutMs: number
   /** How long a handoff tries to unblock stalled asks, before leaving them to time out. */
-  readonly #patienceMs: number
-  readonly #stopping = new Map<ShardId, Stopping>()
+  readonly #unblockTimeoutMs: number
+  readonly #stoppingShards = new Map<ShardId, Stopping>()
   #leaveDeadline = Infinity
 
   /** `handlerMs` is the time that a running handler may take to finish, if known. */
   constructor(handOffTimeoutMs: number, handlerMs = 0) {
     this.#timeoutMs = handOffTimeoutMs
     // Allow two handler durations, since a new request may be served while the first handler runs.
-    this.#patienceMs = STALLED_TIMEOUTS * handOffTimeoutMs + 2 * handlerMs
+    this.#unblockTimeoutMs = STALLED_TIMEOUTS * handOffTimeoutMs + 2 * handlerMs
   }
 
   get shards(): readonly ShardId[] {
-    return [...this.#stopping.keys()]
+    return [...this.#stoppingShards.keys()]
   }
 
   has(shard: ShardId): boolean {
-    return this.#stopping.has(shard)
+    return this.#stoppingShards.has(shard)
   }
 
   begin(shard: ShardId, now: number): void {
-    this.#stopping.set(shard, { since: now, peers: [], stalledTypes: new Set(), requestedAt: now })
+    this.#stoppingShards.set(shard, {
+      since: now,
+      peers: [],
+      stalledTypes: new Set(),
+      requestedAt: now,
+    })
   }
 
   /** Sets the time at which this leaving node stops its entities by force. */
-  leaveBy(deadline: number): void {
+  setLeaveDeadline(deadline: number): void {
     this.#leaveDeadline = deadline
   }
 
   end(shard: ShardId): void {
-    this.#stopping.delete(shard)
+    this.#stoppingShards.delete(shard)
   }
 
   /**
    * Decides which kinds of buffered asks a stopping shard should deliver now, because the entities delaying its handoff
    * (`blockers`) may await them. `isLocal` is true for asks buffered on this node, and false for a peer's.
    */
-  admission(
+  selectAsksToServe(
     shard: ShardId,
     blockers: readonly Blocker[],
     isLocal: boolean,
     now: number,
   ): Admission {
-    const ageMs = now - (this.#stopping.get(shard)?.since ?? now)
+    const ageMs = now - (this.#stoppingShards.get(shard)?.since ?? now)
     // Near the leave deadline, a new request might not finish on this node, so leave it in the peer's buffer.
     const hasTime = isLocal || now + this.#timeoutMs <= this.#leaveDeadline
     const stalled = this.#stalledTypes(shard, blockers, now)
     let other = false
     for (const { isOriginal, isTracked, askedAt = now } of blockers) {
       // The entity's ask may have returned to this shard through an entity, actor or service that is not stopping.
-      const stalledMs = ageMs < this.#patienceMs ? now - askedAt : 0
+      const stalledMs = ageMs < this.#unblockTimeoutMs ? now - askedAt : 0
       const external =
         (isOriginal && ageMs >= REMOTE_AFTER_MS) ||
         (!isTracked && ageMs >= (isLocal ? SETTLE_MS : REMOTE_AFTER_MS)) ||
@@ -106,7 +111,7 @@ export class HandOffAsks {
   }
 
   #stalledTypes(shard: ShardId, blockers: readonly Blocker[], now: number): readonly string[] {
-    const types = this.#stopping.get(shard)?.stalledTypes ?? new Set()
+    const types = this.#stoppingShards.get(shard)?.stalledTypes ?? new Set()
     let isStalled = false
     for (const { handling } of blockers) {
       if (handling === undefined || now - handling.since < REMOTE_AFTER_MS) continue
@@ -119,23 +124,23 @@ export class HandOffAsks {
   /**
    * Records a `SendAsks` to `peer`. The shard must stay until those asks arrive, or later messages would overtake them.
    */
-  requested(shard: ShardId, peer: UniqueAddress, now: number): void {
-    const stopping = this.#stopping.get(shard)
+  onAsksRequested(shard: ShardId, peer: UniqueAddress, now: number): void {
+    const stopping = this.#stoppingShards.get(shard)
     if (stopping === undefined) return
     stopping.peers.push(peer.uid)
     stopping.requestedAt = now
   }
 
   /** Records a `Drained` marker from `peer`. Returns whether it completes a `SendAsks`. */
-  arrived(shard: ShardId, peer: UniqueAddress): boolean {
-    const peers = this.#stopping.get(shard)?.peers ?? []
+  onPeerDrained(shard: ShardId, peer: UniqueAddress): boolean {
+    const peers = this.#stoppingShards.get(shard)?.peers ?? []
     const index = peers.indexOf(peer.uid)
     if (index >= 0) peers.splice(index, 1)
     return index >= 0
   }
 
   awaitsPeers(shard: ShardId, now: number): boolean {
-    const stopping = this.#stopping.get(shard)
+    const stopping = this.#stoppingShards.get(shard)
     if (stopping === undefined) return false
     return stopping.peers.length > 0 && now - stopping.requestedAt < this.#timeoutMs
   }

@@ -6,9 +6,9 @@ import { BUSY_IDS_MAX } from '../protocol.ts'
 import type { ShardId } from '../shard-id.ts'
 import { AskTracker } from './ask-tracker.ts'
 import type { Backlogs } from './backlogs.ts'
-import type { Ended, EntityHost } from './entity-host.ts'
+import type { Termination, EntityHost } from './entity-host.ts'
 import type { EnvelopeRouter } from './envelope-router.ts'
-import { admits, HandOffAsks } from './hand-off-asks.ts'
+import { admissionFilter, HandOffAsks } from './hand-off-asks.ts'
 import type { Region } from './region.ts'
 
 /** The parts of the region actor that a handoff works with. */
@@ -25,8 +25,8 @@ interface RegionParts<M> {
 /**
  * Hands off this node's shards. A handoff has five steps, of which this class runs 2 to 4:
  *
- * 1. The coordinator sends `BeginHandOff` (`coordinator/moves.ts`). Every `Region` buffers the shard's messages from
- *    then on, and sends the owner a `Drained` marker. When all have arrived, the coordinator sends `HandOff`.
+ * 1. The coordinator sends `BeginHandOff` (`coordinator/shard-moves.ts`). Every `Region` buffers the shard's messages
+ *    from then on, and sends the owner a `Drained` marker. When all have arrived, the coordinator sends `HandOff`.
  * 2. `stopShard` lets each entity finish the work that it has accepted (`GracefulStop`).
  * 3. Meanwhile, buffered asks that those entities may await are served here (`HandOffAsks`).
  * 4. `#completeIfEmpty` announces the unhandled messages (`Backlogs`), and the region reports `ShardStopped`.
@@ -35,69 +35,69 @@ interface RegionParts<M> {
  * A shard that stops for another reason, such as a lost lease, takes steps 2 and 4 without serving or announcing.
  */
 export class HandOffs<M> {
-  readonly #parts: RegionParts<M>
+  readonly #regionParts: RegionParts<M>
   readonly #asks: HandOffAsks
   #isPollScheduled = false
-  #polledAt = -Infinity
+  #lastPollAt = -Infinity
   /** The remaining retry ticks for which `AskTracker` stays on for another node's handoff. */
   #askTrackingTicks = 0
 
   constructor(parts: RegionParts<M>) {
-    this.#parts = parts
+    this.#regionParts = parts
     this.#asks = new HandOffAsks(parts.env.settings.handOffTimeoutMs, parts.env.finishing?.extraMs)
   }
 
   stopShard(shard: ShardId, isHard: boolean): void {
-    const { region, entities } = this.#parts
+    const { region, entities } = this.#regionParts
     // Outside a handoff another node may own the shard already, so nothing more is served here.
     const isHandOff = !isHard && region.isMoving(shard, region.epochOf(shard))
     if (isHandOff) this.#asks.begin(shard, this.#now())
     else this.#asks.end(shard)
-    entities.endShard(shard, isHard)
+    entities.stopShard(shard, isHard)
     this.#completeIfEmpty(shard)
   }
 
   /** Handles the termination of an entity in a stopping shard. */
-  onEntityTerminated({ shard, waiting, isStopped }: Ended): void {
-    const { region, entities } = this.#parts
+  onEntityTerminated({ shard, waiting, isForced }: Termination): void {
+    const { region, entities } = this.#regionParts
     const [first, ...others] = waiting
     const epoch = region.epochOf(shard)
-    if (first !== undefined && epoch !== undefined && !isStopped)
-      return entities.finish([first, ...others], epoch)
-    region.keepInFront(shard, waiting)
+    if (first !== undefined && epoch !== undefined && !isForced)
+      return entities.startTemporarily([first, ...others], epoch)
+    region.prependToBuffer(shard, waiting)
     this.#completeIfEmpty(shard)
   }
 
   /** Rechecks whether a stopping shard has finished, since it may have been waiting for a write or a peer. */
   completeIfStopped(shard: ShardId): void {
-    const { region, router } = this.#parts
+    const { region, router } = this.#regionParts
     if (region.isStopping(shard) && !router.isClosed) this.#completeIfEmpty(shard)
   }
 
   #completeIfEmpty(shard: ShardId): void {
-    const { region, router, entities, backlogs, onStopped } = this.#parts
+    const { region, router, entities, backlogs, onStopped } = this.#regionParts
     if (entities.hasShard(shard) || this.#asks.awaitsPeers(shard, this.#now())) return
-    const mustAnnounce = this.#asks.has(shard) && entities.hasParked(shard)
+    const mustAnnounce = this.#asks.has(shard) && entities.hasParkedWork(shard)
     if (mustAnnounce && !backlogs.announce(shard, this.#now())) return
     backlogs.endAnnouncement(shard)
     this.#asks.end(shard)
     const backlog = entities.closeShard(shard)
-    router.extraRoom += backlog.length
-    region.keepInFront(shard, backlog)
+    router.extraCapacity += backlog.length
+    region.prependToBuffer(shard, backlog)
     onStopped(shard)
   }
 
-  /** Sets a leaving node's deadlines; see `EntityHost.leaveBy`. */
+  /** Sets a leaving node's deadlines; see `EntityHost.setLeaveDeadlines`. */
   setLeaveDeadlines(transferAt: number, deadline: number): void {
-    this.#parts.entities.leaveBy(transferAt, deadline)
-    this.#asks.leaveBy(deadline)
+    this.#regionParts.entities.setLeaveDeadlines(transferAt, deadline)
+    this.#asks.setLeaveDeadline(deadline)
   }
 
   // ---- polling the entities that are stopping, for any reason ----
 
   schedulePoll(): void {
-    const { context, router, entities } = this.#parts
-    if (this.#isPollScheduled || entities.endingCount === 0 || router.isClosed) return
+    const { context, router, entities } = this.#regionParts
+    if (this.#isPollScheduled || entities.stoppingCount === 0 || router.isClosed) return
     this.#isPollScheduled = true
     context.timers.startSingleTimer('stopping', { type: 'StoppingTick' }, STOPPING_POLL_MS)
   }
@@ -112,56 +112,59 @@ export class HandOffs<M> {
    * entity. If each tick polled many of them, they would take quadratic time to stop.
    */
   pollEntities(): boolean {
-    const [now, count] = [this.#now(), this.#parts.entities.endingCount]
-    if (count > POLLED_PER_MS * STOPPING_POLL_MS && now - this.#polledAt < count / POLLED_PER_MS)
+    const [now, count] = [this.#now(), this.#regionParts.entities.stoppingCount]
+    if (count > POLLED_PER_MS * STOPPING_POLL_MS && now - this.#lastPollAt < count / POLLED_PER_MS)
       return false
-    this.#polledAt = now
-    this.#parts.entities.stopOverdue()
+    this.#lastPollAt = now
+    this.#regionParts.entities.pollStoppingEntities()
     return true
   }
 
   // ---- asks for shards that are being handed off ----
 
   #serveLocalAsks(shard: ShardId): void {
-    const { region, entities } = this.#parts
-    const blockers = entities.blockersOf(shard)
-    const admission = this.#asks.admission(shard, [...blockers.values()], true, this.#now())
+    const { region, entities } = this.#regionParts
+    const blockers = entities.handOffBlockersOf(shard)
+    const admission = this.#asks.selectAsksToServe(shard, [...blockers.values()], true, this.#now())
     if (admission.other || admission.stalled.length > 0)
-      this.serveAsks(shard, admits(admission, blockers))
-    if (admission.other) entities.serveParkedNested(shard, region.epochOf(shard) ?? 0)
+      this.serveAsks(shard, admissionFilter(admission, blockers))
+    if (admission.other) entities.serveParkedNestedCalls(shard, region.epochOf(shard) ?? 0)
   }
 
   /** Serves the selected buffered asks: by default, those that stopping entities are known to await. */
-  serveAsks(shard: ShardId, isSelected: Parameters<Region['release']>[1] = isAwaited): void {
-    const { region, entities } = this.#parts
+  serveAsks(
+    shard: ShardId,
+    isSelected: Parameters<Region['takeFromBuffer']>[1] = isAwaitedAsk,
+  ): void {
+    const { region, entities } = this.#regionParts
     const epoch = region.epochOf(shard)
     if (epoch === undefined || !this.#asks.has(shard)) return
-    entities.serveWhileStopping(region.release(shard, isSelected), shard, epoch)
+    entities.serveWhileStopping(region.takeFromBuffer(shard, isSelected), shard, epoch)
   }
 
   onAsksBuffered(peer: UniqueAddress, shard: ShardId, epoch: number): void {
-    const { env, region, entities } = this.#parts
-    const blockers = entities.blockersOf(shard)
+    const { env, region, entities } = this.#regionParts
+    const blockers = entities.handOffBlockersOf(shard)
     if (!this.#asks.has(shard) || region.epochOf(shard) !== epoch || blockers.size === 0) return
     const now = this.#now()
-    const admission = this.#asks.admission(shard, [...blockers.values()], false, now)
+    const admission = this.#asks.selectAsksToServe(shard, [...blockers.values()], false, now)
     const busy = [...blockers.keys()].slice(0, BUSY_IDS_MAX)
-    this.#asks.requested(shard, peer, now)
-    env.links.aboutHandOff(peer, { type: 'SendAsks', shard, epoch, admission, busy })
+    this.#asks.onAsksRequested(shard, peer, now)
+    env.links.sendHandOff(peer, { type: 'SendAsks', shard, epoch, admission, busy })
   }
 
   onSendAsks(from: UniqueAddress, { shard, epoch, admission, busy }: SendAsks): void {
-    const { env, region } = this.#parts
+    const { env, region } = this.#regionParts
     if (!region.isMoving(shard, epoch)) return
     if (admission.other) this.trackAsksFor(TRACKING_TICKS)
-    for (const envelope of region.release(shard, admits(admission, new Set(busy))))
-      env.links.flushToPeer(from, { type: 'Envelope', ...envelope })
-    env.links.flushToPeer(from, { type: 'Drained', shard, epoch })
+    for (const envelope of region.takeFromBuffer(shard, admissionFilter(admission, new Set(busy))))
+      env.links.queueForPeer(from, { type: 'Envelope', ...envelope })
+    env.links.queueForPeer(from, { type: 'Drained', shard, epoch })
   }
 
   /** Serves the asks that `peer` has sent, if its `Drained` marker completes a `SendAsks`. */
   onDrained(shard: ShardId, peer: UniqueAddress): void {
-    if (!this.#asks.arrived(shard, peer)) return
+    if (!this.#asks.onPeerDrained(shard, peer)) return
     this.serveAsks(shard, (_, from) => from?.uid === peer.uid)
     this.completeIfStopped(shard)
   }
@@ -172,15 +175,15 @@ export class HandOffs<M> {
 
   trackAsksFor(ticks: number): void {
     this.#askTrackingTicks = ticks
-    AskTracker.get(this.#parts.context.system).need(this, ticks > 0)
+    AskTracker.get(this.#regionParts.context.system).setNeededBy(this, ticks > 0)
   }
 
   #now(): number {
-    return this.#parts.context.system.platform.clock.monotonicMs()
+    return this.#regionParts.context.system.platform.clock.monotonicMs()
   }
 }
 
-function isAwaited({ ask }: Envelope): boolean {
+function isAwaitedAsk({ ask }: Envelope): boolean {
   return ask === 'Awaited'
 }
 

@@ -2,7 +2,7 @@ import type { ActorContext } from '@troupe/actor'
 import type { Envelope } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
 import { CarriedTimer } from './carried-timer.ts'
-import type { Restarts } from './restarts.ts'
+import type { RestartBackoff } from './restart-backoff.ts'
 
 /** Tells the region to start an entity whose parked messages or timers are due. */
 export interface Wake {
@@ -18,11 +18,11 @@ export interface Wake {
 export class ParkedWork {
   size = 0
   readonly #context: ActorContext<Wake>
-  readonly #shards = new Map<ShardId, Map<string, { work: Envelope[]; dueAt: number }>>()
+  readonly #byShard = new Map<ShardId, Map<string, { work: Envelope[]; dueAt: number }>>()
   /** The failure history of entities awaiting a restart, by id. */
-  readonly restarts: Map<string, Restarts> = new Map()
+  readonly restarts: Map<string, RestartBackoff> = new Map()
   /** If set, selects the messages still delivered on this node. The rest move with their shard. */
-  #isDue: ((message: unknown) => boolean) | undefined
+  #deliveryFilter: ((message: unknown) => boolean) | undefined
 
   constructor(context: ActorContext<Wake>) {
     this.#context = context
@@ -30,18 +30,18 @@ export class ParkedWork {
 
   /**
    * Parks a message or timer. Schedules a `Wake` at a timer's due time or after a finite `restMs`, unless an earlier
-   * one is scheduled or `holdAllBut` excludes the message.
+   * one is scheduled or `setDeliveryFilter` excludes the message.
    */
   add(envelope: Envelope, restMs: number): void {
     const { shard, entityId, message } = envelope
     const { timers, system } = this.#context
-    let entities = this.#shards.get(shard)
-    if (entities === undefined) this.#shards.set(shard, (entities = new Map()))
+    let entities = this.#byShard.get(shard)
+    if (entities === undefined) this.#byShard.set(shard, (entities = new Map()))
     const parked = entities.get(entityId) ?? { work: [], dueAt: Infinity }
     entities.set(entityId, parked)
     parked.work.push(envelope)
     this.size++
-    if (this.#isDue?.(message) === false) return
+    if (this.#deliveryFilter?.(message) === false) return
     const delayMs =
       message instanceof CarriedTimer ? Math.min(message.remainingMs, YEAR_MS) : restMs
     const dueAt = system.platform.clock.monotonicMs() + delayMs
@@ -51,37 +51,37 @@ export class ParkedWork {
   }
 
   has(shard: ShardId): boolean {
-    return (this.#shards.get(shard)?.size ?? 0) > 0
+    return (this.#byShard.get(shard)?.size ?? 0) > 0
   }
 
-  holdAllBut(isDue: (message: unknown) => boolean): void {
-    this.#isDue = isDue
+  setDeliveryFilter(isDue: (message: unknown) => boolean): void {
+    this.#deliveryFilter = isDue
   }
 
   /** Returns the entities of `shard` for which a `Wake` was scheduled and `take` would return work. */
-  dueIn(shard: ShardId): readonly string[] {
-    return [...(this.#shards.get(shard) ?? [])].flatMap(([id, { dueAt }]) =>
-      dueAt < Infinity && this.isDue(shard, id) ? id : [],
+  dueEntitiesIn(shard: ShardId): readonly string[] {
+    return [...(this.#byShard.get(shard) ?? [])].flatMap(([id, { dueAt }]) =>
+      dueAt < Infinity && this.hasDueWork(shard, id) ? id : [],
     )
   }
 
   /** Whether `take` has work for the entity. */
-  isDue(shard: ShardId, entityId: string): boolean {
-    const work = this.#shards.get(shard)?.get(entityId)?.work ?? []
-    return work.some(({ message }) => this.#isDue?.(message) !== false)
+  hasDueWork(shard: ShardId, entityId: string): boolean {
+    const work = this.#byShard.get(shard)?.get(entityId)?.work ?? []
+    return work.some(({ message }) => this.#deliveryFilter?.(message) !== false)
   }
 
   /** Removes and returns the work for an incarnation starting on this node. */
   take(shard: ShardId, entityId: string): readonly Envelope[] {
-    const work = this.#takeEverything(shard, entityId)
-    const isDue = this.#isDue
+    const work = this.#takeUnfiltered(shard, entityId)
+    const isDue = this.#deliveryFilter
     if (isDue === undefined) return work
     for (const each of work) if (!isDue(each.message)) this.add(each, 0)
     return work.filter(({ message }) => isDue(message))
   }
 
-  #takeEverything(shard: ShardId, entityId: string): readonly Envelope[] {
-    const entities = this.#shards.get(shard)
+  #takeUnfiltered(shard: ShardId, entityId: string): readonly Envelope[] {
+    const entities = this.#byShard.get(shard)
     const work = entities?.get(entityId)?.work ?? []
     if (entities?.delete(entityId) === true) this.#context.timers.cancel(`wake ${entityId}`)
     this.size -= work.length
@@ -91,9 +91,9 @@ export class ParkedWork {
 
   /** Removes and returns the work of one shard, or by default all shards. */
   takeAll(shard?: ShardId): readonly Envelope[] {
-    if (shard === undefined) return [...this.#shards.keys()].flatMap((each) => this.takeAll(each))
-    return [...(this.#shards.get(shard)?.keys() ?? [])].flatMap((id) =>
-      this.#takeEverything(shard, id),
+    if (shard === undefined) return [...this.#byShard.keys()].flatMap((each) => this.takeAll(each))
+    return [...(this.#byShard.get(shard)?.keys() ?? [])].flatMap((id) =>
+      this.#takeUnfiltered(shard, id),
     )
   }
 }

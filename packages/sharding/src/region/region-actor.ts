@@ -19,13 +19,13 @@ import type { ShardId } from '../shard-id.ts'
 import { Backlogs } from './backlogs.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
 import type { EnvelopeRouter, Route } from './envelope-router.ts'
-import { askerOf } from './graceful-stop.ts'
+import { replyAddressOf } from './graceful-stop.ts'
 import { HandOffs, STOPPING_POLL_MS } from './hand-off.ts'
-import { Leave, type LeaveEffect, type LeaveFacts } from './leave.ts'
+import { GracefulLeave, type LeaveEffect, type LeaveFacts } from './graceful-leave.ts'
 import { leaveTimes } from './leave-times.ts'
 import type { Wake } from './parked-work.ts'
 import type { Region } from './region.ts'
-import type { CoordinatorTalk } from './registration.ts'
+import type { CoordinatorClient } from './coordinator-client.ts'
 import { ShardLeases } from './shard-leases.ts'
 import { Standby } from './standby.ts'
 import type { HostAnswered } from './stats-actor.ts'
@@ -90,7 +90,7 @@ export function regionActor<M>(
   env: Environment<M>,
   region: Region,
   router: EnvelopeRouter,
-  coordinator: CoordinatorTalk,
+  coordinator: CoordinatorClient,
 ): Behavior<RegionCommand> {
   return Behaviors.setup<RegionActorMessage>((context) => {
     const driver = new RegionDriver(context, env, region, router, coordinator)
@@ -103,7 +103,7 @@ export function regionActor<M>(
       },
       (signal) => {
         if (signal.type === 'MessageAdaptionFailure') return Behaviors.unhandled
-        driver.signal(signal)
+        driver.onSignal(signal)
         driver.handOffs.schedulePoll()
         return Behaviors.same
       },
@@ -113,7 +113,7 @@ export function regionActor<M>(
 
 /**
  * Feeds messages to the `Region` state machine, and performs its effects. It communicates with the coordinator,
- * follows membership, and drives `Standby` and `Leave`. `EntityHost` runs the entities, and `HandOffs` stops shards.
+ * follows membership, and drives `Standby` and `GracefulLeave`. `EntityHost` runs the entities, and `HandOffs` stops shards.
  *
  * Hosting pauses while the node is on a partition's losing side, and ends permanently with its membership.
  */
@@ -123,7 +123,7 @@ class RegionDriver<M> implements LeaveFacts {
   readonly #log: Logger
   readonly #region: Region
   readonly #router: EnvelopeRouter
-  readonly #coordinator: CoordinatorTalk
+  readonly #coordinator: CoordinatorClient
   readonly entities: EntityHost<M>
   readonly #leases: ShardLeases | undefined
   readonly #isolation: Isolation
@@ -132,17 +132,17 @@ class RegionDriver<M> implements LeaveFacts {
   readonly #stopRequests: StopRequests
   /** Undefined unless the region is on standby. */
   #standby: Standby | undefined
-  #awaitsSetup: boolean
-  #replicaPolls = 0
-  readonly #leave: Leave
-  #handOver: HandOverAll | undefined
+  #awaitsAppSetup: boolean
+  #replicaSyncPolls = 0
+  readonly #leave: GracefulLeave
+  #leaveRequest: HandOverAll | undefined
 
   constructor(
     context: ActorContext<RegionActorMessage>,
     env: Environment<M>,
     region: Region,
     router: EnvelopeRouter,
-    coordinator: CoordinatorTalk,
+    coordinator: CoordinatorClient,
   ) {
     const { cluster, settings, leases, type } = env
     this.#context = context
@@ -154,34 +154,34 @@ class RegionDriver<M> implements LeaveFacts {
     const entities = (this.entities = new EntityHost(context, env))
     const backlogs = (this.#backlogs = new Backlogs(env, region, this.#log))
     const onStopped = (shard: ShardId): void => {
-      this.#perform(region.shardStopped(shard))
-      this.#finishHandOverIfDone()
+      this.#perform(region.onShardStopped(shard))
+      this.#finishLeaveIfDone()
     }
     this.handOffs = new HandOffs({ context, env, region, router, entities, backlogs, onStopped })
     this.#stopRequests = new StopRequests(context, coordinator)
     const times = leaveTimes(settings, env.finishing, cluster.system.settings.handlerTimeoutMs)
-    this.#leave = new Leave(times, env.finishing !== undefined)
+    this.#leave = new GracefulLeave(times, env.finishing !== undefined)
     this.#isolation = new Isolation(context, cluster)
     const { hostsMin, retryMs } = settings
-    this.#awaitsSetup = env.awaitsSetup
+    this.#awaitsAppSetup = env.awaitsSetup
     if (region.isOnStandby)
-      this.#standby = new Standby({ hostsMin, answerMs: ANSWER_RETRIES * retryMs })
-    const acquired = (shard: ShardId): void => this.#leaseAcquired(shard)
+      this.#standby = new Standby({ hostsMin, replyTimeoutMs: ANSWER_RETRIES * retryMs })
+    const acquired = (shard: ShardId): void => this.#onLeaseAcquired(shard)
     const reached = (isReached: boolean): void => {
-      region.leasesReached(isReached)
+      region.setLeaseStoreReachable(isReached)
       coordinator.register()
     }
     this.#leases = leases && new ShardLeases(context, env, acquired, reached)
   }
 
   start(): void {
-    const { cluster, settings, links, memory } = this.#env
+    const { cluster, settings, links, rememberedIdStore: memory } = this.#env
     const { self, timers } = this.#context
     cluster.system.extension(regionsOfNode).push(this)
     this.#router.open(this.entities)
-    links.onTraffic((from, traffic) => {
+    links.onRegionTraffic((from, traffic) => {
       const { type, shard } = traffic
-      if (type === 'Envelope') this.#router.arrived(from, traffic)
+      if (type === 'Envelope') this.#router.routeFromPeer(from, traffic)
       else if (type === 'Drained') self.tell({ type, by: from, shard, epoch: traffic.epoch })
       else self.tell({ type, node: from, shard })
     })
@@ -192,7 +192,7 @@ class RegionDriver<M> implements LeaveFacts {
     links.onFlushed(() => self.tell({ type: 'Flushed' }))
     const loading = memory?.loading
     if (loading !== undefined) {
-      this.#region.memoryLoaded(false)
+      this.#region.setRememberedIdsLoaded(false)
       const loaded = (): RegionActorMessage => ({ type: 'MemoryLoaded' })
       this.#context.pipeToSelf(loading, loaded, loaded)
     }
@@ -212,34 +212,39 @@ class RegionDriver<M> implements LeaveFacts {
   handle(message: RegionActorMessage): void {
     switch (message.type) {
       case 'Route':
-        this.#perform(this.#router.routed(message))
+        this.#perform(this.#router.onRouteCommand(message))
         if (message.envelope.ask === 'Awaited') this.handOffs.serveAsks(message.envelope.shard)
         return
       case 'Drained':
-        this.#backlogEnded(message.shard, { node: message.by, epoch: message.epoch })
-        this.#perform(this.#region.drained(message.by, message.shard, message.epoch))
+        this.#stopAwaitingBacklog(message.shard, { node: message.by, epoch: message.epoch })
+        this.#perform(this.#region.reportDrained(message.by, message.shard, message.epoch))
         return this.handOffs.onDrained(message.shard, message.by)
       case 'AsksBuffered':
         return this.handOffs.onAsksBuffered(message.from, message.shard, message.epoch)
       case 'SendAsks':
         return this.handOffs.onSendAsks(message.from, message)
       case 'BacklogFollows':
-        return this.#backlogs.onFollows(message.from, message.shard, message.epoch, this.#now())
+        return this.#backlogs.onAnnouncement(
+          message.from,
+          message.shard,
+          message.epoch,
+          this.#now(),
+        )
       case 'BacklogAwaited':
-        if (!this.#backlogs.onAwaited(message.from, message.shard, message.epoch)) return
+        if (!this.#backlogs.onAcknowledged(message.from, message.shard, message.epoch)) return
         return this.handOffs.completeIfStopped(message.shard)
       case 'Wake':
         if (this.#region.isOpen(message.shard))
-          this.entities.wake(message, this.#region.epochOf(message.shard) ?? 0)
+          this.entities.startForParkedWork(message, this.#region.epochOf(message.shard) ?? 0)
         return
       case 'StoppingTick':
         return this.handOffs.onStoppingTick()
       case 'Flushed':
-        return this.#finishHandOverIfDone()
+        return this.#finishLeaveIfDone()
       case 'NotHere':
-        return this.#region.notHere(message.node, message.shard)
+        return this.#region.forgetStaleHome(message.node, message.shard)
       case 'FromCoordinator':
-        return this.#fromCoordinator(message.from, message.message)
+        return this.#onCoordinatorMessage(message.from, message.message)
       case 'Passivate':
         return this.entities.receive(message)
       case 'Remembering':
@@ -247,14 +252,14 @@ class RegionDriver<M> implements LeaveFacts {
         if ('shard' in message.message) this.handOffs.completeIfStopped(message.message.shard)
         return
       case 'Cluster':
-        return this.#clusterEvent(message.event)
+        return this.#onClusterEvent(message.event)
       case 'MemoryLoaded':
-        this.#region.memoryLoaded(true)
+        this.#region.setRememberedIdsLoaded(true)
         return this.#coordinator.register()
       case 'RetryTick':
-        return this.#retry()
+        return this.#onRetryTick()
       case 'IdleTick':
-        return this.entities.endIdle(IDLE_CHECKS)
+        return this.entities.passivateIdle(IDLE_CHECKS)
       case 'Isolated':
         this.#isolation.timeIsUp()
         if (!this.#isolation.mustPause) return
@@ -266,25 +271,25 @@ class RegionDriver<M> implements LeaveFacts {
       case 'LeaseAnswered':
         return message.resume()
       case 'EpochRefused':
-        return this.#epochRefused(message)
+        return this.#onEpochRefused(message)
       case 'StopShards':
         return this.#stopRequests.add(message, this.#env.settings.retryMs)
       case 'StopShardsTick':
         return this.#stopRequests.sendPending()
       case 'HostAnswered':
-        this.#standby?.answered(message.from, message.isReady)
-        if (message.hasShards) this.#standby?.shardSeen()
-        return this.#reviewStandby(false)
+        this.#standby?.onReadinessReply(message.from, message.isReady)
+        if (message.hasShards) this.#standby?.onAllocationSeen()
+        return this.#updateStandby(false)
       case 'SetupEnded':
-        this.#awaitsSetup = false
-        return this.#reviewStandby(false)
+        this.#awaitsAppSetup = false
+        return this.#updateStandby(false)
       case 'ReplicaTick':
-        return this.#reviewStandby(false)
+        return this.#updateStandby(false)
       case 'HandOverAll':
-        this.#handOver = message
+        this.#leaveRequest = message
         return this.#advanceLeave(this.#leave.begin(this.#now(), this.#hasSuccessor, this))
       case 'RelayBuffers':
-        return this.#relayBuffers(message)
+        return this.#forwardBuffers(message)
       case 'LeaveTick':
         this.handOffs.pollEntities()
         return this.#advanceLeave(this.#leave.tick(this.#now(), this))
@@ -293,10 +298,10 @@ class RegionDriver<M> implements LeaveFacts {
     }
   }
 
-  signal(signal: Signal): void {
-    if (signal.type === 'PostStop') this.#stopped()
+  onSignal(signal: Signal): void {
+    if (signal.type === 'PostStop') this.#onPostStop()
     if (signal.type !== 'Terminated' && signal.type !== 'ChildFailed') return
-    const ended = this.entities.ended(signal.ref)
+    const ended = this.entities.onEntityTerminated(signal.ref)
     if (ended === undefined) return
     const { shard, waiting } = ended
     if (this.#router.isClosed || !this.#region.isStopping(shard)) {
@@ -304,11 +309,11 @@ class RegionDriver<M> implements LeaveFacts {
     } else this.handOffs.onEntityTerminated(ended)
   }
 
-  #stopped(): void {
+  #onPostStop(): void {
     const { system } = this.#env.cluster
     const isExpected = system.coordinatedShutdown.reason !== undefined
     this.#close(isExpected ? NODE_LEFT : REGION_STOPPED)
-    this.entities.stopped()
+    this.entities.onRegionStopped()
     this.handOffs.trackAsksFor(0)
     this.#leases?.releaseAll()
     if (isExpected) return
@@ -328,21 +333,21 @@ class RegionDriver<M> implements LeaveFacts {
     for (const effect of effects) {
       switch (effect.type) {
         case 'ToCoordinator':
-          this.#coordinator.tell(effect.message)
+          this.#coordinator.send(effect.message)
           break
         case 'TellDrained':
-          links.flushToPeer(effect.home.node, {
+          links.queueForPeer(effect.home.node, {
             type: 'Drained',
             shard: effect.shard,
             epoch: effect.home.epoch,
           })
           break
         case 'TellNotHere':
-          links.toPeer(effect.to, { type: 'NotHere', shard: effect.shard })
+          links.sendToPeer(effect.to, { type: 'NotHere', shard: effect.shard })
           break
         case 'TellAsksBuffered': {
           const { node, epoch } = effect.home
-          links.aboutHandOff(node, { type: 'AsksBuffered', shard: effect.shard, epoch })
+          links.sendHandOff(node, { type: 'AsksBuffered', shard: effect.shard, epoch })
           break
         }
         case 'Deliver':
@@ -366,25 +371,25 @@ class RegionDriver<M> implements LeaveFacts {
     }
   }
 
-  #backlogEnded(shard: ShardId, oldOwner: ShardHome): void {
+  #stopAwaitingBacklog(shard: ShardId, oldOwner: ShardHome): void {
     if (this.#router.isClosed) return
-    this.#perform(this.#region.backlogEnded(shard, oldOwner))
-    this.#openIfHere(shard)
+    this.#perform(this.#region.stopAwaitingBacklog(shard, oldOwner))
+    this.#startRememberedIfOpen(shard)
   }
 
   // ---- the coordinator ----
 
-  #fromCoordinator(from: UniqueAddress, message: CoordinatorMessage): void {
+  #onCoordinatorMessage(from: UniqueAddress, message: CoordinatorMessage): void {
     if (this.#router.isClosed) return
-    const heard = this.#coordinator.receive(from, message)
-    if (heard === undefined) return
-    switch (heard.type) {
+    const accepted = this.#coordinator.receive(from, message)
+    if (accepted === undefined) return
+    switch (accepted.type) {
       case 'RegisterAck':
         this.#announceLeaving()
-        this.#perform(this.#region.receive(heard))
+        this.#perform(this.#region.receive(accepted))
         break
       case 'Refused': {
-        const fields = { shards: this.#env.settings.shards, coordinatorShards: heard.shards }
+        const fields = { shards: this.#env.settings.shards, coordinatorShards: accepted.shards }
         this.#log.error(
           fields,
           'shard count differs from the coordinator; this node drops messages for the entity type. Use the same number of shards on all nodes',
@@ -392,37 +397,37 @@ class RegionDriver<M> implements LeaveFacts {
         return this.#close(WRONG_SHARDS)
       }
       case 'LeavingAck':
-        this.#leave.acknowledged()
+        this.#leave.onAcknowledged()
         break
       case 'NobodyTakesOver':
-        return this.#advanceLeave(this.#leave.noSuccessor(this.#now(), this))
+        return this.#advanceLeave(this.#leave.onNoSuccessor(this.#now(), this))
       case 'StoppingShards':
-        return this.#stopRequests.onReply(heard)
+        return this.#stopRequests.onReply(accepted)
       case 'Home':
       case 'HostShard':
-        this.#perform(this.#region.receive(heard))
-        this.#openIfHere(heard.shard)
+        this.#perform(this.#region.receive(accepted))
+        this.#startRememberedIfOpen(accepted.shard)
         break
       case 'Homes':
       case 'BeginHandOff':
       case 'HandOff':
-        this.#perform(this.#region.receive(heard))
+        this.#perform(this.#region.receive(accepted))
         break
       case 'Coordinating':
       case 'NotYet':
         return
       default:
-        return heard satisfies never
+        return accepted satisfies never
     }
-    this.#finishHandOverIfDone()
+    this.#finishLeaveIfDone()
   }
 
-  #leaseAcquired(shard: ShardId): void {
-    this.#perform(this.#region.leaseAcquired(shard))
-    this.#openIfHere(shard)
+  #onLeaseAcquired(shard: ShardId): void {
+    this.#perform(this.#region.onLeaseAcquired(shard))
+    this.#startRememberedIfOpen(shard)
   }
 
-  #openIfHere(shard: ShardId): void {
+  #startRememberedIfOpen(shard: ShardId): void {
     const epoch = this.#region.epochOf(shard)
     if (epoch !== undefined && this.#region.isOpen(shard)) this.entities.openShard(shard, epoch)
   }
@@ -432,62 +437,64 @@ class RegionDriver<M> implements LeaveFacts {
    * its other entities may have newer owners too. If the store's epoch is from a later term, the coordinator must first
    * start a higher term.
    */
-  #epochRefused({ epoch, newer }: EpochRefused): void {
-    const effects = this.#region.epochRefused(epoch)
+  #onEpochRefused({ epoch, newer }: EpochRefused): void {
+    const effects = this.#region.onEpochRefused(epoch)
     if (effects.length === 0) return
-    if (this.#coordinator.heardOfTerm(termOf(newer))) {
+    if (this.#coordinator.onTermSeen(termOf(newer))) {
       this.#log.error({ epoch, newer }, FOREIGN_OWNER)
     }
     this.#perform(effects)
   }
 
-  #retry(): void {
+  #onRetryTick(): void {
     this.handOffs.onRetryTick()
     if (this.#router.isClosed) return
-    this.#router.extraRoom = Math.min(this.#router.extraRoom, this.#router.keptMessages)
-    this.#backlogs.expireOverdue(this.#now(), (shard, owner) => this.#backlogEnded(shard, owner))
+    this.#router.extraCapacity = Math.min(this.#router.extraCapacity, this.#router.bufferedCount)
+    this.#backlogs.expireOverdue(this.#now(), (shard, owner) =>
+      this.#stopAwaitingBacklog(shard, owner),
+    )
     for (const shard of this.#region.hostedShards) this.handOffs.completeIfStopped(shard)
-    for (const shard of this.#leases?.tick() ?? []) this.#perform(this.#region.leaseLost(shard))
-    this.#reviewStandby(true)
-    const trouble = this.#coordinator.retry()
+    for (const shard of this.#leases?.tick() ?? []) this.#perform(this.#region.onLeaseLost(shard))
+    this.#updateStandby(true)
+    const problem = this.#coordinator.retryRegistration()
     const { node, isRegistered } = this.#coordinator
-    if (trouble !== undefined) this.#log.warn({ coordinator: node?.address }, trouble)
+    if (problem !== undefined) this.#log.warn({ coordinator: node?.address }, problem)
     if (!isRegistered) return
     this.#announceLeaving()
-    this.#perform(this.#region.retry())
+    this.#perform(this.#region.retryHomeRequests())
   }
 
   // ---- standby ----
 
   /** Looks for ready hosts, and tells the coordinator whether this region takes shards. */
-  #reviewStandby(isRetry: boolean): void {
+  #updateStandby(isRetry: boolean): void {
     const standby = this.#standby
     const { cluster, role, links, data, givesBackShards } = this.#env
     // A node that has not joined does not know the other members.
     if (standby === undefined || cluster.selfMember === undefined) return
-    if (this.#region.awaitsApp) return
+    if (this.#region.awaitsAppStart) return
     const awaited = cluster.state.members
       .map(({ node }) => node)
       .filter((node) => replicatorOf(data).members.awaitedPeers.includes(nodeKey(node)))
-    if (!this.#awaitsSetup && (data.isComplete || standby.awaitsNoHost(awaited))) {
+    if (!this.#awaitsAppSetup && (data.isComplete || standby.mayEndBeforeSync(awaited))) {
       this.#standby = undefined
       this.#region.endStandby()
       this.#coordinator.register()
       return
     }
     if (
-      !this.#awaitsSetup &&
+      !this.#awaitsAppSetup &&
       cluster.selfMember.status === 'Up' &&
-      this.#replicaPolls++ < REPLICA_POLLS
+      this.#replicaSyncPolls++ < REPLICA_POLLS
     )
       this.#context.timers.startSingleTimer('replica', { type: 'ReplicaTick' }, REPLICA_POLL_MS)
     const now = this.#now()
     const peers = reachableByAge(cluster.state, role).filter(({ uid }) => uid !== cluster.self.uid)
-    const added = standby.peersChanged(peers, now)
+    const added = standby.updatePeers(peers, now)
     for (const peer of isRetry ? peers : added) links.askIfReady(peer)
-    if (this.#region.knowsOwner) standby.shardSeen()
-    const hasChanged = standby.decide(now)
-    this.#region.standBy(standby.isHosting)
+    if (this.#region.knowsAnyShardOwner) standby.onAllocationSeen()
+    const hasChanged = standby.updateIsHosting(now)
+    this.#region.enterStandby(standby.isHosting)
     if (hasChanged) this.#coordinator.register()
     if (givesBackShards && (hasChanged || isRetry)) this.#perform(this.#region.giveBackShards())
   }
@@ -496,12 +503,12 @@ class RegionDriver<M> implements LeaveFacts {
 
   #advanceLeave(effects: readonly LeaveEffect[]): void {
     this.#performLeave(effects)
-    this.#finishHandOverIfDone()
+    this.#finishLeaveIfDone()
   }
 
   /** Completes the leave if nothing remains. Call whenever a shard or message has stopped, moved or been dropped. */
-  #finishHandOverIfDone(): void {
-    this.#performLeave(this.#leave.finish(this))
+  #finishLeaveIfDone(): void {
+    this.#performLeave(this.#leave.finishIfDone(this))
   }
 
   #performLeave(effects: readonly LeaveEffect[]): void {
@@ -514,19 +521,19 @@ class RegionDriver<M> implements LeaveFacts {
           this.handOffs.setLeaveDeadlines(effect.transferAt, effect.deadline)
           break
         case 'FinishRunning':
-          this.entities.finishRunning()
+          this.entities.stopAfterCurrentHandlers()
           break
         case 'EndHosting':
           this.#perform(this.#region.endHosting(effect.isHard))
           break
         case 'DelayShutdown':
-          this.#handOver?.onDelay()
+          this.#leaveRequest?.onDelay()
           break
         case 'Tick':
           this.#context.timers.startSingleTimer('leave', { type: 'LeaveTick' }, effect.afterMs)
           break
         case 'Done':
-          this.#handOver?.replyTo.tell('Done')
+          this.#leaveRequest?.replyTo.tell('Done')
           break
         default:
           effect satisfies never
@@ -534,52 +541,53 @@ class RegionDriver<M> implements LeaveFacts {
     }
   }
 
-  #relayBuffers(request: RegionCommand & { readonly type: 'RelayBuffers' }): void {
+  #forwardBuffers(request: RegionCommand & { readonly type: 'RelayBuffers' }): void {
     const { cluster, role, links } = this.#env
-    const [heir] = reachableByAge(cluster.state, role).filter(({ uid }) => uid !== cluster.self.uid)
+    const [peer] = reachableByAge(cluster.state, role).filter(({ uid }) => uid !== cluster.self.uid)
     // Keep local callers' asks, whose replies would come too late. They fail instead, with a guarantee of no effect.
-    const isOwnAsk = (message: unknown): boolean => askerOf(message)?.isLocal === true
-    if (heir !== undefined) this.#perform(this.#region.relayKept(heir, isOwnAsk))
-    if (heir === undefined || links.backlogSize === 0) request.replyTo.tell('Done')
+    const isOwnAsk = (message: unknown): boolean => replyAddressOf(message)?.isLocal === true
+    if (peer !== undefined) this.#perform(this.#region.forwardBuffered(peer, isOwnAsk))
+    if (peer === undefined || links.queuedCount === 0) request.replyTo.tell('Done')
     else this.#context.timers.startSingleTimer('relay', request, STOPPING_POLL_MS)
   }
 
   #announceLeaving(): void {
-    if (!this.#leave.announces) return
-    this.#region.leave()
-    this.#coordinator.tell({ type: 'Leaving' })
+    if (!this.#leave.mustAnnounceLeaving) return
+    this.#region.markLeaving()
+    this.#coordinator.send({ type: 'Leaving' })
   }
 
   get #hasSuccessor(): boolean {
     return hasSuccessor(this.#env.cluster.state, this.#env.role, this.#env.cluster.self)
   }
 
-  get isWorking(): boolean {
+  get hasWork(): boolean {
     const awaitsShards =
-      this.#leave.getsShards && this.#coordinator.isRegistered && this.hasBufferedMessages
-    return awaitsShards || this.#router.hasQueued || this.entities.hasBacklog
+      this.#leave.mayGetShards && this.#coordinator.isRegistered && this.hasBufferedMessages
+    return awaitsShards || this.#router.hasQueuedRoutes || this.entities.hasBacklog
   }
 
   /** Whether this region may still have running handlers that the leave must wait for. */
-  get isFinishing(): boolean {
-    const isOver = this.#leave.stage === 'Left' || this.isClosed || this.entities.hasFinished
+  get runsHandlers(): boolean {
+    const isOver =
+      this.#leave.stage === 'Left' || this.isClosed || this.entities.haveHandlersFinished
     return this.#env.finishing !== undefined && !isOver
   }
 
-  get isNodeWorking(): boolean {
-    return this.#context.system.extension(regionsOfNode).some((region) => region.isWorking)
+  get nodeHasWork(): boolean {
+    return this.#context.system.extension(regionsOfNode).some((region) => region.hasWork)
   }
 
-  get isNodeFinishing(): boolean {
-    return this.#context.system.extension(regionsOfNode).some((region) => region.isFinishing)
+  get nodeRunsHandlers(): boolean {
+    return this.#context.system.extension(regionsOfNode).some((region) => region.runsHandlers)
   }
 
   get hasStoppingEntities(): boolean {
-    return this.entities.endingCount > 0
+    return this.entities.stoppingCount > 0
   }
 
   get hasClosingResources(): boolean {
-    return this.entities.hasClosing
+    return this.entities.hasClosingResources
   }
 
   get hasShards(): boolean {
@@ -591,11 +599,11 @@ class RegionDriver<M> implements LeaveFacts {
   }
 
   get hasMovingBacklog(): boolean {
-    return this.#backlogs.isAnnouncing || this.#router.extraRoom > 0
+    return this.#backlogs.isAnnouncing || this.#router.extraCapacity > 0
   }
 
   get hasBufferedMessages(): boolean {
-    return this.#router.keptMessages > 0
+    return this.#router.bufferedCount > 0
   }
 
   get isClosed(): boolean {
@@ -604,7 +612,7 @@ class RegionDriver<M> implements LeaveFacts {
 
   // ---- the cluster ----
 
-  #clusterEvent(event: ClusterEvent): void {
+  #onClusterEvent(event: ClusterEvent): void {
     if (event.type === 'ClusterShuttingDown') {
       // Stop the entities immediately, because other nodes may start them soon.
       this.#close(NODE_LEFT)
@@ -612,22 +620,22 @@ class RegionDriver<M> implements LeaveFacts {
     }
     if (this.#router.isClosed) return
     if (event.type === 'MemberRemoved') {
-      this.#region.nodeRemoved(event.member.node)
-      this.#env.links.dropBacklog('NodeRemoved', event.member.node)
+      this.#region.onNodeRemoved(event.member.node)
+      this.#env.links.dropQueued('NodeRemoved', event.member.node)
     }
-    this.#coordinator.membersChanged()
-    this.#reviewStandby(false)
+    this.#coordinator.onMembersChanged()
+    this.#updateStandby(false)
     const { mustPause } = this.#isolation
     this.#isolation.membersChanged()
     if (mustPause && !this.#isolation.mustPause) {
       this.#region.resumeHosting()
       this.#coordinator.register()
     }
-    if (!this.#hasSuccessor) this.#advanceLeave(this.#leave.noSuccessor(this.#now(), this))
+    if (!this.#hasSuccessor) this.#advanceLeave(this.#leave.onNoSuccessor(this.#now(), this))
   }
 
   #close(reason: string): void {
-    const messages = this.#router.keptMessages
+    const messages = this.#router.bufferedCount
     // The senders of a type with an `intake` repeat their calls and subscriptions, or report the failure.
     if (reason === NODE_LEFT && messages > 0 && this.#env.type.intake === undefined) {
       this.#log.warn(
@@ -636,11 +644,11 @@ class RegionDriver<M> implements LeaveFacts {
       )
     }
     this.#router.close(reason)
-    this.#finishHandOverIfDone()
+    this.#finishLeaveIfDone()
   }
 }
 
-const regionsOfNode: Extension<{ readonly isWorking: boolean; readonly isFinishing: boolean }[]> = {
+const regionsOfNode: Extension<{ readonly hasWork: boolean; readonly runsHandlers: boolean }[]> = {
   name: 'shard regions',
   create: () => [],
 }

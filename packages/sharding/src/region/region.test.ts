@@ -71,35 +71,35 @@ describe('a message for a shard whose owner the region does not know', () => {
     const region = regionOnA()
 
     expect(region.destination(3)).toBe('Keep')
-    expect(said(region.keep(envelope(3, 'm1')))).toEqual(['AskHome 3'])
-    expect(said(region.keep(envelope(3, 'm2')))).toEqual([])
-    expect(region.keptCount).toBe(2)
+    expect(said(region.buffer(envelope(3, 'm1')))).toEqual(['AskHome 3'])
+    expect(said(region.buffer(envelope(3, 'm2')))).toEqual([])
+    expect(region.bufferedCount).toBe(2)
   })
 
   it('is forwarded in arrival order once the owner is known, and later messages are routed directly', () => {
     const region = regionOnA()
-    region.keep(envelope(3, 'm1'))
-    region.keep(envelope(4, 'other'))
-    region.keep(envelope(3, 'm2'))
+    region.buffer(envelope(3, 'm1'))
+    region.buffer(envelope(4, 'other'))
+    region.buffer(envelope(3, 'm2'))
 
     expect(said(region.receive(home(3, b, 1)))).toEqual(['Forward m1 to B', 'Forward m2 to B'])
     expect(region.destination(3)).toEqual(b)
-    expect(region.keptCount).toBe(1)
+    expect(region.bufferedCount).toBe(1)
   })
 
   it('makes the region repeat its AskHome request until the coordinator replies', () => {
     const region = regionOnA()
-    region.keep(envelope(3, 'm1'))
+    region.buffer(envelope(3, 'm1'))
 
-    expect(said(region.retry())).toEqual(['AskHome 3'])
+    expect(said(region.retryHomeRequests())).toEqual(['AskHome 3'])
     expect(said(region.receive({ type: 'RegisterAck', term: 1 }))).toEqual(['AskHome 3'])
     region.receive(home(3, b, 1))
-    expect(said(region.retry())).toEqual([])
+    expect(said(region.retryHomeRequests())).toEqual([])
   })
 
   it('is delivered locally once the region receives HostShard', () => {
     const region = regionOnA()
-    region.keep(envelope(3, 'm1'))
+    region.buffer(envelope(3, 'm1'))
 
     expect(said(region.receive(host(3, 1)))).toEqual(['Deliver m1'])
     expect(region.destination(3)).toBe('Here')
@@ -108,7 +108,7 @@ describe('a message for a shard whose owner the region does not know', () => {
 
   it('is delivered locally when a Home reply names this node, even before HostShard arrives', () => {
     const region = regionOnA()
-    region.keep(envelope(3, 'm1'))
+    region.buffer(envelope(3, 'm1'))
 
     expect(said(region.receive(home(3, a, 1)))).toEqual(['Deliver m1'])
     expect(said(region.receive(host(3, 1)))).toEqual([])
@@ -118,9 +118,9 @@ describe('a message for a shard whose owner the region does not know', () => {
 describe("a region's routing", () => {
   it("sends NotHere to a node that misrouted messages to the region, and forwards those messages once the shard's owner is known", () => {
     const region = regionOnA()
-    region.keep(envelope(3, 'm1'), b)
-    region.keep(envelope(3, 'm2'), b)
-    region.keep(envelope(3, 'm3'))
+    region.buffer(envelope(3, 'm1'), b)
+    region.buffer(envelope(3, 'm2'), b)
+    region.buffer(envelope(3, 'm3'))
 
     expect(said(region.receive(home(3, c, 1)))).toEqual([
       'TellNotHere 3 to B',
@@ -132,7 +132,7 @@ describe("a region's routing", () => {
 
   it('sends no NotHere to a node whose message merely arrived before the region was told to host the shard', () => {
     const region = regionOnA()
-    region.keep(envelope(3, 'm1'), b)
+    region.buffer(envelope(3, 'm1'), b)
 
     expect(said(region.receive(host(3, 1)))).toEqual(['Deliver m1'])
   })
@@ -148,10 +148,10 @@ describe("a region's routing", () => {
   it("forgets a shard's owner on a NotHere message from that owner, but not from another node", () => {
     const region = regionOnA()
     region.receive(home(3, b, 1))
-    region.notHere(c, 3)
+    region.forgetStaleHome(c, 3)
     expect(region.destination(3)).toEqual(b)
 
-    region.notHere(b, 3)
+    region.forgetStaleHome(b, 3)
     expect(region.destination(3)).toBe('Keep')
   })
 
@@ -159,7 +159,7 @@ describe("a region's routing", () => {
     const region = regionOnA()
     region.receive(home(3, b, 1))
     region.receive(home(4, c, 1))
-    region.nodeRemoved(b)
+    region.onNodeRemoved(b)
 
     expect(region.destination(3)).toBe('Keep')
     expect(region.destination(4)).toEqual(c)
@@ -168,7 +168,7 @@ describe("a region's routing", () => {
   it("keeps a removed node's shard in shardsInUse until the region has registered again", () => {
     const region = regionOnA()
     region.receive(home(3, b, 1))
-    region.nodeRemoved(b)
+    region.onNodeRemoved(b)
     expect([...region.shardsInUse]).toEqual([3])
 
     region.receive({ type: 'RegisterAck', term: 2 })
@@ -197,7 +197,7 @@ describe('a region during a shard handoff', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     expect(said(region.receive(beginHandOff(3, a, 1)))).toEqual(['Drained 3 by A'])
-    expect(said(region.drained(b, 3, 1))).toEqual(['Drained 3 by B'])
+    expect(said(region.reportDrained(b, 3, 1))).toEqual(['Drained 3 by B'])
     expect(region.destination(3)).toBe('Here')
 
     expect(said(region.receive(handOff(3, 1)))).toEqual(['StopEntities 3'])
@@ -209,16 +209,16 @@ describe('a region during a shard handoff', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     region.receive(handOff(3, 1))
-    region.keep(envelope(3, 'm3'))
-    region.keepInFront(3, [envelope(3, 'm1'), envelope(3, 'm2')])
+    region.buffer(envelope(3, 'm3'))
+    region.prependToBuffer(3, [envelope(3, 'm1'), envelope(3, 'm2')])
 
-    expect(said(region.shardStopped(3))).toEqual(['ShardStopped 3 @1', 'AskHome 3'])
+    expect(said(region.onShardStopped(3))).toEqual(['ShardStopped 3 @1', 'AskHome 3'])
     expect(said(region.receive(home(3, b, 2)))).toEqual([
       'Forward m1 to B',
       'Forward m2 to B',
       'Forward m3 to B',
     ])
-    expect(region.keptCount).toBe(0)
+    expect(region.bufferedCount).toBe(0)
   })
 })
 
@@ -227,7 +227,7 @@ describe("a region's handling of shard epochs", () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     region.receive(handOff(3, 1))
-    region.shardStopped(3)
+    region.onShardStopped(3)
 
     expect(said(region.receive(host(3, 1)))).toEqual(['ShardStopped 3 @1'])
     expect(said(region.receive(home(3, a, 1)))).toEqual(['ShardStopped 3 @1'])
@@ -258,7 +258,7 @@ describe("a region's handling of shard epochs", () => {
 
     expect(said(region.receive(host(3, 2)))).toEqual(['StopEntities 3'])
     expect(region.epochOf(3)).toBe(1)
-    region.shardStopped(3)
+    region.onShardStopped(3)
     region.receive(host(3, 2))
     expect(region.epochOf(3)).toBe(2)
   })
@@ -272,10 +272,10 @@ describe('a region that must not host shards', () => {
     region.receive(handOff(4, 1))
 
     expect(said(region.pauseHosting())).toEqual(['StopEntities 3 hard', 'StopEntities 4 hard'])
-    region.shardStopped(3)
-    region.shardStopped(4)
+    region.onShardStopped(3)
+    region.onShardStopped(4)
     expect(said(region.receive(host(5, 1)))).toEqual([])
-    expect(region.register(7).hosted.size).toBe(0)
+    expect(region.registration(7).hosted.size).toBe(0)
 
     region.resumeHosting()
     region.receive(host(5, 1))
@@ -296,30 +296,30 @@ describe('a region that must not host shards', () => {
     const region = regionOnA({ isHosting: false })
 
     expect(said(region.receive(host(3, 1)))).toEqual(['ShardStopped 3 @1'])
-    expect(region.register(7)).toMatchObject({ isHosting: false })
+    expect(region.registration(7)).toMatchObject({ isHosting: false })
   })
 })
 
 describe('a region that uses leases or epoch fencing', () => {
   it("buffers a shard's messages until it has acquired the shard's lease", () => {
     const region = regionOnA({ needsLeases: true })
-    region.keep(envelope(3, 'm1'))
+    region.buffer(envelope(3, 'm1'))
     expect(said(region.receive(host(3, 1)))).toEqual(['AcquireLease 3'])
     expect(region.destination(3)).toBe('Keep')
-    expect(region.register(7).hosted).toEqual(new Map([[3, 1]]))
+    expect(region.registration(7).hosted).toEqual(new Map([[3, 1]]))
 
-    expect(said(region.leaseAcquired(3))).toEqual(['Deliver m1'])
+    expect(said(region.onLeaseAcquired(3))).toEqual(['Deliver m1'])
     expect(region.destination(3)).toBe('Here')
-    expect(said(region.leaseAcquired(3))).toEqual([])
+    expect(said(region.onLeaseAcquired(3))).toEqual([])
   })
 
   it("force-stops a shard's entities when the lease is lost, and does not host the shard again in that epoch", () => {
     const region = regionOnA({ needsLeases: true })
     region.receive(host(3, 1))
-    region.leaseAcquired(3)
+    region.onLeaseAcquired(3)
 
-    expect(said(region.leaseLost(3))).toEqual(['StopEntities 3 hard'])
-    expect(said(region.shardStopped(3))).toEqual(['ReleaseLease 3', 'ShardStopped 3 @1'])
+    expect(said(region.onLeaseLost(3))).toEqual(['StopEntities 3 hard'])
+    expect(said(region.onShardStopped(3))).toEqual(['ReleaseLease 3', 'ShardStopped 3 @1'])
     expect(said(region.receive(host(3, 1)))).toEqual(['ShardStopped 3 @1'])
     expect(said(region.receive(host(3, 2)))).toEqual(['AcquireLease 3'])
   })
@@ -329,9 +329,9 @@ describe('a region that uses leases or epoch fencing', () => {
     region.receive(host(3, 5))
     region.receive(host(4, 6))
 
-    expect(said(region.epochRefused(4))).toEqual([])
-    expect(said(region.epochRefused(5))).toEqual(['StopEntities 3 hard'])
-    expect(said(region.shardStopped(3))).toEqual(['ShardStopped 3 @5'])
+    expect(said(region.onEpochRefused(4))).toEqual([])
+    expect(said(region.onEpochRefused(5))).toEqual(['StopEntities 3 hard'])
+    expect(said(region.onShardStopped(3))).toEqual(['ShardStopped 3 @5'])
     expect(region.destination(4)).toBe('Here')
   })
 
@@ -340,20 +340,20 @@ describe('a region that uses leases or epoch fencing', () => {
     region.receive(host(3, 1))
 
     expect(said(region.receive(handOff(3, 1)))).toEqual(['StopEntities 3'])
-    expect(said(region.leaseAcquired(3))).toEqual([])
-    expect(said(region.shardStopped(3))).toEqual(['ReleaseLease 3', 'ShardStopped 3 @1'])
+    expect(said(region.onLeaseAcquired(3))).toEqual([])
+    expect(said(region.onShardStopped(3))).toEqual(['ReleaseLease 3', 'ShardStopped 3 @1'])
   })
 })
 
-describe('Region.register', () => {
+describe('Region.registration', () => {
   it('reports the hosted shards with their epochs, and whether the node is leaving', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     region.receive(host(4, 7))
     region.receive(handOff(4, 7))
-    region.leave()
+    region.markLeaving()
 
-    expect(region.register(7)).toEqual({
+    expect(region.registration(7)).toEqual({
       type: 'Register',
       shards: 10,
       hosted: new Map([
@@ -367,15 +367,15 @@ describe('Region.register', () => {
   })
 })
 
-describe('Region.takeAllKept', () => {
+describe('Region.takeAllBuffered', () => {
   it('returns the buffered messages of all shards, and empties the buffer', () => {
     const region = regionOnA()
-    region.keep(envelope(3, 'm1'))
-    region.keep(envelope(4, 'm2'))
+    region.buffer(envelope(3, 'm1'))
+    region.buffer(envelope(4, 'm2'))
 
-    expect(region.takeAllKept().map(({ message }) => message)).toEqual(['m1', 'm2'])
-    expect(region.keptCount).toBe(0)
-    expect(region.takeAllKept()).toEqual([])
+    expect(region.takeAllBuffered().map(({ message }) => message)).toEqual(['m1', 'm2'])
+    expect(region.bufferedCount).toBe(0)
+    expect(region.takeAllBuffered()).toEqual([])
   })
 })
 
@@ -390,10 +390,10 @@ it("a shard's new owner stops waiting for the old owner's queued messages, and o
   owner.receive({ type: 'BeginHandOff', shard: 0, home: old })
   owner.expectBacklog(0, old, 100)
   owner.receive({ type: 'HostShard', shard: 0, epoch: 2 })
-  owner.backlogEnded(0, { ...old, epoch: 2 })
+  owner.stopAwaitingBacklog(0, { ...old, epoch: 2 })
   expect([owner.isOpen(0), owner.overdueBacklogs(99)]).toEqual([false, []])
 
-  for (const [shard, from] of owner.overdueBacklogs(100)) owner.backlogEnded(shard, from)
+  for (const [shard, from] of owner.overdueBacklogs(100)) owner.stopAwaitingBacklog(shard, from)
   expect(owner.isOpen(0)).toBe(true)
 })
 
@@ -401,7 +401,7 @@ describe('a region whose shard handoff is unknown to a new coordinator', () => {
   it('requests the handoff again with StopShards, and buffers messages until the shard has a new owner', () => {
     const region = regionOnA()
     region.receive(beginHandOff(3, b, 1))
-    region.keep(envelope(3, 'm1'))
+    region.buffer(envelope(3, 'm1'))
 
     expect(region.receive(home(3, b, 1))).toEqual([
       { type: 'ToCoordinator', message: { type: 'StopShards', request: 0, shards: [3], epoch: 1 } },

@@ -18,7 +18,7 @@ export interface RegionSettings {
   readonly needsLeases: boolean
 }
 
-interface Kept {
+interface Buffered {
   readonly envelope: Envelope
   /** The node that forwarded the message, if any. */
   readonly from: UniqueAddress | undefined
@@ -49,53 +49,53 @@ export class Region {
   readonly #homes = new Map<ShardId, ShardHome>()
   readonly #hosted = new Map<ShardId, Hosted>()
   /** Each shard's highest epoch that has stopped on this node. */
-  readonly #ended = new Map<ShardId, number>()
-  readonly #kept = new Map<ShardId, Kept[]>()
+  readonly #stoppedEpochs = new Map<ShardId, number>()
+  readonly #buffers = new Map<ShardId, Buffered[]>()
   /** Shards whose owner was removed, which the coordinator may not know yet. */
-  readonly #orphans = new Set<ShardId>()
+  readonly #orphanedShards = new Set<ShardId>()
   /** The old owners of shards that are being handed off. */
-  readonly #moving = new Map<ShardId, ShardHome>()
+  readonly #movingFrom = new Map<ShardId, ShardHome>()
   /**
    * The old owners, possibly this node, that have announced unhandled messages, and the deadlines for their arrival.
    */
-  readonly #backlogs = new Map<ShardId, ShardHome & { readonly until: number }>()
-  #keptCount = 0
-  #keptTotal = 0
+  readonly #expectedBacklogs = new Map<ShardId, ShardHome & { readonly until: number }>()
+  #bufferedCount = 0
+  #bufferedTotal = 0
   #isLeaving = false
-  #getsLeases = true
-  #hasMemory = true
-  /** While true, the region stays on standby without shards, because no code of the app may run yet. */
-  awaitsApp = false
-  #standby: 'Hosting' | 'NotHosting' | undefined
-  #hosting: 'Open' | 'Paused' | 'Over'
+  #reachesLeaseStore = true
+  #hasRememberedIds = true
+  /** While true, the region isKept on standby without shards, because no code of the app may run yet. */
+  awaitsAppStart = false
+  #standbyState: 'Hosting' | 'NotHosting' | undefined
+  #hostingState: 'Open' | 'Paused' | 'Over'
 
   constructor(settings: RegionSettings) {
     this.#settings = settings
-    this.#hosting = settings.isHosting ? 'Open' : 'Over'
+    this.#hostingState = settings.isHosting ? 'Open' : 'Over'
   }
 
-  get keptCount(): number {
-    return this.#keptCount
+  get bufferedCount(): number {
+    return this.#bufferedCount
   }
 
-  /** The number of messages ever buffered by `keep`. */
-  get keptTotal(): number {
-    return this.#keptTotal
+  /** The number of messages ever buffered by `buffer`. */
+  get bufferedTotal(): number {
+    return this.#bufferedTotal
   }
 
   /** The shards that are hosted here, have buffered messages, or have a known or just removed owner. */
   get shardsInUse(): ReadonlySet<ShardId> {
     return new Set([
       ...this.#hosted.keys(),
-      ...this.#kept.keys(),
+      ...this.#buffers.keys(),
       ...this.#homes.keys(),
-      ...this.#orphans,
+      ...this.#orphanedShards,
     ])
   }
 
   /** Whether hosting is suspended until a network partition heals. */
   get isPaused(): boolean {
-    return this.#hosting === 'Paused'
+    return this.#hostingState === 'Paused'
   }
 
   get hostedShards(): readonly ShardId[] {
@@ -128,68 +128,68 @@ export class Region {
    * Buffers a message until its shard has an owner. `from` is the forwarding node, if any. The caller enforces the
    * buffer limit.
    */
-  keep(envelope: Envelope, from?: UniqueAddress): readonly RegionEffect[] {
+  buffer(envelope: Envelope, from?: UniqueAddress): readonly RegionEffect[] {
     const { shard } = envelope
     this.#homes.delete(shard)
-    let kept = this.#kept.get(shard)
+    let kept = this.#buffers.get(shard)
     const isFirst = kept === undefined
-    if (kept === undefined) this.#kept.set(shard, (kept = []))
+    if (kept === undefined) this.#buffers.set(shard, (kept = []))
     kept.push({ envelope, from })
-    this.#keptCount++
-    this.#keptTotal++
-    const effects = isFirst ? [ask(shard)] : []
-    return envelope.ask === 'Awaited' ? [...effects, ...this.#reportAsks(shard)] : effects
+    this.#bufferedCount++
+    this.#bufferedTotal++
+    const effects = isFirst ? [homeRequest(shard)] : []
+    return envelope.ask === 'Awaited' ? [...effects, ...this.#reportBufferedAsks(shard)] : effects
   }
 
-  #reportAsks(shard: ShardId): readonly RegionEffect[] {
-    const home = this.#moving.get(shard)
+  #reportBufferedAsks(shard: ShardId): readonly RegionEffect[] {
+    const home = this.#movingFrom.get(shard)
     if (home === undefined || sameNode(home.node, this.#settings.self)) return []
     return [{ type: 'TellAsksBuffered', shard, home }]
   }
 
   /** Whether the shard is being handed off by its owner in `epoch`. */
   isMoving(shard: ShardId, epoch: number | undefined): boolean {
-    return epoch !== undefined && this.#moving.get(shard)?.epoch === epoch
+    return epoch !== undefined && this.#movingFrom.get(shard)?.epoch === epoch
   }
 
   /** Takes the selected messages out of the buffer, with all earlier ones for the same entities. */
-  release(
+  takeFromBuffer(
     shard: ShardId,
     isSelected: (envelope: Envelope, from: UniqueAddress | undefined) => boolean,
   ): readonly Envelope[] {
-    const kept = this.#kept.get(shard) ?? []
+    const kept = this.#buffers.get(shard) ?? []
     const last = new Map<string, number>()
     kept.forEach(({ envelope, from }, i) => {
       if (isSelected(envelope, from)) last.set(envelope.entityId, i)
     })
     if (last.size === 0) return []
-    const goes = ({ envelope }: Kept, i: number): boolean =>
+    const goes = ({ envelope }: Buffered, i: number): boolean =>
       i <= (last.get(envelope.entityId) ?? -1)
     const rest = kept.filter((each, i) => !goes(each, i))
-    if (rest.length > 0) this.#kept.set(shard, rest)
-    else this.#kept.delete(shard)
-    this.#keptCount -= kept.length - rest.length
+    if (rest.length > 0) this.#buffers.set(shard, rest)
+    else this.#buffers.delete(shard)
+    this.#bufferedCount -= kept.length - rest.length
     return kept.filter(goes).map(({ envelope }) => envelope)
   }
 
   /** Prepends older messages, which were waiting for an entity's next incarnation, to the shard's buffer. */
-  keepInFront(shard: ShardId, envelopes: readonly Envelope[]): void {
+  prependToBuffer(shard: ShardId, envelopes: readonly Envelope[]): void {
     if (envelopes.length === 0) return
     const first = envelopes.map((envelope) => ({ envelope, from: undefined }))
-    this.#kept.set(shard, [...first, ...(this.#kept.get(shard) ?? [])])
-    this.#keptCount += envelopes.length
+    this.#buffers.set(shard, [...first, ...(this.#buffers.get(shard) ?? [])])
+    this.#bufferedCount += envelopes.length
   }
 
-  #takeKept(shard: ShardId): readonly Kept[] {
-    const kept = this.#kept.get(shard) ?? []
+  #takeBuffer(shard: ShardId): readonly Buffered[] {
+    const kept = this.#buffers.get(shard) ?? []
     // Keep the entry if the next handoff began while the shard was waiting to open.
-    if (!this.isMoving(shard, this.epochOf(shard))) this.#moving.delete(shard)
-    this.#kept.delete(shard)
-    this.#keptCount -= kept.length
-    const oldOwner = this.#backlogs.get(shard)?.node
+    if (!this.isMoving(shard, this.epochOf(shard))) this.#movingFrom.delete(shard)
+    this.#buffers.delete(shard)
+    this.#bufferedCount -= kept.length
+    const oldOwner = this.#expectedBacklogs.get(shard)?.node
     if (oldOwner === undefined) return kept
-    this.#backlogs.delete(shard)
-    const isBacklog = ({ from }: Kept): boolean => from?.uid === oldOwner.uid
+    this.#expectedBacklogs.delete(shard)
+    const isBacklog = ({ from }: Buffered): boolean => from?.uid === oldOwner.uid
     const backlog = kept
       .filter(isBacklog)
       .map((each) => ({ ...each, envelope: { ...each.envelope, isBacklog: true } }))
@@ -198,45 +198,48 @@ export class Region {
 
   /** Records that the old owner will send unhandled messages, unless the handoff has already finished. */
   expectBacklog(shard: ShardId, from: ShardHome, until: number): void {
-    if (this.isMoving(shard, from.epoch)) this.#backlogs.set(shard, { ...from, until })
+    if (this.isMoving(shard, from.epoch)) this.#expectedBacklogs.set(shard, { ...from, until })
   }
 
   awaitsBacklog(shard: ShardId): boolean {
-    const backlog = this.#backlogs.get(shard)
+    const backlog = this.#expectedBacklogs.get(shard)
     return (
       backlog !== undefined && backlog.until > 0 && !sameNode(backlog.node, this.#settings.self)
     )
   }
 
   /** Stops waiting for the old owner's unhandled messages, which have arrived or timed out. */
-  backlogEnded(shard: ShardId, from: ShardHome): readonly RegionEffect[] {
-    const backlog = this.#backlogs.get(shard)
+  stopAwaitingBacklog(shard: ShardId, from: ShardHome): readonly RegionEffect[] {
+    const backlog = this.#expectedBacklogs.get(shard)
     if (backlog?.epoch !== from.epoch || !sameNode(backlog.node, from.node)) return []
-    this.#backlogs.set(shard, { ...from, until: 0 })
+    this.#expectedBacklogs.set(shard, { ...from, until: 0 })
     const hosted = this.#hosted.get(shard)
-    return hosted?.stage === 'WaitingForBacklog' ? this.#open(shard, hosted) : []
+    return hosted?.stage === 'WaitingForBacklog' ? this.#openShard(shard, hosted) : []
   }
 
   overdueBacklogs(now: number): readonly (readonly [ShardId, ShardHome])[] {
-    return [...this.#backlogs].filter(
+    return [...this.#expectedBacklogs].filter(
       ([shard, { until }]) => this.awaitsBacklog(shard) && now >= until,
     )
   }
 
-  /** Forwards the buffered messages to `heir` before this node stops, except those that `stays` selects. */
-  relayKept(heir: UniqueAddress, stays: (message: unknown) => boolean): readonly RegionEffect[] {
-    return this.takeAllKept().flatMap((envelope): RegionEffect[] => {
-      if (!stays(envelope.message)) return [{ type: 'Forward', to: heir, envelope }]
-      this.keep(envelope)
+  /** Forwards the buffered messages to `to` before this node stops, except those that `isKept` selects. */
+  forwardBuffered(
+    to: UniqueAddress,
+    isKept: (message: unknown) => boolean,
+  ): readonly RegionEffect[] {
+    return this.takeAllBuffered().flatMap((envelope): RegionEffect[] => {
+      if (!isKept(envelope.message)) return [{ type: 'Forward', to: to, envelope }]
+      this.buffer(envelope)
       return []
     })
   }
 
   /** Removes and returns all buffered messages. */
-  takeAllKept(): readonly Envelope[] {
-    const all = [...this.#kept.values()].flat().map(({ envelope }) => envelope)
-    this.#kept.clear()
-    this.#keptCount = 0
+  takeAllBuffered(): readonly Envelope[] {
+    const all = [...this.#buffers.values()].flat().map(({ envelope }) => envelope)
+    this.#buffers.clear()
+    this.#bufferedCount = 0
     return all
   }
 
@@ -245,18 +248,18 @@ export class Region {
   receive(message: CoordinatorMessage): readonly RegionEffect[] {
     switch (message.type) {
       case 'RegisterAck':
-        this.#orphans.clear()
-        return this.retry()
+        this.#orphanedShards.clear()
+        return this.retryHomeRequests()
       case 'Home':
-        return this.#home(message.shard, message.home)
+        return this.#onShardHome(message.shard, message.home)
       case 'Homes':
-        return [...message.homes].flatMap(([shard, home]) => this.#home(shard, home))
+        return [...message.homes].flatMap(([shard, home]) => this.#onShardHome(shard, home))
       case 'HostShard':
-        return this.#host(message.shard, message.epoch)
+        return this.#onHostShard(message.shard, message.epoch)
       case 'BeginHandOff':
-        return this.#beginHandOff(message.shard, message.home)
+        return this.#onBeginHandOff(message.shard, message.home)
       case 'HandOff':
-        return this.#handOff(message.shard, message.epoch)
+        return this.#onHandOff(message.shard, message.epoch)
       case 'Coordinating':
       case 'NotYet':
       case 'Refused':
@@ -270,21 +273,21 @@ export class Region {
     }
   }
 
-  #home(shard: ShardId, home: ShardHome): readonly RegionEffect[] {
+  #onShardHome(shard: ShardId, home: ShardHome): readonly RegionEffect[] {
     // Treat a `Home` that names this node as `HostShard`, which may have been lost.
-    if (sameNode(home.node, this.#settings.self)) return this.#host(shard, home.epoch)
+    if (sameNode(home.node, this.#settings.self)) return this.#onHostShard(shard, home.epoch)
     const known = this.#homes.get(shard)
     if ((known !== undefined && known.epoch > home.epoch) || this.#hosted.has(shard)) return []
     // Request the handoff again: a new coordinator does not know of it, but the old owner may already be stopping.
     // Messages sent there would be forwarded late, and arrive out of order.
     if (this.isMoving(shard, home.epoch)) return [handOffRequest([shard], home.epoch)]
     this.#homes.set(shard, home)
-    const backlog = this.#backlogs.get(shard)
+    const backlog = this.#expectedBacklogs.get(shard)
     const backlogEnd: RegionEffect[] =
       backlog !== undefined && sameNode(backlog.node, this.#settings.self)
         ? [{ type: 'TellDrained', shard, home: { node: home.node, epoch: backlog.epoch } }]
         : []
-    const kept = this.#takeKept(shard)
+    const kept = this.#takeBuffer(shard)
     // Send `NotHere` only now that the owner is known. Earlier, this node's `HostShard` might just have been late.
     const astray = new Map(kept.map(({ from }) => [from?.uid, from]))
     return [
@@ -296,162 +299,164 @@ export class Region {
     ]
   }
 
-  #host(shard: ShardId, epoch: number): readonly RegionEffect[] {
+  #onHostShard(shard: ShardId, epoch: number): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
     if (hosted !== undefined) {
       // The hosted epoch must stop before a newer one starts.
-      return hosted.epoch < epoch ? this.#stop(shard, hosted, false) : []
+      return hosted.epoch < epoch ? this.#stopShard(shard, hosted, false) : []
     }
-    if (this.#hosting === 'Paused') return []
-    const hasEnded = epoch <= (this.#ended.get(shard) ?? 0)
-    if (hasEnded || this.#hosting === 'Over') return [stopped(shard, epoch)]
+    if (this.#hostingState === 'Paused') return []
+    const hasEnded = epoch <= (this.#stoppedEpochs.get(shard) ?? 0)
+    if (hasEnded || this.#hostingState === 'Over') return [stoppedReport(shard, epoch)]
     this.#homes.delete(shard)
     this.#hosted.set(shard, { epoch, stage: 'WaitingForLease' })
     return this.#settings.needsLeases
       ? [{ type: 'AcquireLease', shard }]
-      : this.leaseAcquired(shard)
+      : this.onLeaseAcquired(shard)
   }
 
   /** Opens the shard and delivers its buffered messages, unless the old owner's backlog has yet to arrive. */
-  leaseAcquired(shard: ShardId): readonly RegionEffect[] {
+  onLeaseAcquired(shard: ShardId): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
     if (hosted?.stage !== 'WaitingForLease') return []
-    return this.#open(shard, hosted)
+    return this.#openShard(shard, hosted)
   }
 
-  #open(shard: ShardId, hosted: Hosted): readonly RegionEffect[] {
+  #openShard(shard: ShardId, hosted: Hosted): readonly RegionEffect[] {
     hosted.stage = this.awaitsBacklog(shard) ? 'WaitingForBacklog' : 'Open'
     if (hosted.stage !== 'Open') return []
-    return this.#takeKept(shard).map(({ envelope }) => ({ type: 'Deliver', envelope }))
+    return this.#takeBuffer(shard).map(({ envelope }) => ({ type: 'Deliver', envelope }))
   }
 
   /** Sets whether the lease store is reachable. While it is not, this region accepts no new shards. */
-  leasesReached(isReached: boolean): void {
-    this.#getsLeases = isReached
+  setLeaseStoreReachable(isReached: boolean): void {
+    this.#reachesLeaseStore = isReached
   }
 
   /** Sets whether remembered entity ids can be read. Until then, this region accepts no shards. */
-  memoryLoaded(isLoaded: boolean): void {
-    this.#hasMemory = isLoaded
+  setRememberedIdsLoaded(isLoaded: boolean): void {
+    this.#hasRememberedIds = isLoaded
   }
 
   /** Stops the shard immediately, since another node may hold its lease. It is reallocated in a new epoch. */
-  leaseLost(shard: ShardId): readonly RegionEffect[] {
+  onLeaseLost(shard: ShardId): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
-    return hosted === undefined ? [] : this.#stop(shard, hosted, true)
+    return hosted === undefined ? [] : this.#stopShard(shard, hosted, true)
   }
 
   /** Stops the shard hosted in `epoch`, if any, because a store has seen a newer owner. */
-  epochRefused(epoch: number): readonly RegionEffect[] {
+  onEpochRefused(epoch: number): readonly RegionEffect[] {
     const refused = [...this.#hosted].filter(([, hosted]) => hosted.epoch === epoch)
-    return refused.flatMap(([shard, hosted]) => this.#stop(shard, hosted, true))
+    return refused.flatMap(([shard, hosted]) => this.#stopShard(shard, hosted, true))
   }
 
-  #beginHandOff(shard: ShardId, home: ShardHome): readonly RegionEffect[] {
+  #onBeginHandOff(shard: ShardId, home: ShardHome): readonly RegionEffect[] {
     // After a handoff that this region requested, the shard is reallocated only on demand, so ask for its owner.
-    const asks = this.isMoving(shard, home.epoch) && this.#kept.has(shard) ? [ask(shard)] : []
+    const asks =
+      this.isMoving(shard, home.epoch) && this.#buffers.has(shard) ? [homeRequest(shard)] : []
     if ((this.#homes.get(shard)?.epoch ?? 0) <= home.epoch) this.#homes.delete(shard)
-    if (!this.#homes.has(shard)) this.#moving.set(shard, home)
+    if (!this.#homes.has(shard)) this.#movingFrom.set(shard, home)
     const { self } = this.#settings
-    if (sameNode(home.node, self)) return this.drained(self, shard, home.epoch)
+    if (sameNode(home.node, self)) return this.reportDrained(self, shard, home.epoch)
     return [{ type: 'TellDrained', shard, home }, ...asks]
   }
 
   /** Reports to the coordinator that node `by` has no more messages in flight for the shard. */
-  drained(by: UniqueAddress, shard: ShardId, epoch: number): readonly RegionEffect[] {
+  reportDrained(by: UniqueAddress, shard: ShardId, epoch: number): readonly RegionEffect[] {
     return [{ type: 'ToCoordinator', message: { type: 'Drained', shard, epoch, by } }]
   }
 
-  #handOff(shard: ShardId, epoch: number): readonly RegionEffect[] {
+  #onHandOff(shard: ShardId, epoch: number): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
-    if (hosted !== undefined) return hosted.epoch === epoch ? this.#stop(shard, hosted, false) : []
+    if (hosted !== undefined)
+      return hosted.epoch === epoch ? this.#stopShard(shard, hosted, false) : []
     // The handoff came before `HostShard`, so keep this epoch from starting later.
-    this.#end(shard, epoch)
-    return [stopped(shard, epoch)]
+    this.#recordStoppedEpoch(shard, epoch)
+    return [stoppedReport(shard, epoch)]
   }
 
-  #stop(shard: ShardId, hosted: Hosted, isHard: boolean): readonly RegionEffect[] {
+  #stopShard(shard: ShardId, hosted: Hosted, isHard: boolean): readonly RegionEffect[] {
     if (hosted.stage === 'Stopping' && !isHard) return []
     hosted.stage = 'Stopping'
     return [{ type: 'StopEntities', shard, isHard }]
   }
 
   /** Reports the shard as stopped, once all its entities have terminated. */
-  shardStopped(shard: ShardId): readonly RegionEffect[] {
+  onShardStopped(shard: ShardId): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
     if (hosted === undefined) return []
     this.#hosted.delete(shard)
-    this.#end(shard, hosted.epoch)
+    this.#recordStoppedEpoch(shard, hosted.epoch)
     return [
       ...(this.#settings.needsLeases ? [{ type: 'ReleaseLease', shard } as const] : []),
-      stopped(shard, hosted.epoch),
-      ...(this.#kept.has(shard) ? [ask(shard)] : []),
+      stoppedReport(shard, hosted.epoch),
+      ...(this.#buffers.has(shard) ? [homeRequest(shard)] : []),
     ]
   }
 
-  #end(shard: ShardId, epoch: number): void {
-    this.#ended.set(shard, Math.max(epoch, this.#ended.get(shard) ?? 0))
+  #recordStoppedEpoch(shard: ShardId, epoch: number): void {
+    this.#stoppedEpochs.set(shard, Math.max(epoch, this.#stoppedEpochs.get(shard) ?? 0))
   }
 
   // ---- other regions ----
 
   /** Forgets the cached owner after `node` reports that it does not host the shard. */
-  notHere(node: UniqueAddress, shard: ShardId): void {
+  forgetStaleHome(node: UniqueAddress, shard: ShardId): void {
     const home = this.#homes.get(shard)
     if (home !== undefined && sameNode(home.node, node)) this.#homes.delete(shard)
   }
 
   /** Forgets a removed node's shard allocations. */
-  nodeRemoved(node: UniqueAddress): void {
-    for (const [shard, home] of this.#moving)
-      if (sameNode(home.node, node)) this.#moving.delete(shard)
+  onNodeRemoved(node: UniqueAddress): void {
+    for (const [shard, home] of this.#movingFrom)
+      if (sameNode(home.node, node)) this.#movingFrom.delete(shard)
     for (const [shard, home] of this.#homes) {
       if (!sameNode(home.node, node)) continue
       this.#homes.delete(shard)
-      this.#orphans.add(shard)
+      this.#orphanedShards.add(shard)
     }
   }
 
   // ---- standby, pausing and leaving ----
 
   /** Puts the region on standby, where it accepts shards only if `isHosting`; see `Standby`. */
-  standBy(isHosting: boolean): void {
-    this.#standby = isHosting ? 'Hosting' : 'NotHosting'
+  enterStandby(isHosting: boolean): void {
+    this.#standbyState = isHosting ? 'Hosting' : 'NotHosting'
   }
 
   get isOnStandby(): boolean {
-    return this.#standby !== undefined
+    return this.#standbyState !== undefined
   }
 
   endStandby(): void {
-    this.#standby = undefined
+    this.#standbyState = undefined
   }
 
   /** Whether this region is a regular host, so that standby regions need not take shards. */
   get isReadyHost(): boolean {
-    const isStaying = this.#hosting === 'Open' && !this.#isLeaving
-    return isStaying && this.#standby === undefined && this.#takesShards
+    const isStaying = this.#hostingState === 'Open' && !this.#isLeaving
+    return isStaying && this.#standbyState === undefined && this.#acceptsShards
   }
 
-  get #takesShards(): boolean {
-    const canHost = this.#settings.isHosting && this.#getsLeases && this.#hasMemory
-    return canHost && this.#standby !== 'NotHosting'
+  get #acceptsShards(): boolean {
+    const canHost = this.#settings.isHosting && this.#reachesLeaseStore && this.#hasRememberedIds
+    return canHost && this.#standbyState !== 'NotHosting'
   }
 
   /** Whether this region knows the owner of any shard. */
-  get knowsOwner(): boolean {
+  get knowsAnyShardOwner(): boolean {
     return this.#hosted.size > 0 || this.#homes.size > 0
   }
 
   /** Requests a handoff of this standby region's shards, once another host is ready. The caller must retry. */
   giveBackShards(): readonly RegionEffect[] {
-    if (this.#standby !== 'NotHosting' || this.#hosted.size === 0) return []
+    if (this.#standbyState !== 'NotHosting' || this.#hosted.size === 0) return []
     const epoch = Math.max(...Array.from(this.#hosted.values(), (hosted) => hosted.epoch))
     return [handOffRequest(this.hostedShards, epoch)]
   }
 
   /** Marks the region as leaving in its registrations, so that the coordinator moves its shards. */
-  leave(): void {
+  markLeaving(): void {
     this.#isLeaving = true
   }
 
@@ -460,46 +465,46 @@ export class Region {
    * them.
    */
   pauseHosting(): readonly RegionEffect[] {
-    if (this.#hosting === 'Open') this.#hosting = 'Paused'
+    if (this.#hostingState === 'Open') this.#hostingState = 'Paused'
     return this.#stopAll()
   }
 
   resumeHosting(): void {
-    if (this.#hosting === 'Paused') this.#hosting = 'Open'
+    if (this.#hostingState === 'Paused') this.#hostingState = 'Open'
   }
 
   /** Stops hosting permanently. If `isHard`, entities stop immediately. Routing to other nodes continues. */
   endHosting(isHard = true): readonly RegionEffect[] {
-    this.#hosting = 'Over'
+    this.#hostingState = 'Over'
     return this.#stopAll(isHard)
   }
 
   #stopAll(isHard = true): readonly RegionEffect[] {
-    return [...this.#hosted].flatMap(([shard, hosted]) => this.#stop(shard, hosted, isHard))
+    return [...this.#hosted].flatMap(([shard, hosted]) => this.#stopShard(shard, hosted, isHard))
   }
 
   // ---- periodic messages ----
 
   /** Builds the registration message. `term` is the highest coordinator term seen. */
-  register(term: number): { readonly type: 'Register' } & Registration {
+  registration(term: number): { readonly type: 'Register' } & Registration {
     const hosted = new Map<ShardId, number>()
     for (const [shard, { epoch }] of this.#hosted) hosted.set(shard, epoch)
     const { shards } = this.#settings
-    const isHosting = this.#takesShards
+    const isHosting = this.#acceptsShards
     return { type: 'Register', shards, hosted, isHosting, isLeaving: this.#isLeaving, term }
   }
 
   /** Repeats the owner request for each shard that has buffered messages and is not hosted here. */
-  retry(): readonly RegionEffect[] {
-    return [...this.#kept].flatMap(([shard, kept]) => {
+  retryHomeRequests(): readonly RegionEffect[] {
+    return [...this.#buffers].flatMap(([shard, kept]) => {
       if (this.#hosted.has(shard)) return []
       const hasAsks = kept.some(({ envelope }) => envelope.ask !== undefined)
-      return [ask(shard), ...(hasAsks ? this.#reportAsks(shard) : [])]
+      return [homeRequest(shard), ...(hasAsks ? this.#reportBufferedAsks(shard) : [])]
     })
   }
 }
 
-function ask(shard: ShardId): RegionEffect {
+function homeRequest(shard: ShardId): RegionEffect {
   return { type: 'ToCoordinator', message: { type: 'AskHome', shard } }
 }
 
@@ -508,6 +513,6 @@ function handOffRequest(shards: readonly ShardId[], epoch: number): RegionEffect
   return { type: 'ToCoordinator', message: { type: 'StopShards', request: 0, shards, epoch } }
 }
 
-function stopped(shard: ShardId, epoch: number): RegionEffect {
+function stoppedReport(shard: ShardId, epoch: number): RegionEffect {
   return { type: 'ToCoordinator', message: { type: 'ShardStopped', shard, epoch } }
 }

@@ -14,20 +14,20 @@ export class ShardLeases {
   readonly #context: ActorContext<LeaseAnswered>
   readonly #env: Environment
   /** Called when a shard has its lease, so that its entities may start. */
-  readonly #acquired: (shard: ShardId) => void
+  readonly #onAcquired: (shard: ShardId) => void
   /** Called when the lease store stops or resumes responding. It is initially assumed to respond. */
-  readonly #reached: (isReached: boolean) => void
+  readonly #onStoreReachable: (isReached: boolean) => void
   /**
    * The leases of all shards ever hosted here, kept because a lease's last request determines when the next may start.
    */
   readonly #leases = new Map<ShardId, InstanceLease>()
   /** The lease state of each currently hosted shard. */
   readonly #states = new Map<ShardId, 'Asked' | 'Refused' | 'Held'>()
-  #isWaitReported = false
+  #hasWarnedOfWait = false
   /** When the first unanswered request since the lease store's last reply was sent. */
-  #silentSince: number | undefined
+  #storeSilentSince: number | undefined
   /** The shard whose lease is requested periodically, to detect when an unresponsive lease store recovers. */
-  #probe: { readonly shard: ShardId; isAsked: boolean } | undefined
+  #storeProbe: { readonly shard: ShardId; isAsked: boolean } | undefined
 
   constructor(
     context: ActorContext<LeaseAnswered>,
@@ -37,35 +37,35 @@ export class ShardLeases {
   ) {
     this.#context = context
     this.#env = env
-    this.#acquired = acquired
-    this.#reached = reached
+    this.#onAcquired = acquired
+    this.#onStoreReachable = reached
   }
 
   acquire(shard: ShardId): void {
     this.#states.set(shard, 'Asked')
     // This request replaces any pending probe of the same lease.
-    if (this.#probe?.shard === shard) this.#probe.isAsked = false
-    this.#ask(shard, (isOurs) => {
+    if (this.#storeProbe?.shard === shard) this.#storeProbe.isAsked = false
+    this.#requestLease(shard, (isOurs) => {
       this.#states.set(shard, isOurs ? 'Held' : 'Refused')
-      if (isOurs) this.#acquired(shard)
+      if (isOurs) this.#onAcquired(shard)
     })
   }
 
-  #ask(shard: ShardId, then: (isOurs: boolean) => void): void {
+  #requestLease(shard: ShardId, then: (isOurs: boolean) => void): void {
     const askedAt = this.#now()
     this.#leaseOf(shard)?.acquire((isOurs, hasAnswered) => {
-      if (hasAnswered) this.#answered()
-      else this.#silentSince ??= askedAt
+      if (hasAnswered) this.#onStoreReplied()
+      else this.#storeSilentSince ??= askedAt
       then(isOurs)
     })
   }
 
-  #answered(): void {
-    this.#silentSince = undefined
-    if (this.#probe === undefined) return
-    this.#probe = undefined
+  #onStoreReplied(): void {
+    this.#storeSilentSince = undefined
+    if (this.#storeProbe === undefined) return
+    this.#storeProbe = undefined
     this.#context.log.info({ entityType: this.#env.type.name }, 'lease store is responding again')
-    this.#reached(true)
+    this.#onStoreReachable(true)
   }
 
   #leaseOf(shard: ShardId): InstanceLease | undefined {
@@ -89,54 +89,54 @@ export class ShardLeases {
 
   /** Retries refused leases. Returns the shards whose lease is lost or unobtainable. */
   tick(): readonly ShardId[] {
-    const lost = this.#lost()
-    const refused = this.#shards('Refused')
-    const waiting = [...refused, ...this.#shards('Asked')]
-    if (waiting.length === 0 && this.#probe === undefined) this.#silentSince = undefined
-    const silentSince = this.#silentSince ?? Infinity
+    const lost = this.#findLostLeases()
+    const refused = this.#shardsIn('Refused')
+    const waiting = [...refused, ...this.#shardsIn('Asked')]
+    if (waiting.length === 0 && this.#storeProbe === undefined) this.#storeSilentSince = undefined
+    const silentSince = this.#storeSilentSince ?? Infinity
     if (this.#now() - silentSince >= SILENT_MS) {
-      this.#isSilent(waiting)
+      this.#onStoreUnresponsive(waiting)
       return [...lost, ...waiting]
     }
-    this.#askAgain(refused, waiting.length > 0)
+    this.#retryRefused(refused, waiting.length > 0)
     return lost
   }
 
-  #askAgain(refused: readonly ShardId[], isWaiting: boolean): void {
-    if (refused.length > 0 && !this.#isWaitReported) {
+  #retryRefused(refused: readonly ShardId[], isWaiting: boolean): void {
+    if (refused.length > 0 && !this.#hasWarnedOfWait) {
       this.#context.log.warn(
         { entityType: this.#env.type.name, shards: refused },
         'shards are waiting for their leases; their messages are buffered. If this persists, check the lease store',
       )
-      this.#isWaitReported = true
+      this.#hasWarnedOfWait = true
     }
-    if (!isWaiting) this.#isWaitReported = false
+    if (!isWaiting) this.#hasWarnedOfWait = false
     for (const shard of refused) this.acquire(shard)
   }
 
   /**
    * Reports the lease store as unresponsive, and on later calls probes it. `waiting` lists the shards without a lease.
    */
-  #isSilent(waiting: readonly ShardId[]): void {
-    const probe = this.#probe
+  #onStoreUnresponsive(waiting: readonly ShardId[]): void {
+    const probe = this.#storeProbe
     const [first] = waiting
     if (probe === undefined) {
       if (first === undefined) return
       this.#context.log.warn({ entityType: this.#env.type.name, shards: waiting }, SILENT)
-      this.#probe = { shard: first, isAsked: false }
-      this.#reached(false)
+      this.#storeProbe = { shard: first, isAsked: false }
+      this.#onStoreReachable(false)
       return
     }
     if (probe.isAsked || this.#states.has(probe.shard)) return
     probe.isAsked = true
-    this.#ask(probe.shard, (isOurs) => {
+    this.#requestLease(probe.shard, (isOurs) => {
       probe.isAsked = false
       if (isOurs) this.#leases.get(probe.shard)?.release()
     })
   }
 
-  #lost(): readonly ShardId[] {
-    const lost = this.#shards('Held').filter((shard) => this.#leases.get(shard)?.isHeld !== true)
+  #findLostLeases(): readonly ShardId[] {
+    const lost = this.#shardsIn('Held').filter((shard) => this.#leases.get(shard)?.isHeld !== true)
     if (lost.length > 0) {
       const phrase = 'shard leases lost; stopping their entities. Check the lease store'
       this.#context.log.error({ entityType: this.#env.type.name, shards: lost }, phrase)
@@ -144,7 +144,7 @@ export class ShardLeases {
     return lost
   }
 
-  #shards(state: 'Asked' | 'Refused' | 'Held'): readonly ShardId[] {
+  #shardsIn(state: 'Asked' | 'Refused' | 'Held'): readonly ShardId[] {
     return [...this.#states].filter(([, each]) => each === state).map(([shard]) => shard)
   }
 

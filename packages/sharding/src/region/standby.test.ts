@@ -5,13 +5,13 @@ const A = { address: 'a:1', uid: '1' }
 const B = { address: 'b:1', uid: '2' }
 
 function beside(peers: readonly (typeof A)[], hostsMin = 1): Standby {
-  const standby = new Standby({ hostsMin, answerMs: 2_000 })
-  standby.peersChanged(peers, 0)
+  const standby = new Standby({ hostsMin, replyTimeoutMs: 2_000 })
+  standby.updatePeers(peers, 0)
   return standby
 }
 
 function hostsAt(standby: Standby, now: number): boolean {
-  standby.decide(now)
+  standby.updateIsHosting(now)
   return standby.isHosting
 }
 
@@ -22,9 +22,9 @@ describe('a region on standby', () => {
 
   it('hosts shards as soon as all peers have replied that they are not ready', () => {
     const standby = beside([A, B])
-    standby.answered(A, false)
+    standby.onReadinessReply(A, false)
     expect(hostsAt(standby, 1)).toBe(false)
-    standby.answered(B, false)
+    standby.onReadinessReply(B, false)
     expect(hostsAt(standby, 2)).toBe(true)
   })
 
@@ -35,28 +35,28 @@ describe('a region on standby', () => {
 
   it('does not host shards while a peer that is ready to host is a cluster member', () => {
     const standby = beside([A, B])
-    standby.answered(A, true)
-    standby.answered(B, false)
+    standby.onReadinessReply(A, true)
+    standby.onReadinessReply(B, false)
     expect(hostsAt(standby, 60_000)).toBe(false)
-    standby.peersChanged([B], 60_000)
+    standby.updatePeers([B], 60_000)
     expect(hostsAt(standby, 60_000)).toBe(true)
   })
 
   it('queries a new peer once, and keeps hosting until that peer replies that it is ready', () => {
     const standby = beside([])
-    expect(standby.decide(0)).toBe(true)
-    expect(standby.peersChanged([A], 10)).toEqual([A])
-    expect(standby.peersChanged([A], 20)).toEqual([])
-    expect(standby.decide(20)).toBe(false)
-    standby.answered(A, true)
+    expect(standby.updateIsHosting(0)).toBe(true)
+    expect(standby.updatePeers([A], 10)).toEqual([A])
+    expect(standby.updatePeers([A], 20)).toEqual([])
+    expect(standby.updateIsHosting(20)).toBe(false)
+    standby.onReadinessReply(A, true)
     expect(hostsAt(standby, 30)).toBe(false)
   })
 
   it('hosts shards despite a ready peer if it is needed to reach the hostsMin minimum, but only until a shard has an owner', () => {
     const standby = beside([A], 2)
-    standby.answered(A, true)
+    standby.onReadinessReply(A, true)
     expect(hostsAt(standby, 1)).toBe(true)
-    standby.shardSeen()
+    standby.onAllocationSeen()
     expect(hostsAt(standby, 2)).toBe(false)
   })
 })

@@ -6,7 +6,7 @@ import { membersByAge } from '../hosting-members.ts'
 import { STANDBY_ROUND } from '../protocol.ts'
 import {
   type ClusterShardingStats,
-  type OwnStats,
+  type LocalStats,
   type StatsMessage,
   StatsRound,
 } from '../metrics.ts'
@@ -35,17 +35,17 @@ export interface HostAnswered {
 }
 
 /** The stats actor's interface to the local region. */
-export interface OwnRegion {
-  stats(): OwnStats
+export interface LocalRegion {
+  stats(): LocalStats
   isReadyHost(): boolean
-  hostAnswered(answer: HostAnswered): void
+  onReadinessReply(answer: HostAnswered): void
 }
 
 /** Creates the actor that reports this node's entity counts, and collects those of other nodes. */
-export function statsActor(env: Environment, region: OwnRegion): Behavior<GetClusterStats> {
+export function statsActor(env: Environment, region: LocalRegion): Behavior<GetClusterStats> {
   return Behaviors.setup<Message>((context) => {
     const { cluster } = env
-    const rounds = new Rounds(context, env, () => region.stats())
+    const rounds = new StatsRounds(context, env, () => region.stats())
     const { protocol } = rounds
     let postponed = 0
     cluster.remoting.register(protocol, (from, message) => {
@@ -60,7 +60,7 @@ export function statsActor(env: Environment, region: OwnRegion): Behavior<GetClu
       } else if (message.type === 'NotReady' || message.round === STANDBY_ROUND) {
         const isReady = message.type === 'Stats'
         const hasShards = isReady && message.entities.size > 0
-        region.hostAnswered({ type: 'HostAnswered', from, isReady, hasShards })
+        region.onReadinessReply({ type: 'HostAnswered', from, isReady, hasShards })
       } else context.self.tell({ type: 'FromPeer', from, message })
     })
     return Behaviors.receive((message) => {
@@ -76,62 +76,62 @@ export function statsActor(env: Environment, region: OwnRegion): Behavior<GetClu
       }
       if (message.type === 'TimeIsUp') rounds.end(message.round)
       if (message.type === 'FromPeer' && message.message.type === 'Stats') {
-        rounds.answered(message.message.round, message.from, message.message)
+        rounds.onReply(message.message.round, message.from, message.message)
       }
       return Behaviors.same
     })
   })
 }
 
-class Rounds {
+class StatsRounds {
   readonly #context: ActorContext<Message>
   readonly #env: Environment
-  readonly #own: () => OwnStats
+  readonly #localStats: () => LocalStats
   readonly protocol: Protocol<StatsMessage>
-  readonly #open = new Map<
+  readonly #pendingRounds = new Map<
     number,
     { readonly round: StatsRound; readonly replyTo: ActorRef<ClusterShardingStats> }
   >()
-  #last = STANDBY_ROUND
+  #lastRoundNumber = STANDBY_ROUND
 
-  constructor(context: ActorContext<Message>, env: Environment, own: () => OwnStats) {
+  constructor(context: ActorContext<Message>, env: Environment, own: () => LocalStats) {
     this.#context = context
     this.#env = env
-    this.#own = own
-    this.protocol = env.links.stats
+    this.#localStats = own
+    this.protocol = env.links.statsProtocol
   }
 
   begin({ timeoutMs, replyTo }: GetClusterStats): void {
     const { cluster, role, coordinatorRole } = this.#env
-    const number = ++this.#last
+    const number = ++this.#lastRoundNumber
     const round = new StatsRound(
       membersByAge(cluster.state, role),
       membersByAge(cluster.state, coordinatorRole),
     )
-    const { nodes } = round
-    this.#open.set(number, { round, replyTo })
+    const { nodesToQuery } = round
+    this.#pendingRounds.set(number, { round, replyTo })
     this.#context.timers.startSingleTimer(
       `round ${number}`,
       { type: 'TimeIsUp', round: number },
       timeoutMs,
     )
-    for (const node of nodes) {
-      if (node.uid === cluster.self.uid) this.answered(number, node, this.#own())
+    for (const node of nodesToQuery) {
+      if (node.uid === cluster.self.uid) this.onReply(number, node, this.#localStats())
       else cluster.remoting.post(node, this.protocol, { type: 'AskStats', round: number })
     }
-    if (nodes.length === 0) this.end(number)
+    if (nodesToQuery.length === 0) this.end(number)
   }
 
-  answered(number: number, from: UniqueAddress, stats: OwnStats): void {
-    const open = this.#open.get(number)
+  onReply(number: number, from: UniqueAddress, stats: LocalStats): void {
+    const open = this.#pendingRounds.get(number)
     if (open === undefined) return
-    open.round.answered(from, stats)
+    open.round.addReply(from, stats)
     if (open.round.isComplete) this.end(number)
   }
 
   end(number: number): void {
-    const open = this.#open.get(number)
-    this.#open.delete(number)
+    const open = this.#pendingRounds.get(number)
+    this.#pendingRounds.delete(number)
     this.#context.timers.cancel(`round ${number}`)
     open?.replyTo.tell(open.round.stats)
   }

@@ -1,7 +1,7 @@
 import type { ActorContext, ActorRef } from '@troupe/actor'
 import type { StoppingShards } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
-import type { CoordinatorTalk } from './registration.ts'
+import type { CoordinatorClient } from './coordinator-client.ts'
 
 /** A request to stop the currently running entities of these shards. */
 export interface StopShardsCommand {
@@ -23,11 +23,11 @@ interface StopRequest {
 /** Repeats each `StopShards` request until the coordinator reports that none of its shards is left, or it times out. */
 export class StopRequests {
   readonly #context: ActorContext<{ readonly type: 'StopShardsTick' }>
-  readonly #coordinator: CoordinatorTalk
-  readonly #pending = new Map<number, StopRequest>()
+  readonly #coordinator: CoordinatorClient
+  readonly #pendingById = new Map<number, StopRequest>()
   #lastRequestId = 0
 
-  constructor(context: ActorContext<{ type: 'StopShardsTick' }>, coordinator: CoordinatorTalk) {
+  constructor(context: ActorContext<{ type: 'StopShardsTick' }>, coordinator: CoordinatorClient) {
     this.#context = context
     this.#coordinator = coordinator
   }
@@ -35,7 +35,7 @@ export class StopRequests {
   add({ shards, timeoutMs, replyTo }: StopShardsCommand, retryMs: number): void {
     const { system, timers } = this.#context
     const until = system.platform.clock.monotonicMs() + timeoutMs
-    this.#pending.set(++this.#lastRequestId, { shards, epoch: 0, until, replyTo })
+    this.#pendingById.set(++this.#lastRequestId, { shards, epoch: 0, until, replyTo })
     const everyMs = retryMs / TICKS_PER_RETRY
     timers.startTimerWithFixedDelay('stop-shards', { type: 'StopShardsTick' }, everyMs)
     this.sendPending()
@@ -43,14 +43,14 @@ export class StopRequests {
 
   sendPending(): void {
     const now = this.#context.system.platform.clock.monotonicMs()
-    for (const [request, { shards, epoch, until }] of this.#pending) {
+    for (const [request, { shards, epoch, until }] of this.#pendingById) {
       if (now >= until) this.#complete(request)
-      else this.#coordinator.tell({ type: 'StopShards', request, shards, epoch })
+      else this.#coordinator.send({ type: 'StopShards', request, shards, epoch })
     }
   }
 
   onReply({ request, shards, epoch }: StoppingShards): void {
-    const pending = this.#pending.get(request)
+    const pending = this.#pendingById.get(request)
     if (pending === undefined) return
     pending.shards = shards
     pending.epoch = epoch
@@ -58,9 +58,9 @@ export class StopRequests {
   }
 
   #complete(request: number): void {
-    const completed = this.#pending.get(request)
-    this.#pending.delete(request)
-    if (this.#pending.size === 0) this.#context.timers.cancel('stop-shards')
+    const completed = this.#pendingById.get(request)
+    this.#pendingById.delete(request)
+    if (this.#pendingById.size === 0) this.#context.timers.cancel('stop-shards')
     completed?.replyTo.tell(completed.shards)
   }
 }

@@ -11,52 +11,53 @@ export interface DueStart {
  * small batches, so that taking over 100,000 entities overloads neither the node nor its databases.
  */
 export class StartQueue {
-  readonly #restMs: number
-  readonly #due = new Map<string, ShardId>()
+  readonly #restartDelayMs: number
+  readonly #readyToStart = new Map<string, ShardId>()
   /** The entities awaiting a delayed restart. All have the same delay, so insertion order is due order. */
-  readonly #resting = new Map<string, DueStart & { readonly until: number }>()
+  readonly #delayedStarts = new Map<string, DueStart & { readonly until: number }>()
 
   constructor(restMs: number) {
-    this.#restMs = restMs
+    this.#restartDelayMs = restMs
   }
 
   get size(): number {
-    return this.#due.size + this.#resting.size
+    return this.#readyToStart.size + this.#delayedStarts.size
   }
 
   has(id: string): boolean {
-    return this.#due.has(id) || this.#resting.has(id)
+    return this.#readyToStart.has(id) || this.#delayedStarts.has(id)
   }
 
   add(id: string, shard: ShardId): void {
-    this.#due.set(id, shard)
+    this.#readyToStart.set(id, shard)
   }
 
-  addAfterRest(id: string, shard: ShardId, now: number): void {
-    this.#resting.set(id, { id, shard, until: now + this.#restMs })
+  addDelayed(id: string, shard: ShardId, now: number): void {
+    this.#delayedStarts.set(id, { id, shard, until: now + this.#restartDelayMs })
   }
 
   /** Dequeues an entity that is starting for another reason. Returns false if it was not queued. */
   remove(id: string): boolean {
-    return this.#due.delete(id) || this.#resting.delete(id)
+    return this.#readyToStart.delete(id) || this.#delayedStarts.delete(id)
   }
 
   removeShard(shard: ShardId): void {
-    for (const [id, each] of this.#due) if (each === shard) this.#due.delete(id)
-    for (const [id, each] of this.#resting) if (each.shard === shard) this.#resting.delete(id)
+    for (const [id, each] of this.#readyToStart) if (each === shard) this.#readyToStart.delete(id)
+    for (const [id, each] of this.#delayedStarts)
+      if (each.shard === shard) this.#delayedStarts.delete(id)
   }
 
   /** Removes and returns up to `max` entities that are due. */
-  take(max: number, now: number): readonly DueStart[] {
-    for (const { id, shard, until } of this.#resting.values()) {
+  takeDue(max: number, now: number): readonly DueStart[] {
+    for (const { id, shard, until } of this.#delayedStarts.values()) {
       if (until > now) break
-      this.#resting.delete(id)
-      this.#due.set(id, shard)
+      this.#delayedStarts.delete(id)
+      this.#readyToStart.set(id, shard)
     }
     const next: DueStart[] = []
-    for (const [id, shard] of this.#due) {
+    for (const [id, shard] of this.#readyToStart) {
       if (next.length === max) break
-      this.#due.delete(id)
+      this.#readyToStart.delete(id)
       next.push({ id, shard })
     }
     return next

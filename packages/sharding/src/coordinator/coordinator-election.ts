@@ -2,12 +2,12 @@ import type { UniqueAddress } from '@troupe/cluster'
 import { compareText, sameNode } from '@troupe/cluster/spi'
 import { type Claim, nextTerm, type StoredHomes } from './stored-homes.ts'
 
-export type SuccessionEffect =
-  /** Read what a majority has stored, then call `loaded`. */
+export type ElectionEffect =
+  /** Read what a majority has stored, then call `onStateLoaded`. */
   | { readonly type: 'Load'; readonly isLater: boolean }
-  /** Store the claim on a majority in place of `outdated` ones, read again, then call `claimed`. */
+  /** Store the claim on a majority in place of `outdated` ones, read again, then call `onClaimStored`. */
   | { readonly type: 'Claim'; readonly claim: Claim; readonly outdated: readonly Claim[] }
-  /** Remove this node's claim, then call `withdrawn`. */
+  /** Remove this node's claim, then call `onClaimWithdrawn`. */
   | { readonly type: 'Withdraw'; readonly isLater: boolean }
   /** This node coordinates from now on. */
   | { readonly type: 'Begin'; readonly stored: StoredHomes }
@@ -25,14 +25,14 @@ export type SuccessionEffect =
  * Stages: Idle → Loading → Coordinating → Resigned, and back to Loading if a region reports a later term. Invariant: an
  * idle node has no claim that could block others.
  */
-export class Succession {
+export class CoordinatorElection {
   readonly #self: UniqueAddress
   readonly #isMember: (node: UniqueAddress) => boolean
   #stage: 'Idle' | 'Loading' | 'Coordinating' | 'Resigned' = 'Idle'
   #term = 0
-  #holder: Claim | undefined
+  #coordinatorClaim: Claim | undefined
   #predecessor: Claim | undefined
-  #comesBackAtOnce = false
+  #retriesImmediately = false
 
   constructor(self: UniqueAddress, isMember: (node: UniqueAddress) => boolean) {
     this.#self = self
@@ -49,9 +49,9 @@ export class Succession {
   }
 
   /** The claim of another member that is believed to coordinate. */
-  get holder(): Claim | undefined {
-    return this.#holder !== undefined && this.#isMember(this.#holder.node)
-      ? this.#holder
+  get coordinatorClaim(): Claim | undefined {
+    return this.#coordinatorClaim !== undefined && this.#isMember(this.#coordinatorClaim.node)
+      ? this.#coordinatorClaim
       : undefined
   }
 
@@ -63,19 +63,19 @@ export class Succession {
   /**
    * Starts an election if the role is vacant and `isOldest`: this is the oldest eligible node, or acts in its place.
    */
-  membersChanged(isOldest: boolean): readonly SuccessionEffect[] {
-    const isOurTurn = isOldest && this.#stage === 'Idle' && this.holder === undefined
-    return isOurTurn ? this.#load() : []
+  onMembersChanged(isOldest: boolean): readonly ElectionEffect[] {
+    const isOurTurn = isOldest && this.#stage === 'Idle' && this.coordinatorClaim === undefined
+    return isOurTurn ? this.#startLoading() : []
   }
 
   /** Handles a leaving coordinator's request that this node succeed it. */
-  takeOver(from: UniqueAddress, term: number): readonly SuccessionEffect[] {
+  onTakeOver(from: UniqueAddress, term: number): readonly ElectionEffect[] {
     if (this.#stage === 'Coordinating') return []
     this.#predecessor = { node: from, term }
-    return this.#stage === 'Idle' ? this.#load() : []
+    return this.#stage === 'Idle' ? this.#startLoading() : []
   }
 
-  #load(): readonly SuccessionEffect[] {
+  #startLoading(): readonly ElectionEffect[] {
     this.#stage = 'Loading'
     return [{ type: 'Load', isLater: false }]
   }
@@ -84,28 +84,31 @@ export class Succession {
    * Handles the result of `Load`. `stored` is undefined without a majority, which forces a retry. `age` is this node's
    * `upNumber`.
    */
-  loaded(stored: StoredHomes | undefined, age: number): readonly SuccessionEffect[] {
+  onStateLoaded(stored: StoredHomes | undefined, age: number): readonly ElectionEffect[] {
     if (stored === undefined) return [{ type: 'Load', isLater: true }]
     // Never lower the term: withdrawn claims vanish from the store, but their terms are spent.
     this.#term = Math.max(this.#term, stored.term)
-    const [rival] = this.#rivals(stored)
+    const [rival] = this.#rivalClaims(stored)
     if (rival === undefined) {
       const term = nextTerm(this.#term, age)
       return [{ type: 'Claim', claim: { node: this.#self, term }, outdated: stored.claims }]
     }
     // Withdraw this node's leftover claim, from an unconfirmed write or a superseded term.
-    if (stored.claims.some(({ node }) => sameNode(node, this.#self))) return this.#withdraw(false)
-    this.#holder = rival
+    if (stored.claims.some(({ node }) => sameNode(node, this.#self)))
+      return this.#withdrawClaim(false)
+    this.#coordinatorClaim = rival
     this.#stage = 'Idle'
     return [{ type: 'Redirect' }]
   }
 
   /** Handles the state read back after claiming `term`. `stored` is undefined if the outcome is unknown. */
-  claimed(stored: StoredHomes | undefined, term: number): readonly SuccessionEffect[] {
+  onClaimStored(stored: StoredHomes | undefined, term: number): readonly ElectionEffect[] {
     if (stored === undefined) return [{ type: 'Load', isLater: true }]
-    const rivals = this.#rivals(stored)
+    const rivals = this.#rivalClaims(stored)
     if (rivals.length > 0) {
-      return this.#withdraw(rivals.every(({ node }) => compareText(this.#self.uid, node.uid) < 0))
+      return this.#withdrawClaim(
+        rivals.every(({ node }) => compareText(this.#self.uid, node.uid) < 0),
+      )
     }
     this.#stage = 'Coordinating'
     this.#term = term
@@ -113,7 +116,7 @@ export class Succession {
   }
 
   /** Returns other members' claims, highest term first, except that of the resigned predecessor. */
-  #rivals({ claims }: StoredHomes): readonly Claim[] {
+  #rivalClaims({ claims }: StoredHomes): readonly Claim[] {
     const predecessor = this.#predecessor
     const hasResigned = ({ node, term }: Claim): boolean =>
       predecessor !== undefined && sameNode(node, predecessor.node) && term <= predecessor.term
@@ -123,33 +126,33 @@ export class Succession {
       .toSorted((one, other) => other.term - one.term)
   }
 
-  #withdraw(comesBackAtOnce: boolean): readonly SuccessionEffect[] {
-    this.#comesBackAtOnce = comesBackAtOnce
+  #withdrawClaim(comesBackAtOnce: boolean): readonly ElectionEffect[] {
+    this.#retriesImmediately = comesBackAtOnce
     return [{ type: 'Withdraw', isLater: false }]
   }
 
   /** Retries the withdrawal until it is confirmed, so that the claim blocks no other node, and then reloads. */
-  withdrawn(isDone: boolean): readonly SuccessionEffect[] {
+  onClaimWithdrawn(isDone: boolean): readonly ElectionEffect[] {
     if (!isDone) return [{ type: 'Withdraw', isLater: true }]
-    return [{ type: 'Load', isLater: !this.#comesBackAtOnce }]
+    return [{ type: 'Load', isLater: !this.#retriesImmediately }]
   }
 
   /** Restarts the election on seeing a later term. Either that coordinator is active, or its stored state was lost. */
-  overruled(term: number): readonly SuccessionEffect[] {
+  onHigherTerm(term: number): readonly ElectionEffect[] {
     this.#term = term
     this.#predecessor = undefined
-    return this.#load()
+    return this.#startLoading()
   }
 
   /** Records that this leaving node has asked a successor to take over. */
-  resigned(): void {
+  markResigned(): void {
     this.#stage = 'Resigned'
   }
 
   /** Records that `node` has taken over. Returns false for an unexpected or outdated report. */
-  followedBy(node: UniqueAddress, term: number): boolean {
+  onSuccessorTookOver(node: UniqueAddress, term: number): boolean {
     if (this.#stage !== 'Resigned' || term <= this.#term) return false
-    this.#holder = { node, term }
+    this.#coordinatorClaim = { node, term }
     return true
   }
 }

@@ -10,7 +10,7 @@ interface Move {
   readonly startedAt: number
   isStopping: boolean
   /** Whether the shard may stay unallocated until a region requests it. */
-  mayRest: boolean
+  isPlainStop: boolean
 }
 
 /**
@@ -19,7 +19,7 @@ interface Move {
  * A handoff first drains, until every region buffers the shard's messages or the timeout passes. Then the owner stops
  * the entities. Each step's command is resent until it is confirmed.
  */
-export class Moves {
+export class ShardMoves {
   readonly #moves = new Map<ShardId, Move>()
   readonly #handOffTimeoutMs: number
 
@@ -43,26 +43,26 @@ export class Moves {
     now: number,
   ): readonly CoordinatorEffect[] {
     const waitingFor = new Map(Array.from(regions, (node) => [nodeKey(node), node]))
-    const move: Move = { home, waitingFor, startedAt: now, isStopping: false, mayRest: false }
+    const move: Move = { home, waitingFor, startedAt: now, isStopping: false, isPlainStop: false }
     this.#moves.set(shard, move)
-    return this.#remind(shard, move)
+    return this.#sendCurrentStep(shard, move)
   }
 
   /** Marks a handoff as a plain stop, which needs no reallocation. */
-  rests(shard: ShardId): void {
+  markPlainStop(shard: ShardId): void {
     const move = this.#moves.get(shard)
-    if (move !== undefined) move.mayRest = true
+    if (move !== undefined) move.isPlainStop = true
   }
 
   /** Ends the shard's handoff. Returns true if the shard may stay unallocated. */
   end(shard: ShardId): boolean {
-    const mayRest = this.#moves.get(shard)?.mayRest === true
+    const isPlainStop = this.#moves.get(shard)?.isPlainStop === true
     this.#moves.delete(shard)
-    return mayRest
+    return isPlainStop
   }
 
   /** Adds a registering region to the running handoffs, since it too must drain and buffer. */
-  registered(node: UniqueAddress): readonly CoordinatorEffect[] {
+  onRegionRegistered(node: UniqueAddress): readonly CoordinatorEffect[] {
     return Array.from(this.#moves, ([shard, { home, isStopping, waitingFor }]) => {
       if (!isStopping) waitingFor.set(nodeKey(node), node)
       return { type: 'Send', to: node, message: { type: 'BeginHandOff', shard, home } }
@@ -70,12 +70,12 @@ export class Moves {
   }
 
   /** Treats a removed node as drained in all handoffs. */
-  removed(by: UniqueAddress): readonly CoordinatorEffect[] {
-    return [...this.#moves].flatMap(([shard, { home }]) => this.drained(by, shard, home.epoch))
+  onNodeRemoved(by: UniqueAddress): readonly CoordinatorEffect[] {
+    return [...this.#moves].flatMap(([shard, { home }]) => this.onDrained(by, shard, home.epoch))
   }
 
   /** Records that the owner has received the last message from `by`. Ignores late reports from earlier epochs. */
-  drained(by: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
+  onDrained(by: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
     const move = this.#moves.get(shard)
     if (move?.home.epoch !== epoch || !move.waitingFor.delete(nodeKey(by))) return []
     return this.#handOffIfReady(shard, move)
@@ -92,7 +92,7 @@ export class Moves {
       move.waitingFor.clear()
     }
     const effects = [...this.#moves].flatMap(([shard, move]) =>
-      late.has(move) ? this.#handOffIfReady(shard, move) : this.#remind(shard, move),
+      late.has(move) ? this.#handOffIfReady(shard, move) : this.#sendCurrentStep(shard, move),
     )
     if (late.size === 0) return effects
     // Log once for all shards, since one unresponsive node delays many.
@@ -100,9 +100,9 @@ export class Moves {
     return [{ type: 'Log', phrase: NOT_AWAITED, fields }, ...effects]
   }
 
-  #remind(shard: ShardId, move: Move): readonly CoordinatorEffect[] {
+  #sendCurrentStep(shard: ShardId, move: Move): readonly CoordinatorEffect[] {
     const { home, waitingFor } = move
-    if (move.isStopping) return [handOff(shard, home)]
+    if (move.isStopping) return [handOffCommand(shard, home)]
     return Array.from(waitingFor.values(), (to) => {
       return { type: 'Send', to, message: { type: 'BeginHandOff', shard, home } }
     })
@@ -111,13 +111,13 @@ export class Moves {
   #handOffIfReady(shard: ShardId, move: Move): readonly CoordinatorEffect[] {
     if (move.waitingFor.size > 0 || move.isStopping) return []
     move.isStopping = true
-    return [handOff(shard, move.home)]
+    return [handOffCommand(shard, move.home)]
   }
 }
 
 const NOT_AWAITED =
   'shard handoff continues without unresponsive nodes; their in-flight messages may be reordered. Check the listed nodes'
 
-function handOff(shard: ShardId, { node, epoch }: ShardHome): CoordinatorEffect {
+function handOffCommand(shard: ShardId, { node, epoch }: ShardHome): CoordinatorEffect {
   return { type: 'Send', to: node, message: { type: 'HandOff', shard, epoch } }
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Claim, StoredHomes } from './stored-homes.ts'
-import { Succession, type SuccessionEffect } from './succession.ts'
+import { CoordinatorElection, type ElectionEffect } from './coordinator-election.ts'
 
 const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }
@@ -11,22 +11,25 @@ const NOW = 5_000
 class World {
   readonly claims = new Map<string, Claim>()
   readonly members = new Set(['A', 'B', 'C'])
-  readonly #nodes = new Map<string, { readonly succession: Succession; todo: SuccessionEffect[] }>()
+  readonly #nodes = new Map<
+    string,
+    { readonly succession: CoordinatorElection; todo: ElectionEffect[] }
+  >()
 
   constructor(...nodes: readonly (typeof a)[]) {
     for (const node of nodes) {
-      const succession = new Succession(node, ({ uid }) => this.members.has(uid))
+      const succession = new CoordinatorElection(node, ({ uid }) => this.members.has(uid))
       this.#nodes.set(node.uid, { succession, todo: [] })
     }
   }
 
-  at({ uid }: typeof a): Succession {
+  at({ uid }: typeof a): CoordinatorElection {
     const node = this.#nodes.get(uid)
     if (node === undefined) throw new Error(`${uid} is not in this world`)
     return node.succession
   }
 
-  do({ uid }: typeof a, effects: readonly SuccessionEffect[]): void {
+  do({ uid }: typeof a, effects: readonly ElectionEffect[]): void {
     this.#nodes.get(uid)?.todo.push(...effects)
   }
 
@@ -41,10 +44,10 @@ class World {
     const effect = node?.todo.shift()
     if (node === undefined || effect === undefined) return false
     const { succession, todo } = node
-    if (effect.type === 'Load') todo.push(...succession.loaded(this.#stored, NOW))
+    if (effect.type === 'Load') todo.push(...succession.onStateLoaded(this.#stored, NOW))
     if (effect.type === 'Withdraw') {
       this.claims.delete(uid)
-      todo.push(...succession.withdrawn(true))
+      todo.push(...succession.onClaimWithdrawn(true))
     }
     if (effect.type === 'Claim') {
       const { claim, outdated } = effect
@@ -56,7 +59,7 @@ class World {
     const term = this.#reads.get(uid)
     if (effect.type === 'Redirect' && term !== undefined) {
       this.#reads.delete(uid)
-      todo.push(...succession.claimed(this.#stored, term))
+      todo.push(...succession.onClaimStored(this.#stored, term))
     }
     return true
   }
@@ -70,11 +73,11 @@ class World {
   }
 }
 
-describe('coordinator succession', () => {
+describe('CoordinatorElection', () => {
   it('makes the oldest node the coordinator when there is none', () => {
     const world = new World(a, b)
-    world.do(b, world.at(b).membersChanged(false))
-    world.do(a, world.at(a).membersChanged(true))
+    world.do(b, world.at(b).onMembersChanged(false))
+    world.do(a, world.at(a).onMembersChanged(true))
     while (world.step(a) || world.step(b));
 
     expect(world.coordinating).toEqual(['A'])
@@ -83,13 +86,13 @@ describe('coordinator succession', () => {
   it('lets the oldest node take over only after the current coordinator is removed from the cluster', () => {
     const world = new World(a, b)
     world.claims.set('C', { node: c, term: 7 })
-    world.do(a, world.at(a).membersChanged(true))
+    world.do(a, world.at(a).onMembersChanged(true))
     while (world.step(a));
     expect(world.coordinating).toEqual([])
-    expect(world.at(a).holder).toEqual({ node: c, term: 7 })
+    expect(world.at(a).coordinatorClaim).toEqual({ node: c, term: 7 })
 
     world.members.delete('C')
-    world.do(a, world.at(a).membersChanged(true))
+    world.do(a, world.at(a).onMembersChanged(true))
     while (world.step(a));
     expect(world.coordinating).toEqual(['A'])
     expect(world.at(a).term).toBeGreaterThan(7)
@@ -98,7 +101,7 @@ describe('coordinator succession', () => {
   it('lets the node named by a leaving coordinator take over while that coordinator is still a member', () => {
     const world = new World(b)
     world.claims.set('A', { node: a, term: 7 })
-    world.do(b, world.at(b).takeOver(a, 7))
+    world.do(b, world.at(b).onTakeOver(a, 7))
     while (world.step(b));
 
     expect(world.coordinating).toEqual(['B'])
@@ -117,7 +120,10 @@ describe('coordinator succession', () => {
         for (const node of nodes) {
           const isNamed = node === b
           const succession = world.at(node)
-          world.do(node, isNamed ? succession.takeOver(gone, 7) : succession.membersChanged(true))
+          world.do(
+            node,
+            isNamed ? succession.onTakeOver(gone, 7) : succession.onMembersChanged(true),
+          )
         }
         // Each digit says whose step is next.
         for (let left = order, step = 0; step < steps; step++) {
@@ -134,15 +140,15 @@ describe('coordinator succession', () => {
 
   it('makes a coordinator that learns of a later term step down, withdraw its claim and record the new coordinator', () => {
     const world = new World(a, b)
-    world.do(a, world.at(a).membersChanged(true))
+    world.do(a, world.at(a).onMembersChanged(true))
     while (world.step(a));
     const { term } = world.at(a)
     world.claims.set('B', { node: b, term: term + 5 })
-    world.do(a, world.at(a).overruled(term + 5))
+    world.do(a, world.at(a).onHigherTerm(term + 5))
     while (world.step(a));
 
     expect(world.at(a).stage).toBe('Idle')
-    expect(world.at(a).holder).toEqual({ node: b, term: term + 5 })
+    expect(world.at(a).coordinatorClaim).toEqual({ node: b, term: term + 5 })
     expect([...world.claims.keys()]).toEqual(['B'])
   })
 })

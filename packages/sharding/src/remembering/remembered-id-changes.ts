@@ -1,5 +1,5 @@
 /** The entity ids to add and remove in one write. */
-export interface MemoryChanges {
+export interface IdBatch {
   readonly remember: readonly string[]
   readonly forget: readonly string[]
 }
@@ -10,10 +10,10 @@ export interface MemoryChanges {
  *
  * Nothing is written before the stored ids are loaded, because a removal only undoes the additions that it has seen.
  */
-export class ShardMemory {
+export class RememberedIdChanges {
   /** The queued changes by entity id: true to remember, false to forget. */
-  #wanted = new Map<string, boolean>()
-  #writing: ReadonlyMap<string, boolean> | undefined
+  #nextBatch = new Map<string, boolean>()
+  #batchInFlight: ReadonlyMap<string, boolean> | undefined
   #isLoaded = false
 
   get isLoaded(): boolean {
@@ -22,36 +22,38 @@ export class ShardMemory {
 
   /** Whether all changes are stored. */
   get isIdle(): boolean {
-    return this.#writing === undefined && this.#wanted.size === 0
+    return this.#batchInFlight === undefined && this.#nextBatch.size === 0
   }
 
   /** Whether a change of this entity has yet to be stored. */
-  isChanging(id: string): boolean {
-    return this.#wanted.has(id) || this.#writing?.has(id) === true
+  hasPendingChange(id: string): boolean {
+    return this.#nextBatch.has(id) || this.#batchInFlight?.has(id) === true
   }
 
   remember(id: string): void {
-    if (this.#writing?.get(id) !== true || this.#wanted.has(id)) this.#wanted.set(id, true)
+    if (this.#batchInFlight?.get(id) !== true || this.#nextBatch.has(id))
+      this.#nextBatch.set(id, true)
   }
 
   forget(id: string): void {
-    this.#wanted.set(id, false)
+    this.#nextBatch.set(id, false)
   }
 
   /** Marks the set as loaded. Dequeues and returns the ids to remember that it already contains. */
-  loaded(isStored: (id: string) => boolean): readonly string[] {
+  onIdsLoaded(isStored: (id: string) => boolean): readonly string[] {
     this.#isLoaded = true
-    const known = [...this.#wanted].filter(([id, isWanted]) => isWanted && isStored(id))
-    for (const [id] of known) this.#wanted.delete(id)
+    const known = [...this.#nextBatch].filter(([id, isWanted]) => isWanted && isStored(id))
+    for (const [id] of known) this.#nextBatch.delete(id)
     return known.map(([id]) => id)
   }
 
-  /** Takes the next batch, if any. Call `written` with the result. */
-  next(): MemoryChanges | undefined {
-    if (!this.#isLoaded || this.#writing !== undefined || this.#wanted.size === 0) return undefined
-    const changes = [...this.#wanted]
-    this.#writing = this.#wanted
-    this.#wanted = new Map()
+  /** Takes the next batch, if any. Call `onBatchWritten` with the result. */
+  takeBatch(): IdBatch | undefined {
+    if (!this.#isLoaded || this.#batchInFlight !== undefined || this.#nextBatch.size === 0)
+      return undefined
+    const changes = [...this.#nextBatch]
+    this.#batchInFlight = this.#nextBatch
+    this.#nextBatch = new Map()
     return {
       remember: changes.filter(([, isWanted]) => isWanted).map(([id]) => id),
       forget: changes.filter(([, isWanted]) => !isWanted).map(([id]) => id),
@@ -59,11 +61,11 @@ export class ShardMemory {
   }
 
   /** Completes a write, and returns the ids that it added. A failed write's changes are requeued. */
-  written(isDone: boolean): readonly string[] {
-    const written = this.#writing ?? new Map<string, boolean>()
-    this.#writing = undefined
+  onBatchWritten(isDone: boolean): readonly string[] {
+    const written = this.#batchInFlight ?? new Map<string, boolean>()
+    this.#batchInFlight = undefined
     if (isDone) return [...written].filter(([, isWanted]) => isWanted).map(([id]) => id)
-    this.#wanted = new Map([...written, ...this.#wanted])
+    this.#nextBatch = new Map([...written, ...this.#nextBatch])
     return []
   }
 }

@@ -1,20 +1,20 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import type { Environment } from '../environment.ts'
-import { homesOnMembers, isMember, oldestHost } from '../hosting-members.ts'
+import { homesOnCurrentMembers, isMember, oldestHost } from '../hosting-members.ts'
 import type { CoordinatorMessage, RegionMessage, RegisterMessage } from '../messages.ts'
 
 /**
  * Connects a region to its coordinator: locates it, registers until acknowledged, and filters out messages from other
  * coordinators.
  */
-export class CoordinatorTalk {
+export class CoordinatorClient {
   readonly #env: Environment
   /** Builds the registration message, given the highest coordinator term seen. */
-  readonly #registration: (term: number) => RegisterMessage
+  readonly #buildRegistration: (term: number) => RegisterMessage
   readonly #contact = new CoordinatorContact()
 
   constructor(env: Environment, registration: (term: number) => RegisterMessage) {
-    this.#registration = registration
+    this.#buildRegistration = registration
     this.#env = env
   }
 
@@ -26,8 +26,8 @@ export class CoordinatorTalk {
     return this.#contact.isRegistered
   }
 
-  get isUnanswered(): boolean {
-    return !this.#contact.isRegistered && !this.#contact.isBeginning
+  get isUnresponsive(): boolean {
+    return !this.#contact.isRegistered && !this.#contact.isCoordinatorStarting
   }
 
   get wasRegistered(): boolean {
@@ -35,44 +35,44 @@ export class CoordinatorTalk {
   }
 
   /** Sends a message to the coordinator, if one is known. */
-  tell(message: RegionMessage): void {
+  send(message: RegionMessage): void {
     const { node } = this.#contact
-    if (node !== undefined) this.#env.links.toCoordinator(node, message)
+    if (node !== undefined) this.#env.links.sendToCoordinator(node, message)
   }
 
   register(): void {
-    this.tell(this.#registration(this.#contact.term))
+    this.send(this.#buildRegistration(this.#contact.term))
   }
 
   /** Records a term seen in a store. If it is later than the known term, registers again and returns true. */
-  heardOfTerm(term: number): boolean {
-    const isLater = this.#contact.heardOfTerm(term)
+  onTermSeen(term: number): boolean {
+    const isLater = this.#contact.onTermSeen(term)
     if (isLater) this.register()
     return isLater
   }
 
-  membersChanged(): void {
+  onMembersChanged(): void {
     const { cluster, coordinatorRole } = this.#env
     const oldest = oldestHost(cluster.state, coordinatorRole)
-    if (this.#contact.membersChanged(oldest, (node) => isMember(cluster.state, node))) {
+    if (this.#contact.onMembersChanged(oldest, (node) => isMember(cluster.state, node))) {
       this.register()
     }
   }
 
   /** Registers again when due. Returns a warning if registration has long gone unacknowledged. */
-  retry(): string | undefined {
+  retryRegistration(): string | undefined {
     const { isDue, isUnanswered } = this.#contact.tick()
     if (isDue) this.register()
-    return isUnanswered ? this.trouble : undefined
+    return isUnanswered ? this.registrationProblem : undefined
   }
 
   /** Why this region is unregistered. Undefined if it is registered, or the node is not a member. */
-  get trouble(): string | undefined {
+  get registrationProblem(): string | undefined {
     const { self, state } = this.#env.cluster
-    const { node, isBeginning, isRegistered } = this.#contact
+    const { node, isCoordinatorStarting, isRegistered } = this.#contact
     if (isRegistered || !isMember(state, self)) return undefined
     if (node === undefined) return NO_CANDIDATE
-    return isBeginning ? NO_MAJORITY : NOT_STARTED
+    return isCoordinatorStarting ? NO_MAJORITY : NOT_STARTED
   }
 
   /** Handles a coordinator's message, and returns it if the region must act on it. */
@@ -80,21 +80,21 @@ export class CoordinatorTalk {
     const { state } = this.#env.cluster
     if (message.type === 'Coordinating') {
       const { node, term } = message
-      if (isMember(state, node) && this.#contact.named(node, term)) this.register()
+      if (isMember(state, node) && this.#contact.onAnnouncement(node, term)) this.register()
       return undefined
     }
-    if (!this.#contact.isFrom(from)) return undefined
+    if (!this.#contact.isCoordinator(from)) return undefined
     if (message.type === 'NotYet') {
-      this.#contact.begins()
+      this.#contact.onCoordinatorStarting()
       return undefined
     }
     if (message.type === 'RegisterAck') {
-      return this.#contact.acknowledged(message.term) ? message : undefined
+      return this.#contact.onRegisterAck(message.term) ? message : undefined
     }
     // Ignore an owner whose removal the coordinator has not seen yet. The region asks again.
     if (message.type === 'Home') return isMember(state, message.home.node) ? message : undefined
     if (message.type !== 'Homes') return message
-    return { ...message, homes: homesOnMembers(message.homes, state) }
+    return { ...message, homes: homesOnCurrentMembers(message.homes, state) }
   }
 }
 
@@ -114,15 +114,15 @@ export class CoordinatorContact {
   #node: UniqueAddress | undefined
   #term = 0
   /** Whether `#node` was announced as coordinator, rather than guessed from its age. */
-  #isNamed = false
+  #isNodeAnnounced = false
   /** Whether `#node` has replied `NotYet`, because it is still loading its state. */
-  #isBeginning = false
+  #isCoordinatorStarting = false
   #isRegistered = false
   #wasRegistered = false
   /** Retry ticks since the region last became registered, or since it started. */
-  #ticks = 0
+  #retryTicks = 0
   /** Ticks spent unregistered since the last acknowledgement. */
-  #unansweredTicks = 0
+  #unregisteredTicks = 0
 
   get node(): UniqueAddress | undefined {
     return this.#node
@@ -132,8 +132,8 @@ export class CoordinatorContact {
     return this.#term
   }
 
-  get isBeginning(): boolean {
-    return this.#isBeginning
+  get isCoordinatorStarting(): boolean {
+    return this.#isCoordinatorStarting
   }
 
   get isRegistered(): boolean {
@@ -145,33 +145,33 @@ export class CoordinatorContact {
     return this.#wasRegistered
   }
 
-  isFrom({ uid }: UniqueAddress): boolean {
+  isCoordinator({ uid }: UniqueAddress): boolean {
     return uid === this.#node?.uid
   }
 
   /** Applies a membership change. Returns true if the region must register with a different node. */
-  membersChanged(
+  onMembersChanged(
     oldest: UniqueAddress | undefined,
     isMember: (node: UniqueAddress) => boolean,
   ): boolean {
     const node = this.#node
     const isGone = node === undefined || !isMember(node)
-    if ((this.#isNamed && !isGone) || oldest?.uid === node?.uid) return false
-    this.#turnTo(oldest, false)
+    if ((this.#isNodeAnnounced && !isGone) || oldest?.uid === node?.uid) return false
+    this.#switchCoordinator(oldest, false)
     return oldest !== undefined
   }
 
   /** Handles an announcement that `node` coordinates in `term`. Returns true if the region must register there. */
-  named(node: UniqueAddress, term: number): boolean {
-    const isKnown = this.#isRegistered || (this.#isNamed && this.isFrom(node))
+  onAnnouncement(node: UniqueAddress, term: number): boolean {
+    const isKnown = this.#isRegistered || (this.#isNodeAnnounced && this.isCoordinator(node))
     if (term < this.#term || (term === this.#term && isKnown)) return false
     this.#term = term
-    this.#turnTo(node, true)
+    this.#switchCoordinator(node, true)
     return true
   }
 
   /** Records a term. Returns true if it is later than the known one, so the coordinator must be informed. */
-  heardOfTerm(term: number): boolean {
+  onTermSeen(term: number): boolean {
     if (term <= this.#term) return false
     this.#term = term
     this.#isRegistered = false
@@ -179,35 +179,35 @@ export class CoordinatorContact {
   }
 
   /** Records that the presumed coordinator is still starting. */
-  begins(): void {
-    this.#isBeginning = true
+  onCoordinatorStarting(): void {
+    this.#isCoordinatorStarting = true
   }
 
   /** Records a `RegisterAck`. Returns false if its term is outdated. */
-  acknowledged(term: number): boolean {
+  onRegisterAck(term: number): boolean {
     if (term < this.#term) return false
     this.#term = term
-    this.#isNamed = true
-    if (!this.#isRegistered) this.#ticks = 0
-    this.#unansweredTicks = 0
+    this.#isNodeAnnounced = true
+    if (!this.#isRegistered) this.#retryTicks = 0
+    this.#unregisteredTicks = 0
     this.#isRegistered = this.#wasRegistered = true
     return true
   }
 
   /**
    * Advances by one retry interval. `isDue` means register now: on every tick until acknowledged, then on every tenth,
-   * to recover from lost messages. `isUnanswered` calls for a warning, every tenth unacknowledged tick.
+   * to recover from lost messages. `isUnresponsive` calls for a warning, every tenth unacknowledged tick.
    */
   tick(): { readonly isDue: boolean; readonly isUnanswered: boolean } {
-    const isTenth = ++this.#ticks % 10 === 0
+    const isTenth = ++this.#retryTicks % 10 === 0
     if (this.#isRegistered) return { isDue: isTenth, isUnanswered: false }
-    return { isDue: true, isUnanswered: ++this.#unansweredTicks % 10 === 0 }
+    return { isDue: true, isUnanswered: ++this.#unregisteredTicks % 10 === 0 }
   }
 
-  #turnTo(node: UniqueAddress | undefined, isNamed: boolean): void {
+  #switchCoordinator(node: UniqueAddress | undefined, isNamed: boolean): void {
     this.#node = node
-    this.#isNamed = isNamed
-    this.#isBeginning = false
+    this.#isNodeAnnounced = isNamed
+    this.#isCoordinatorStarting = false
     this.#isRegistered = false
   }
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { CoordinatorContact } from './registration.ts'
+import { CoordinatorContact } from './coordinator-client.ts'
 
 const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }
@@ -12,8 +12,8 @@ const areMembers =
 /** A region that is registered with a, in term 3. */
 function withA(): CoordinatorContact {
   const contact = new CoordinatorContact()
-  contact.membersChanged(a, areMembers(a, b, c))
-  contact.acknowledged(3)
+  contact.onMembersChanged(a, areMembers(a, b, c))
+  contact.onRegisterAck(3)
   return contact
 }
 
@@ -21,8 +21,8 @@ describe('CoordinatorContact', () => {
   it('assumes that the oldest node is the coordinator until a coordinator is announced', () => {
     const contact = new CoordinatorContact()
 
-    expect(contact.membersChanged(a, areMembers(a))).toBe(true)
-    expect(contact.membersChanged(a, areMembers(a, b))).toBe(false)
+    expect(contact.onMembersChanged(a, areMembers(a))).toBe(true)
+    expect(contact.onMembersChanged(a, areMembers(a, b))).toBe(false)
     expect(contact.node).toBe(a)
     expect(contact.isRegistered).toBe(false)
   })
@@ -30,21 +30,21 @@ describe('CoordinatorContact', () => {
   it('switches to a coordinator with a later term, and must register again', () => {
     const contact = withA()
 
-    expect(contact.named(b, 4)).toBe(true)
+    expect(contact.onAnnouncement(b, 4)).toBe(true)
     expect(contact.node).toBe(b)
     expect(contact.isRegistered).toBe(false)
-    expect(contact.named(b, 4)).toBe(false)
-    contact.acknowledged(4)
-    expect(contact.named(b, 4)).toBe(false)
+    expect(contact.onAnnouncement(b, 4)).toBe(false)
+    contact.onRegisterAck(4)
+    expect(contact.onAnnouncement(b, 4)).toBe(false)
   })
 
   it('is unregistered after the coordinator is removed, but keeps wasRegistered true', () => {
     const contact = new CoordinatorContact()
-    contact.membersChanged(a, areMembers(a, b))
+    contact.onMembersChanged(a, areMembers(a, b))
     expect(contact.wasRegistered).toBe(false)
-    contact.acknowledged(3)
+    contact.onRegisterAck(3)
 
-    contact.membersChanged(b, areMembers(b))
+    contact.onMembersChanged(b, areMembers(b))
 
     expect(contact.isRegistered).toBe(false)
     expect(contact.wasRegistered).toBe(true)
@@ -52,21 +52,21 @@ describe('CoordinatorContact', () => {
 
   it('ignores announcements and acknowledgments from a coordinator of an earlier term', () => {
     const contact = withA()
-    contact.named(b, 4)
+    contact.onAnnouncement(b, 4)
 
-    expect(contact.named(a, 3)).toBe(false)
-    expect(contact.acknowledged(3)).toBe(false)
+    expect(contact.onAnnouncement(a, 3)).toBe(false)
+    expect(contact.onRegisterAck(3)).toBe(false)
     expect(contact.node).toBe(b)
     expect(contact.isRegistered).toBe(false)
   })
 
   it('keeps an announced coordinator until that node is removed, even if another member is older', () => {
     const contact = withA()
-    contact.named(c, 4)
+    contact.onAnnouncement(c, 4)
 
-    expect(contact.membersChanged(a, areMembers(a, b, c))).toBe(false)
+    expect(contact.onMembersChanged(a, areMembers(a, b, c))).toBe(false)
     expect(contact.node).toBe(c)
-    expect(contact.membersChanged(b, areMembers(b))).toBe(true)
+    expect(contact.onMembersChanged(b, areMembers(b))).toBe(true)
     expect(contact.node).toBe(b)
     expect(contact.term).toBe(4)
   })
@@ -75,20 +75,20 @@ describe('CoordinatorContact', () => {
 describe("a region's registration in CoordinatorContact", () => {
   it('becomes due again when a later coordinator term is seen, and an acknowledgment from the old term is then ignored', () => {
     const contact = new CoordinatorContact()
-    contact.membersChanged(a, areMembers(a))
-    contact.acknowledged(3)
+    contact.onMembersChanged(a, areMembers(a))
+    contact.onRegisterAck(3)
 
-    expect(contact.heardOfTerm(3)).toBe(false)
-    expect(contact.heardOfTerm(7)).toBe(true)
+    expect(contact.onTermSeen(3)).toBe(false)
+    expect(contact.onTermSeen(7)).toBe(true)
     expect(contact.tick().isDue).toBe(true)
-    expect(contact.acknowledged(3)).toBe(false)
-    expect(contact.named(a, 8)).toBe(true)
-    expect(contact.acknowledged(8)).toBe(true)
+    expect(contact.onRegisterAck(3)).toBe(false)
+    expect(contact.onAnnouncement(a, 8)).toBe(true)
+    expect(contact.onRegisterAck(8)).toBe(true)
   })
 
   it('is sent on every tick until it is acknowledged, and every ten ticks after that', () => {
     const contact = new CoordinatorContact()
-    contact.membersChanged(a, areMembers(a))
+    contact.onMembersChanged(a, areMembers(a))
     const due = (ticks: number): string =>
       Array.from({ length: ticks }, () => {
         const { isDue, isUnanswered } = contact.tick()
@@ -96,9 +96,9 @@ describe("a region's registration in CoordinatorContact", () => {
       }).join('')
 
     expect(due(12)).toBe('xxxxxxxxx!xx')
-    contact.acknowledged(3)
+    contact.onRegisterAck(3)
     expect(due(29)).toBe('.........x.........x.........')
-    contact.named(b, 4)
+    contact.onAnnouncement(b, 4)
     expect(due(12)).toBe('xxxxxxxxx!xx')
   })
 })

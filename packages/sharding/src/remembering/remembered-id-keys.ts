@@ -3,33 +3,33 @@ import type { ORSet, ReadonlyORSet } from '@troupe/crdt'
 import type { ShardId } from '../shard-id.ts'
 
 /** The key of the set that holds one shard's remembered entity ids. */
-export type MemoryKey = Key<ORSet<string>, ReadonlyORSet<string>>
+export type IdSetKey = Key<ORSet<string>, ReadonlyORSet<string>>
 
 /**
  * Names the replicated sets of remembered entity ids, one per shard. The name includes the shard count, because that
  * determines each entity's shard.
  */
-export class MemoryKeys {
+export class RememberedIdKeys {
   /** The common name prefix of this entity type's sets. */
   readonly prefix: string
-  readonly #shards: number
+  readonly #shardCount: number
 
   constructor(typeName: string, shards: number) {
     this.prefix = `shard-${typeName}|`
-    this.#shards = shards
+    this.#shardCount = shards
   }
 
-  of(shard: ShardId): MemoryKey {
-    return this.named(`${this.prefix}${this.#shards}|${shard}`)
+  forShard(shard: ShardId): IdSetKey {
+    return this.forName(`${this.prefix}${this.#shardCount}|${shard}`)
   }
 
-  named(name: string): MemoryKey {
+  forName(name: string): IdSetKey {
     return ORSetKey.create<string>(name)
   }
 
   /** Parses the shard from a set's name. Returns undefined if the set belongs to a different shard count. */
   shardOf(name: string): ShardId | undefined {
     const [shards, shard] = name.slice(this.prefix.length).split('|').map(Number)
-    return shards === this.#shards ? shard : undefined
+    return shards === this.#shardCount ? shard : undefined
   }
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { Restarts } from './restarts.ts'
+import { RestartBackoff } from './restart-backoff.ts'
 
-describe('Restarts', () => {
+describe('RestartBackoff', () => {
   // Each failed start is [time, waiting tells].
   // prettier-ignore
   it.each<[string, [number, number][], number[]]>([
@@ -10,16 +10,16 @@ describe('Restarts', () => {
     ["only after a second if the starts fail in quick succession", [[0, 1], [1, 1], [2, 1], [3, 1], [4, 1], [999, 1], [1_000, 1]], [0, 0, 0, 0, 0, 0, 1]],
     ["only after five starts even if each start is slow", [[0, 1], [5_000, 1], [10_000, 1], [15_000, 1], [20_000, 1]], [0, 0, 0, 0, 1]],
   ])("decides when to drop the messages that wait for an entity that fails to start: %s", (_, starts, givenUp) => {
-    const restarts = new Restarts()
-    expect(starts.map(([now, tells]) => restarts.failedToStart(tells, now))).toEqual(givenUp)
-    expect(restarts.pauseMs).toBe(250)
+    const restarts = new RestartBackoff()
+    expect(starts.map(([now, tells]) => restarts.recordFailedStart(tells, now))).toEqual(givenUp)
+    expect(restarts.delayMs).toBe(250)
   })
 
   it('resets the count of failed starts once the entity has consumed a message', () => {
-    const restarts = new Restarts()
-    for (const now of [0, 250, 500, 750]) restarts.failedToStart(3, now)
-    restarts.failed(2)
-    expect(restarts.failedToStart(2, 1_000)).toBe(0)
+    const restarts = new RestartBackoff()
+    for (const now of [0, 250, 500, 750]) restarts.recordFailedStart(3, now)
+    restarts.recordFailure(2)
+    expect(restarts.recordFailedStart(2, 1_000)).toBe(0)
   })
 
   // Each failure is [inherited messages, messages left].
@@ -29,11 +29,11 @@ describe('Restarts', () => {
     ['a growing pause while the backlog does not shrink', [[1, 1], [1, 1], [1, 1], [1, 1], [1, 1], [9, 8]], [0, 0, 0, 10, 20, 0]],
     ['a pause in proportion to a long backlog', [[50_001, 50_000]], [50]],
   ])("chooses the pause before a failed entity restarts, based on the entity's backlog of messages: %s", (_, failures, pauses) => {
-    const restarts = new Restarts()
+    const restarts = new RestartBackoff()
     const pause = ([inherited, left]: [number, number]) => {
-      restarts.inherited = inherited
-      restarts.failed(left)
-      return restarts.pauseMs
+      restarts.inheritedMessages = inherited
+      restarts.recordFailure(left)
+      return restarts.delayMs
     }
     expect(failures.map(pause)).toEqual(pauses)
   })

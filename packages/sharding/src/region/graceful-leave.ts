@@ -9,12 +9,12 @@ import type { LeaveTimes } from './leave-times.ts'
  */
 export type LeaveStage = 'Staying' | 'HandingOver' | 'Draining' | 'GivenUp' | 'Left'
 
-/** The region state that `Leave` depends on. Properties are read only when needed, because some are costly. */
+/** The region state that `GracefulLeave` depends on. Properties are read only when needed, because some are costly. */
 export interface LeaveFacts {
   /** Whether any entity on this node has messages to handle. All types count, since they may call each other. */
-  readonly isNodeWorking: boolean
+  readonly nodeHasWork: boolean
   /** Whether the leave still awaits handlers of any entity type on this node. They may call other entities. */
-  readonly isNodeFinishing: boolean
+  readonly nodeRunsHandlers: boolean
   readonly hasStoppingEntities: boolean
   /** Whether a stopping entity is waiting for a resource to open or close, which delays the node's shutdown. */
   readonly hasClosingResources: boolean
@@ -44,23 +44,23 @@ export type LeaveEffect =
 
 /**
  * The state machine of one region's graceful leave. It ends when all shards and buffered messages have moved, when the
- * entities have stopped in `GivenUp`, or when the region is closed. It does no I/O: the region actor calls `finish`
+ * entities have stopped in `GivenUp`, or when the region is closed. It does no I/O: the region actor calls `finishIfDone`
  * whenever something has stopped, moved or closed.
  */
-export class Leave {
+export class GracefulLeave {
   readonly #times: LeaveTimes
   /** Whether running handlers may finish after `leaveTimeoutMs`. */
-  readonly #letsFinish: boolean
+  readonly #letsHandlersFinish: boolean
   #stage: LeaveStage = 'Staying'
   #isAcknowledged = false
   #beganAt = 0
   /** When handlers or resources were last seen busy after `leaveTimeoutMs`, in milliseconds since the leave began. */
-  #overranAt: number | undefined
+  #lastBusyInOvertimeAt: number | undefined
   #awaitsResources = false
 
   constructor(times: LeaveTimes, letsFinish: boolean) {
     this.#times = times
-    this.#letsFinish = letsFinish
+    this.#letsHandlersFinish = letsFinish
   }
 
   get stage(): LeaveStage {
@@ -68,7 +68,7 @@ export class Leave {
   }
 
   /** Whether the coordinator may still allocate shards to this region. */
-  get getsShards(): boolean {
+  get mayGetShards(): boolean {
     return !this.#isAcknowledged && this.#stage !== 'GivenUp' && this.#stage !== 'Left'
   }
 
@@ -76,7 +76,7 @@ export class Leave {
    * Whether to keep sending `Leaving` to the coordinator. A draining region must not, since its buffered messages still
    * need shards.
    */
-  get announces(): boolean {
+  get mustAnnounceLeaving(): boolean {
     return this.#stage === 'HandingOver' || this.#stage === 'GivenUp'
   }
 
@@ -84,19 +84,19 @@ export class Leave {
     const { transfer, timeout, deadline } = this.#times
     this.#stage = 'HandingOver'
     this.#beganAt = now
-    if (!hasSuccessor) return this.noSuccessor(now, facts)
+    if (!hasSuccessor) return this.onNoSuccessor(now, facts)
     return [
       { type: 'LimitEntities', transferAt: now + transfer, deadline: now + deadline },
       { type: 'Announce' },
-      { type: 'Tick', afterMs: this.#letsFinish ? transfer : timeout },
+      { type: 'Tick', afterMs: this.#letsHandlersFinish ? transfer : timeout },
     ]
   }
 
-  acknowledged(): void {
+  onAcknowledged(): void {
     this.#isAcknowledged = true
   }
 
-  noSuccessor(now: number, facts: LeaveFacts): readonly LeaveEffect[] {
+  onNoSuccessor(now: number, facts: LeaveFacts): readonly LeaveEffect[] {
     if (this.#stage !== 'HandingOver') return []
     this.#stage = 'Draining'
     const deadline = this.#beganAt + this.#times.deadline
@@ -107,17 +107,17 @@ export class Leave {
     if (this.#stage === 'Staying' || this.#stage === 'Left') return []
     const elapsed = now - this.#beganAt
     const { timeout } = this.#times
-    const effects = this.#stage === 'Draining' ? this.#drain(elapsed, facts) : []
-    if (elapsed >= timeout) return [...effects, ...this.#overtime(elapsed, facts)]
+    const effects = this.#stage === 'Draining' ? this.#drainEntities(elapsed, facts) : []
+    if (elapsed >= timeout) return [...effects, ...this.#tickAfterTimeout(elapsed, facts)]
     const afterMs = this.#stage === 'Draining' ? POLL_MS : Math.ceil(timeout - elapsed)
     if (this.#stage === 'HandingOver') effects.push({ type: 'FinishRunning' })
     return [...effects, { type: 'Tick', afterMs }]
   }
 
-  finish(facts: LeaveFacts): readonly LeaveEffect[] {
+  finishIfDone(facts: LeaveFacts): readonly LeaveEffect[] {
     if (this.#stage === 'Staying' || this.#stage === 'Left') return []
     const isEmpty =
-      !this.getsShards &&
+      !this.mayGetShards &&
       !facts.hasShards &&
       (this.#stage === 'GivenUp' || !facts.hasBufferedMessages)
     if (!isEmpty && !facts.isClosed) return []
@@ -126,9 +126,9 @@ export class Leave {
   }
 
   /** Keeps the shards open while entities of any type are working, up to the drain deadline. */
-  #drain(elapsed: number, facts: LeaveFacts): LeaveEffect[] {
-    if (elapsed < this.#times.drain && facts.isNodeWorking) return []
-    const giveUp = this.#awaitsHandlers(elapsed, facts) ? [] : this.#giveUp(false)
+  #drainEntities(elapsed: number, facts: LeaveFacts): LeaveEffect[] {
+    if (elapsed < this.#times.drain && facts.nodeHasWork) return []
+    const giveUp = this.#awaitsHandlers(elapsed, facts) ? [] : this.#endHosting(false)
     return [{ type: 'FinishRunning' }, ...giveUp]
   }
 
@@ -136,35 +136,39 @@ export class Leave {
    * Handles the time after `leaveTimeoutMs`. Message transfers get another `handOffTimeoutMs` from when handlers or
    * resources were last busy.
    */
-  #overtime(elapsed: number, facts: LeaveFacts): readonly LeaveEffect[] {
+  #tickAfterTimeout(elapsed: number, facts: LeaveFacts): readonly LeaveEffect[] {
     const { timeout, handOff, end, resourceEnd } = this.#times
     const awaitsHandlers = this.#awaitsHandlers(elapsed, facts)
-    const overruns = awaitsHandlers || (this.#letsFinish && facts.hasStoppingEntities)
+    const overruns = awaitsHandlers || (this.#letsHandlersFinish && facts.hasStoppingEntities)
     const isClosing = this.#stage === 'HandingOver' && facts.hasClosingResources
     const delay: LeaveEffect[] =
       isClosing && !this.#awaitsResources ? [{ type: 'DelayShutdown' }] : []
     this.#awaitsResources ||= isClosing
-    if (overruns || isClosing) this.#overranAt = elapsed
+    if (overruns || isClosing) this.#lastBusyInOvertimeAt = elapsed
     const isMoving =
       facts.hasStoppingEntities ||
       facts.hasMovingBacklog ||
-      (this.#overranAt !== undefined && facts.hasBufferedMessages)
+      (this.#lastBusyInOvertimeAt !== undefined && facts.hasBufferedMessages)
     const limit = Math.min(
-      (this.#overranAt ?? timeout) + handOff,
+      (this.#lastBusyInOvertimeAt ?? timeout) + handOff,
       this.#awaitsResources ? resourceEnd : end,
     )
-    if (elapsed >= limit || !(overruns || isMoving)) return this.#giveUp(true)
+    if (elapsed >= limit || !(overruns || isMoving)) return this.#endHosting(true)
     // Close shards whose handoff never began, or they would serve calls from other nodes' handlers indefinitely.
     const mustClose = overruns && !awaitsHandlers && facts.hasOpenShards
-    return [...delay, ...(mustClose ? this.#giveUp(false) : []), { type: 'Tick', afterMs: POLL_MS }]
+    return [
+      ...delay,
+      ...(mustClose ? this.#endHosting(false) : []),
+      { type: 'Tick', afterMs: POLL_MS },
+    ]
   }
 
   #awaitsHandlers(elapsed: number, facts: LeaveFacts): boolean {
-    return this.#letsFinish && elapsed < this.#times.deadline && facts.isNodeFinishing
+    return this.#letsHandlersFinish && elapsed < this.#times.deadline && facts.nodeRunsHandlers
   }
 
   /** Stops hosting, and informs the coordinator, which would otherwise keep allocating shards to this node. */
-  #giveUp(isHard: boolean): readonly LeaveEffect[] {
+  #endHosting(isHard: boolean): readonly LeaveEffect[] {
     this.#stage = 'GivenUp'
     return [{ type: 'Announce' }, { type: 'EndHosting', isHard }]
   }

@@ -24,7 +24,7 @@ interface Region {
 }
 
 /** The regions that have registered with a coordinator, and which of them may get shards. */
-export class Regions {
+export class RegisteredRegions {
   readonly #regions = new Map<string, Region>()
   #hosts: HostsView = { up: new Set(), reachable: new Map(), isSettled: false }
 
@@ -36,27 +36,27 @@ export class Regions {
     return [...this.#regions.values()].filter(({ isHosting }) => isHosting).length
   }
 
-  get leaving(): readonly UniqueAddress[] {
+  get leavingNodes(): readonly UniqueAddress[] {
     return [...this.#regions.values()].filter(({ isLeaving }) => isLeaving).map(({ node }) => node)
   }
 
   /** Whether membership is stable enough for rebalancing. */
-  get isSettled(): boolean {
+  get isMembershipStable(): boolean {
     return this.#hosts.isSettled
   }
 
   /** Whether all possible hosts have registered. */
-  get isComplete(): boolean {
+  get haveAllRegistered(): boolean {
     return [...this.#hosts.up].every((key) => this.#regions.has(key))
   }
 
   /** Whether more regions are expected to register soon. */
-  get isForming(): boolean {
-    return this.#hosts.isForming === true || !this.isComplete
+  get expectsMore(): boolean {
+    return this.#hosts.isForming === true || !this.haveAllRegistered
   }
 
   /** The keys of the reachable members that could host, but take no shards yet. */
-  get onStandby(): readonly string[] {
+  get standbyKeys(): readonly string[] {
     return [...this.#hosts.reachable.keys()].filter((key) => {
       const region = this.#regions.get(key)
       return region?.isHosting === false && !region.isLeaving
@@ -77,7 +77,7 @@ export class Regions {
     this.#regions.set(nodeKey(node), { node, isHosting: region.isHosting, isLeaving })
   }
 
-  leaves(node: UniqueAddress): void {
+  markLeaving(node: UniqueAddress): void {
     const region = this.#regions.get(nodeKey(node))
     if (region !== undefined) region.isLeaving = true
   }
@@ -86,12 +86,12 @@ export class Regions {
     this.#regions.delete(nodeKey(node))
   }
 
-  hostsChanged(hosts: HostsView): void {
+  onHostsChanged(hosts: HostsView): void {
     this.#hosts = hosts
   }
 
   /** Returns the nodes that may get shards, sorted by key, each with its allocated shards. */
-  choice(homes: Iterable<readonly [ShardId, ShardHome | undefined]>): readonly ShardHost[] {
+  eligibleHosts(homes: Iterable<readonly [ShardId, ShardHome | undefined]>): readonly ShardHost[] {
     const hosts = new Map<string, ShardHost & { readonly shards: ShardId[] }>()
     for (const key of [...this.#regions.keys()].sort(compareText)) {
       const region = this.#regions.get(key)
