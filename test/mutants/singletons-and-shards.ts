@@ -115,8 +115,8 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'two nodes that claim to coordinate at the same time both do',
     file: at('coordinator/coordinator-election'),
-    search: '    if (rivals.length > 0) {\n',
-    replacement: '    if (rivals.length > 9) {\n',
+    search: 'if (rivals.length > 0)',
+    replacement: 'if (rivals.length > 9)',
     tests: ['packages/sharding/src/coordinator/coordinator-election.test'],
   },
   {

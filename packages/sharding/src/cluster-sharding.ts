@@ -100,12 +100,8 @@ export class ClusterSharding {
       return known.shards as Shards<M>
     }
     const shards = this.#startRegion(type, options)
-    this.#startedTypes.set(type.name, {
-      type,
-      options,
-      shards,
-      endStandby: () => shards.endStandby(),
-    })
+    const endStandby = (): void => shards.endStandby()
+    this.#startedTypes.set(type.name, { type, options, shards, endStandby })
     return shards
   }
 
@@ -158,11 +154,8 @@ export class ClusterSharding {
     const isHosting = options.mayHost !== false && (role === undefined || roles.includes(role))
     const isCoordinating = coordinatorRole === undefined || roles.includes(coordinatorRole)
     const common = optionsThatMustMatch(options, isHosting || isCoordinating)
-    const links = new ShardingLinks(
-      cluster,
-      type.name,
-      shardingProtocols(type.name, settings.shards),
-    )
+    const protocols = shardingProtocols(type.name, settings.shards)
+    const links = new ShardingLinks(cluster, type.name, protocols)
     // Non-hosting nodes need a replicator too, because the coordinator's majorities count every member.
     const data = DistributedData.get(system)
     if (rememberEntities && type.isDaemon !== true)

@@ -4,45 +4,31 @@ import type { HostsView } from './coordinator/registered-regions.ts'
 import type { ShardHome } from './messages.ts'
 import type { ShardId } from './shard-id.ts'
 
+type Role = string | undefined
+
 /** Returns the members with `role`, or all members if it is undefined. */
-export function hostingMembers(
-  { members }: ClusterState,
-  role: string | undefined,
-): readonly Member[] {
+export function hostingMembers({ members }: ClusterState, role: Role): readonly Member[] {
   return members.filter((member) => role === undefined || member.roles.includes(role))
 }
 
 /** Returns the oldest member with `role`, which fills a vacant coordinator role. */
-export function oldestHost(
-  state: ClusterState,
-  role: string | undefined,
-): UniqueAddress | undefined {
+export function oldestHost(state: ClusterState, role: Role): UniqueAddress | undefined {
   return membersByAge(state, role)[0]
 }
 
 /** Returns the members with `role`, oldest first, omitting those that were never Up. */
-export function membersByAge(
-  state: ClusterState,
-  role: string | undefined,
-): readonly UniqueAddress[] {
+export function membersByAge(state: ClusterState, role: Role): readonly UniqueAddress[] {
   return byAge(hostingMembers(state, role)).map(({ node }) => node)
 }
 
 /** Returns the reachable, non-leaving members with `role`, oldest first. */
-export function reachableByAge(
-  state: ClusterState,
-  role: string | undefined,
-): readonly UniqueAddress[] {
+export function reachableByAge(state: ClusterState, role: Role): readonly UniqueAddress[] {
   const { reachable } = hostsView(state, role)
   return membersByAge(state, role).filter((node) => reachable.has(nodeKey(node)))
 }
 
 /** Whether a member other than `self` could take over shards. */
-export function hasSuccessor(
-  state: ClusterState,
-  role: string | undefined,
-  self: UniqueAddress,
-): boolean {
+export function hasSuccessor(state: ClusterState, role: Role, self: UniqueAddress): boolean {
   return hostingMembers(state, role).some(
     ({ node, status }) => status === 'Up' && !sameNode(node, self),
   )
@@ -65,7 +51,7 @@ export function homesOnCurrentMembers(
 }
 
 /** Summarizes the cluster state for the coordinator. */
-export function hostsView(state: ClusterState, role: string | undefined): HostsView {
+export function hostsView(state: ClusterState, role: Role): HostsView {
   const { members, unreachable } = state
   const isOut = new Set(unreachable.map(({ node }) => nodeKey(node)))
   // Include members preparing for a full cluster shutdown, since their entities run until they leave.

@@ -51,10 +51,6 @@ export class ShardingLinks {
     this.#protocols = { ...protocols, envelopes: { ...protocols.envelopes, lostAs } }
   }
 
-  get self(): UniqueAddress {
-    return this.#cluster.self
-  }
-
   onRegionMessage(handle: Handler<RegionMessage>): void {
     this.#localCoordinator = handle
     this.#cluster.remoting.register(this.#protocols.toCoordinator, handle)
@@ -83,10 +79,8 @@ export class ShardingLinks {
   }
 
   askIfReady(node: UniqueAddress): void {
-    this.#cluster.remoting.post(node, this.statsProtocol, {
-      type: 'AskStats',
-      round: STANDBY_ROUND,
-    })
+    const { remoting } = this.#cluster
+    remoting.post(node, this.statsProtocol, { type: 'AskStats', round: STANDBY_ROUND })
   }
 
   sendToCoordinator(node: UniqueAddress, message: RegionMessage): void {
@@ -103,7 +97,7 @@ export class ShardingLinks {
     message: T,
     own: Handler<T> | undefined,
   ): void {
-    if (node.uid === this.self.uid) own?.(node, message)
+    if (node.uid === this.#cluster.self.uid) own?.(node, message)
     else this.#cluster.remoting.post(node, protocol, message)
   }
 

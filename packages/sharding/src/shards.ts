@@ -9,6 +9,7 @@ import {
 import { EntityRef, regionName } from './entity-ref.ts'
 import type { Environment } from './environment.ts'
 import { ShardingError } from './errors.ts'
+import type { RegisterMessage } from './messages.ts'
 import {
   type ClusterShardingStats,
   type ShardingHealth,
@@ -79,10 +80,8 @@ export class StartedShards<M> implements Shards<M> {
     this.#env = env
     this.#region = region
     this.#router = new EnvelopeRouter(env, region, (route) => this.#regionActor.tell(route))
-    this.#coordinatorClient = new CoordinatorClient(env, (term) => ({
-      ...region.registration(term),
-      options,
-    }))
+    const register = (term: number): RegisterMessage => ({ ...region.registration(term), options })
+    this.#coordinatorClient = new CoordinatorClient(env, register)
     const status: CoordinatorStatus = {
       isUnresponsive: () => this.#coordinatorClient.isUnresponsive,
       reallocationDelays: () => new Map(),
@@ -132,9 +131,7 @@ export class StartedShards<M> implements Shards<M> {
       try {
         await this.#regionActor.ask<'Done'>(
           (replyTo) => ({ type: 'HandOverAll', replyTo, onDelay }),
-          {
-            timeoutMs: times.resourceEnd + STOP_MS,
-          },
+          { timeoutMs: times.resourceEnd + STOP_MS },
         )
         await coordinator?.ask<'Done'>((replyTo) => ({ type: 'Resign', replyTo }), {
           timeoutMs: resignMs,
@@ -224,10 +221,7 @@ export class StartedShards<M> implements Shards<M> {
     return findUnownedShards(this.#region.shardsInUse, await this.#requestStats(afterMs, timeoutMs))
   }
 
-  async stopShards(
-    wanted: Iterable<ShardId>,
-    { timeoutMs }: { readonly timeoutMs: number },
-  ): Promise<void> {
+  async stopShards(wanted: Iterable<ShardId>, { timeoutMs }: QueryOptions): Promise<void> {
     const shards = [...new Set(wanted)]
     for (const shard of shards) this.#checkShardId(shard)
     if (this.#env.rememberEntities) {

@@ -13,9 +13,7 @@ export function consistentHashing(): ShardAllocation {
     allocate: (shard, hosts) => bestHost(shard, withHashSeeds(hosts)),
     rebalance: (hosts) => {
       const seeded = withHashSeeds(hosts)
-      return hosts.flatMap((host) =>
-        host.shards.filter((shard) => bestHost(shard, seeded) !== host),
-      )
+      return hosts.flatMap((host) => host.shards.filter((id) => bestHost(id, seeded) !== host))
     },
   }
 }

@@ -147,8 +147,7 @@ class CoordinatorDriver {
         return this.#performElection([message.effect])
       case 'Loaded': {
         const age = this.#env.cluster.selfMember?.upNumber ?? 0
-        this.#performElection(this.#election.onStateLoaded(message.stored, age))
-        return
+        return this.#performElection(this.#election.onStateLoaded(message.stored, age))
       }
       case 'Claimed':
         return this.#performElection(this.#election.onClaimStored(message.stored, message.term))
@@ -224,20 +223,16 @@ class CoordinatorDriver {
           this.#pipeToSelf(this.#homesStore.load(), (stored) => ({ type: 'Loaded', stored }))
           break
         case 'Claim': {
-          const claiming = this.#homesStore.storeClaim(effect.claim, effect.outdated)
-          this.#pipeToSelf(claiming, (stored) => ({
-            type: 'Claimed',
-            stored,
-            term: effect.claim.term,
-          }))
+          const { claim, outdated } = effect
+          const claiming = this.#homesStore.storeClaim(claim, outdated)
+          this.#pipeToSelf(claiming, (stored) => ({ type: 'Claimed', stored, term: claim.term }))
           break
         }
-        case 'Withdraw':
-          this.#pipeToSelf(this.#homesStore.withdrawClaim(cluster.self), (isDone = false) => ({
-            type: 'Withdrawn',
-            isDone,
-          }))
+        case 'Withdraw': {
+          const withdrawing = this.#homesStore.withdrawClaim(cluster.self)
+          this.#pipeToSelf(withdrawing, (isDone = false) => ({ type: 'Withdrawn', isDone }))
           break
+        }
         case 'Begin':
           this.#becomeCoordinator(effect.stored)
           break
@@ -300,8 +295,8 @@ class CoordinatorDriver {
   /** Tells the region on `to` which node coordinates, if that is known. */
   #sendCoordinatorAddress(to: UniqueAddress): void {
     const { links, cluster } = this.#env
-    const { coordinatorClaim: holder, term } = this.#election
-    const known = this.#coordinator === undefined ? holder : { node: cluster.self, term }
+    const { coordinatorClaim, term } = this.#election
+    const known = this.#coordinator === undefined ? coordinatorClaim : { node: cluster.self, term }
     if (known !== undefined) links.sendToRegion(to, { type: 'Coordinating', ...known })
   }
 
@@ -408,15 +403,9 @@ class CoordinatorDriver {
     this.#handOffsDeadline = this.#now() + this.#env.settings.retryMs
     this.#resignReplyTo = replyTo
     const isLoading = this.#election.stage === 'Loading' && mayFollow
-    if (!isLoading && this.#chooseSuccessor() === undefined) {
-      this.#endResignation()
-      return
-    }
-    this.#context.timers.startSingleTimer(
-      'resign',
-      { type: 'ResignTimeout' },
-      this.#env.settings.retryMs * RESIGN_RETRIES,
-    )
+    if (!isLoading && this.#chooseSuccessor() === undefined) return this.#endResignation()
+    const timeoutMs = this.#env.settings.retryMs * RESIGN_RETRIES
+    this.#context.timers.startSingleTimer('resign', { type: 'ResignTimeout' }, timeoutMs)
     this.#handOverIfReady()
   }
 

@@ -50,9 +50,8 @@ export class CoordinatorElection {
 
   /** The claim of another member that is believed to coordinate. */
   get coordinatorClaim(): Claim | undefined {
-    return this.#coordinatorClaim !== undefined && this.#isMember(this.#coordinatorClaim.node)
-      ? this.#coordinatorClaim
-      : undefined
+    const claim = this.#coordinatorClaim
+    return claim !== undefined && this.#isMember(claim.node) ? claim : undefined
   }
 
   /** The coordinator that chose this node as its successor. */
@@ -105,11 +104,8 @@ export class CoordinatorElection {
   onClaimStored(stored: StoredHomes | undefined, term: number): readonly ElectionEffect[] {
     if (stored === undefined) return [{ type: 'Load', isLater: true }]
     const rivals = this.#rivalClaims(stored)
-    if (rivals.length > 0) {
-      return this.#withdrawClaim(
-        rivals.every(({ node }) => compareText(this.#self.uid, node.uid) < 0),
-      )
-    }
+    const hasLowestUid = rivals.every(({ node }) => compareText(this.#self.uid, node.uid) < 0)
+    if (rivals.length > 0) return this.#withdrawClaim(hasLowestUid)
     this.#stage = 'Coordinating'
     this.#term = term
     return [{ type: 'Begin', stored }]

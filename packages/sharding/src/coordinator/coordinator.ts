@@ -126,12 +126,9 @@ export class Coordinator {
     const isKnown = this.#regions.has(node)
     const hostsBefore = this.#regions.hostCount
     this.#regions.add(node, region)
-    if (
-      this.#regions.hostCount > hostsBefore &&
-      now < (this.#options.coldStartUntil ?? -Infinity)
-    ) {
+    const isColdStart = now < (this.#options.coldStartUntil ?? -Infinity)
+    if (this.#regions.hostCount > hostsBefore && isColdStart)
       this.#eagerRounds = Math.ceil(shards / this.#settings.movesMax)
-    }
     const effects: CoordinatorEffect[] = [
       send(node, { type: 'RegisterAck', term: this.#options.term }),
       ...(isKnown ? [] : this.#sendHomes(node)),
@@ -341,7 +338,7 @@ export class Coordinator {
   }
 
   #moveOffLeavingNodes(now: number): readonly CoordinatorEffect[] {
-    const { leavingNodes: leaving } = this.#regions
+    const leaving = this.#regions.leavingNodes
     const isHostless =
       this.#isAllocating && leaving.length > 0 && this.#eligibleHosts().length === 0
     this.#noHostSince = isHostless ? (this.#noHostSince ?? now) : undefined

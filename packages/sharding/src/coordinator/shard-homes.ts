@@ -45,10 +45,8 @@ export class ShardHomes {
 
   /** The stored and pending allocations. A pending deallocation has the value undefined. */
   get storedAndPending(): readonly (readonly [ShardId, ShardHome | undefined])[] {
-    return [
-      ...this.#homes,
-      ...[...this.#pendingWrites].map(([shard, { home }]) => [shard, home] as const),
-    ]
+    const pending = [...this.#pendingWrites].map(([shard, { home }]) => [shard, home] as const)
+    return [...this.#homes, ...pending]
   }
 
   get hasPendingWrites(): boolean {

@@ -17,11 +17,8 @@ export class DeliveryMetrics {
     if (known !== undefined) return known
     const metrics = new DeliveryMetrics()
     byType.set(typeName, metrics)
-    MetricSources.get(system).add({
-      counts: () => metrics,
-      figures: FIGURES,
-      labels: { type: typeName },
-    })
+    const labels = { type: typeName }
+    MetricSources.get(system).add({ counts: () => metrics, figures: FIGURES, labels })
     return metrics
   }
 

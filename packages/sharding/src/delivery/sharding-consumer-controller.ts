@@ -111,12 +111,8 @@ class DeliveryInterceptor implements Interceptor<unknown> {
       const deliver = (): Next<unknown> => this.#deliver(sender, message, receive)
       if (message === arrived || observer?.handling === undefined) return deliver()
       // A buffered message is delivered in another message's turn, so restore its own trace.
-      return observer.handling(
-        message,
-        this.#cell,
-        untraced(traces.get(message)),
-        deliver,
-      ) as Next<unknown>
+      const trace = untraced(traces.get(message))
+      return observer.handling(message, this.#cell, trace, deliver) as Next<unknown>
     }
     return Behaviors.same
   }
@@ -126,13 +122,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
     { message, producerId, seqNr }: Dispatch<unknown>,
     receive: (message: unknown) => Next<unknown>,
   ): Next<unknown> {
-    const delivery: Delivery<unknown> = {
-      type: 'Delivery',
-      message,
-      producerId,
-      seqNr,
-      confirmTo,
-    }
+    const delivery: Delivery<unknown> = { type: 'Delivery', message, producerId, seqNr, confirmTo }
     // Keep a stashed delivery from being passed to the next incarnation, since the producer resends it.
     if (this.#cell instanceof EntityCell) this.#cell.lastDirectMessage = delivery
     // Redeliver after a failure even if supervision resumes the entity without a restart.

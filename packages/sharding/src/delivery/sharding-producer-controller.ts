@@ -66,13 +66,8 @@ export const ShardingProducerController: {
     checkNames(options, { settings: true, durableQueue: true }, ShardingError)
     const settings = shardingProducerSettings(options.settings)
     return Behaviors.setup<Message<A>>((context) => {
-      const driver = new ProducerDriver(
-        context,
-        producerId,
-        entities,
-        settings,
-        options.durableQueue,
-      )
+      const { durableQueue } = options
+      const driver = new ProducerDriver(context, producerId, entities, settings, durableQueue)
       return Behaviors.receive<Message<A>>(
         (message) => driver.handle(message),
         (signal) => driver.onSignal(signal),

@@ -42,7 +42,7 @@ export class TinyLfu implements PassivationStrategy {
     return victim
   }
 
-  #pickVictim(newcomer: LruEntry | undefined, hasWork: HasWork | undefined): LruEntry | undefined {
+  #pickVictim(newcomer: LruEntry | undefined, hasWork?: HasWork): LruEntry | undefined {
     const { oldest } = this.#probation
     const first = (oldest === newcomer ? undefined : oldest) ?? this.#protected.oldest
     const quiet = findIdleVictim(first, 'newer', newcomer, hasWork)

@@ -4,7 +4,7 @@ import type { UniqueAddress } from '@troupe/cluster'
 import { FEATURES } from '@troupe/cluster/spi'
 import type { Environment } from '../environment.ts'
 import { hostingMembers } from '../hosting-members.ts'
-import type { Envelope, ShardHome } from '../messages.ts'
+import type { Envelope, HandOffMessage, ShardHome } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
 import { CarriedTimer } from './carried-timer.ts'
 import type { Region } from './region.ts'
@@ -58,14 +58,14 @@ export class Backlogs {
   }
 
   /** Handles `BacklogFollows` from the old owner. */
-  onAnnouncement(node: UniqueAddress, shard: ShardId, epoch: number, now: number): void {
+  onAnnouncement(node: UniqueAddress, { shard, epoch }: HandOffMessage, now: number): void {
     const { leaveTimeoutMs, handOffTimeoutMs } = this.#env.settings
     this.#region.expectBacklog(shard, { node, epoch }, now + leaveTimeoutMs + handOffTimeoutMs)
     this.#env.links.sendHandOff(node, { type: 'BacklogAwaited', shard, epoch })
   }
 
   /** Handles a host's `BacklogAwaited`. Returns false if it is for another epoch than the hosted one. */
-  onAcknowledged({ uid }: UniqueAddress, shard: ShardId, epoch: number): boolean {
+  onAcknowledged({ uid }: UniqueAddress, { shard, epoch }: HandOffMessage): boolean {
     this.#hostsTakingBacklogs.add(uid)
     if (epoch !== this.#region.epochOf(shard)) return false
     this.#announced.get(shard)?.peers.delete(uid)

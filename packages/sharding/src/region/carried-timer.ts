@@ -41,12 +41,9 @@ export function resumeTimers(
     const delayMinMs = (cell.extras?.pendingPipes ?? 0) > 0 ? loadMs : 0
     for (const { key, message, remainingMs } of timers) {
       if (cell.timers.isTimerActive(key)) continue
-      if (
-        own.some(
-          (timer) => !inheritedTimers.has(timer) && isDeepStrictEqual(timer.message, message),
-        )
-      )
-        continue
+      const isSame = (timer: ActorTimer): boolean =>
+        !inheritedTimers.has(timer) && isDeepStrictEqual(timer.message, message)
+      if (own.some(isSame)) continue
       cell.timers.startSingleTimer(key, message, Math.max(remainingMs, delayMinMs))
     }
     for (const timer of singleTimers(cell)) if (!own.includes(timer)) inheritedTimers.add(timer)

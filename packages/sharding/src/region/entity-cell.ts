@@ -50,9 +50,8 @@ export class EntityCell extends ActorCell {
    */
   hasExactlyUnconsumed(count: number | undefined): boolean {
     const waiting = mailboxSize(this) + (this.extras?.stash?.size ?? 0)
-    return (
-      waiting >= this.routedCount && this.routedCount - (sentInSetup.get(this)?.size ?? 0) === count
-    )
+    const { routedCount } = this
+    return waiting >= routedCount && routedCount - (sentInSetup.get(this)?.size ?? 0) === count
   }
 
   override overflowed(entry: unknown): void {

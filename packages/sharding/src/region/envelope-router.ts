@@ -80,12 +80,8 @@ export class EnvelopeRouter implements EntityRoutes {
 
   /** The number of messages waiting for a shard owner, for room on a link, or for an entity's next incarnation. */
   get bufferedCount(): number {
-    const { links } = this.#env
-    return (
-      this.#region.bufferedCount +
-      links.queuedCount +
-      (this.#entities?.entityCounts.bufferedCount ?? 0)
-    )
+    const forEntities = this.#entities?.entityCounts.bufferedCount ?? 0
+    return this.#region.bufferedCount + this.#env.links.queuedCount + forEntities
   }
 
   /** Routes a message from a local `EntityRef`; see `EntityRoutes`. */
@@ -103,10 +99,8 @@ export class EnvelopeRouter implements EntityRoutes {
     const carried = this.#captureTrace(entityId, message)
     const where = this.#mayBypassMailbox(shard) ? this.#region.destination(shard) : 'Keep'
     if (where === 'Here' || where === 'Keep' || links.hasQueueFor(where)) {
-      this.#enqueue(
-        { shard, entityId, message, carried, ask: this.#askTracker.originOf(message) },
-        undefined,
-      )
+      const ask = this.#askTracker.originOf(message)
+      this.#enqueue({ shard, entityId, message, carried, ask }, undefined)
     } else links.sendToPeer(where, { type: 'Envelope', shard, entityId, message, carried })
     return undefined
   }
@@ -134,10 +128,8 @@ export class EnvelopeRouter implements EntityRoutes {
     const { links, type, settings } = this.#env
     if (tryShardOf(type, entityId, settings.shards) !== shard) links.warnMisplaced(from, entityId)
     const carried = this.#captureTrace(entityId, message)
-    this.#enqueue(
-      { shard, entityId, message, carried, ask: this.#askTracker.originOf(message) },
-      from,
-    )
+    const ask = this.#askTracker.originOf(message)
+    this.#enqueue({ shard, entityId, message, carried, ask }, from)
   }
 
   /**
@@ -160,10 +152,7 @@ export class EnvelopeRouter implements EntityRoutes {
   }
 
   #enqueue(envelope: Envelope, from: UniqueAddress | undefined): void {
-    if (this.#closeReason !== undefined) {
-      this.#env.links.drop(envelope, this.#closeReason)
-      return
-    }
+    if (this.#closeReason !== undefined) return this.#env.links.drop(envelope, this.#closeReason)
     this.#adjustQueuedCount(envelope.shard, 1)
     this.#sendToRegion({ type: 'Route', envelope, from })
   }
@@ -200,13 +189,9 @@ export class EnvelopeRouter implements EntityRoutes {
       else this.deliver(envelope)
       return []
     }
-    if (
-      where !== 'Keep' &&
-      from === undefined &&
-      !(links.hasQueueFor(where) && this.#isBufferFull)
-    ) {
+    const mayForward = where !== 'Keep' && from === undefined
+    if (mayForward && !(links.hasQueueFor(where) && this.#isBufferFull))
       return [{ type: 'Forward', to: where, envelope }]
-    }
     if (from !== undefined && this.#region.awaitsBacklog(shard)) {
       this.extraCapacity++
       return this.#region.buffer(envelope, from)

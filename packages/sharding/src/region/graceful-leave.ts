@@ -156,11 +156,8 @@ export class GracefulLeave {
     if (elapsed >= limit || !(overruns || isMoving)) return this.#endHosting(true)
     // Close shards whose handoff never began, or they would serve calls from other nodes' handlers indefinitely.
     const mustClose = overruns && !awaitsHandlers && facts.hasOpenShards
-    return [
-      ...delay,
-      ...(mustClose ? this.#endHosting(false) : []),
-      { type: 'Tick', afterMs: POLL_MS },
-    ]
+    const close = mustClose ? this.#endHosting(false) : []
+    return [...delay, ...close, { type: 'Tick', afterMs: POLL_MS }]
   }
 
   #awaitsHandlers(elapsed: number, facts: LeaveFacts): boolean {

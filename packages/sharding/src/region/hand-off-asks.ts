@@ -65,12 +65,8 @@ export class HandOffAsks {
   }
 
   begin(shard: ShardId, now: number): void {
-    this.#stoppingShards.set(shard, {
-      since: now,
-      peers: [],
-      stalledTypes: new Set(),
-      requestedAt: now,
-    })
+    const stopping: Stopping = { since: now, peers: [], stalledTypes: new Set(), requestedAt: now }
+    this.#stoppingShards.set(shard, stopping)
   }
 
   /** Sets the time at which this leaving node stops its entities by force. */

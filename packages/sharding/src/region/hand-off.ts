@@ -9,7 +9,7 @@ import type { Backlogs } from './backlogs.ts'
 import type { Termination, EntityHost } from './entity-host.ts'
 import type { EnvelopeRouter } from './envelope-router.ts'
 import { admissionFilter, HandOffAsks } from './hand-off-asks.ts'
-import type { Region } from './region.ts'
+import type { BufferFilter, Region } from './region.ts'
 
 /** The parts of the region actor that a handoff works with. */
 interface RegionParts<M> {
@@ -132,10 +132,7 @@ export class HandOffs<M> {
   }
 
   /** Serves the selected buffered asks: by default, those that stopping entities are known to await. */
-  serveAsks(
-    shard: ShardId,
-    isSelected: Parameters<Region['takeFromBuffer']>[1] = isAwaitedAsk,
-  ): void {
+  serveAsks(shard: ShardId, isSelected: BufferFilter = isAwaitedAsk): void {
     const { region, entities } = this.#regionParts
     const epoch = region.epochOf(shard)
     if (epoch === undefined || !this.#asks.has(shard)) return

@@ -14,7 +14,13 @@ import { replicatorOf } from '@troupe/replicator/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
 import type { Environment } from '../environment.ts'
 import { hasSuccessor, reachableByAge } from '../hosting-members.ts'
-import type { CoordinatorMessage, HandOffMessage, RegionEffect, ShardHome } from '../messages.ts'
+import type {
+  CoordinatorMessage,
+  HandOffMessage,
+  RegionEffect,
+  RegionMessage,
+  ShardHome,
+} from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
 import { Backlogs } from './backlogs.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
@@ -53,12 +59,7 @@ interface HandOverAll {
 
 type RegionActorMessage =
   | RegionCommand
-  | {
-      readonly type: 'Drained'
-      readonly by: UniqueAddress
-      readonly shard: ShardId
-      readonly epoch: number
-    }
+  | Extract<RegionMessage, { readonly type: 'Drained' }>
   | { readonly type: 'NotHere'; readonly node: UniqueAddress; readonly shard: ShardId }
   | {
       readonly type: 'FromCoordinator'
@@ -166,7 +167,10 @@ class RegionDriver<M> implements LeaveFacts {
     this.#awaitsAppSetup = env.awaitsSetup
     if (region.isOnStandby)
       this.#standby = new Standby({ hostsMin, replyTimeoutMs: ANSWER_RETRIES * retryMs })
-    const acquired = (shard: ShardId): void => this.#onLeaseAcquired(shard)
+    const acquired = (shard: ShardId): void => {
+      this.#perform(region.onLeaseAcquired(shard))
+      this.#startRememberedIfOpen(shard)
+    }
     const reached = (isReached: boolean): void => {
       region.setLeaseStoreReachable(isReached)
       coordinator.register()
@@ -175,7 +179,7 @@ class RegionDriver<M> implements LeaveFacts {
   }
 
   start(): void {
-    const { cluster, settings, links, rememberedIdStore: memory } = this.#env
+    const { cluster, settings, links, rememberedIdStore } = this.#env
     const { self, timers } = this.#context
     cluster.system.extension(regionsOfNode).push(this)
     this.#router.open(this.entities)
@@ -190,7 +194,7 @@ class RegionDriver<M> implements LeaveFacts {
     )
     links.onHandOff((from, message) => self.tell({ ...message, from }))
     links.onFlushed(() => self.tell({ type: 'Flushed' }))
-    const loading = memory?.loading
+    const loading = rememberedIdStore?.loading
     if (loading !== undefined) {
       this.#region.setRememberedIdsLoaded(false)
       const loaded = (): RegionActorMessage => ({ type: 'MemoryLoaded' })
@@ -224,14 +228,9 @@ class RegionDriver<M> implements LeaveFacts {
       case 'SendAsks':
         return this.handOffs.onSendAsks(message.from, message)
       case 'BacklogFollows':
-        return this.#backlogs.onAnnouncement(
-          message.from,
-          message.shard,
-          message.epoch,
-          this.#now(),
-        )
+        return this.#backlogs.onAnnouncement(message.from, message, this.#now())
       case 'BacklogAwaited':
-        if (!this.#backlogs.onAcknowledged(message.from, message.shard, message.epoch)) return
+        if (!this.#backlogs.onAcknowledged(message.from, message)) return
         return this.handOffs.completeIfStopped(message.shard)
       case 'Wake':
         if (this.#region.isOpen(message.shard))
@@ -335,13 +334,11 @@ class RegionDriver<M> implements LeaveFacts {
         case 'ToCoordinator':
           this.#coordinator.send(effect.message)
           break
-        case 'TellDrained':
-          links.queueForPeer(effect.home.node, {
-            type: 'Drained',
-            shard: effect.shard,
-            epoch: effect.home.epoch,
-          })
+        case 'TellDrained': {
+          const { node, epoch } = effect.home
+          links.queueForPeer(node, { type: 'Drained', shard: effect.shard, epoch })
           break
+        }
         case 'TellNotHere':
           links.sendToPeer(effect.to, { type: 'NotHere', shard: effect.shard })
           break
@@ -422,11 +419,6 @@ class RegionDriver<M> implements LeaveFacts {
     this.#finishLeaveIfDone()
   }
 
-  #onLeaseAcquired(shard: ShardId): void {
-    this.#perform(this.#region.onLeaseAcquired(shard))
-    this.#startRememberedIfOpen(shard)
-  }
-
   #startRememberedIfOpen(shard: ShardId): void {
     const epoch = this.#region.epochOf(shard)
     if (epoch !== undefined && this.#region.isOpen(shard)) this.entities.openShard(shard, epoch)
@@ -482,11 +474,8 @@ class RegionDriver<M> implements LeaveFacts {
       this.#coordinator.register()
       return
     }
-    if (
-      !this.#awaitsAppSetup &&
-      cluster.selfMember.status === 'Up' &&
-      this.#replicaSyncPolls++ < REPLICA_POLLS
-    )
+    const awaitsOnlySync = !this.#awaitsAppSetup && cluster.selfMember.status === 'Up'
+    if (awaitsOnlySync && this.#replicaSyncPolls++ < REPLICA_POLLS)
       this.#context.timers.startSingleTimer('replica', { type: 'ReplicaTick' }, REPLICA_POLL_MS)
     const now = this.#now()
     const peers = reachableByAge(cluster.state, role).filter(({ uid }) => uid !== cluster.self.uid)
@@ -613,11 +602,8 @@ class RegionDriver<M> implements LeaveFacts {
   // ---- the cluster ----
 
   #onClusterEvent(event: ClusterEvent): void {
-    if (event.type === 'ClusterShuttingDown') {
-      // Stop the entities immediately, because other nodes may start them soon.
-      this.#close(NODE_LEFT)
-      return
-    }
+    // Stop the entities immediately, because other nodes may start them soon.
+    if (event.type === 'ClusterShuttingDown') return this.#close(NODE_LEFT)
     if (this.#router.isClosed) return
     if (event.type === 'MemberRemoved') {
       this.#region.onNodeRemoved(event.member.node)

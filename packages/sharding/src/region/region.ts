@@ -24,6 +24,8 @@ interface Buffered {
   readonly from: UniqueAddress | undefined
 }
 
+export type BufferFilter = (envelope: Envelope, from: UniqueAddress | undefined) => boolean
+
 interface Hosted {
   readonly epoch: number
   stage: 'WaitingForLease' | 'WaitingForBacklog' | 'Open' | 'Stopping'
@@ -153,10 +155,7 @@ export class Region {
   }
 
   /** Takes the selected messages out of the buffer, with all earlier ones for the same entities. */
-  takeFromBuffer(
-    shard: ShardId,
-    isSelected: (envelope: Envelope, from: UniqueAddress | undefined) => boolean,
-  ): readonly Envelope[] {
+  takeFromBuffer(shard: ShardId, isSelected: BufferFilter): readonly Envelope[] {
     const kept = this.#buffers.get(shard) ?? []
     const last = new Map<string, number>()
     kept.forEach(({ envelope, from }, i) => {

@@ -45,6 +45,7 @@ export interface LocalRegion {
 export function statsActor(env: Environment, region: LocalRegion): Behavior<GetClusterStats> {
   return Behaviors.setup<Message>((context) => {
     const { cluster } = env
+    const { timers } = context
     const rounds = new StatsRounds(context, env, () => region.stats())
     const { protocol } = rounds
     let postponed = 0
@@ -67,12 +68,7 @@ export function statsActor(env: Environment, region: LocalRegion): Behavior<GetC
       if (message.type === 'GetClusterStats') {
         const { afterMs } = message
         if (afterMs === 0) rounds.begin(message)
-        else
-          context.timers.startSingleTimer(
-            `later ${++postponed}`,
-            { ...message, afterMs: 0 },
-            afterMs,
-          )
+        else timers.startSingleTimer(`later ${++postponed}`, { ...message, afterMs: 0 }, afterMs)
       }
       if (message.type === 'TimeIsUp') rounds.end(message.round)
       if (message.type === 'FromPeer' && message.message.type === 'Stats') {
@@ -110,11 +106,8 @@ class StatsRounds {
     )
     const { nodesToQuery } = round
     this.#pendingRounds.set(number, { round, replyTo })
-    this.#context.timers.startSingleTimer(
-      `round ${number}`,
-      { type: 'TimeIsUp', round: number },
-      timeoutMs,
-    )
+    const timeIsUp: Message = { type: 'TimeIsUp', round: number }
+    this.#context.timers.startSingleTimer(`round ${number}`, timeIsUp, timeoutMs)
     for (const node of nodesToQuery) {
       if (node.uid === cluster.self.uid) this.onReply(number, node, this.#localStats())
       else cluster.remoting.post(node, this.protocol, { type: 'AskStats', round: number })

@@ -107,11 +107,8 @@ export class RememberedEntities {
       else if (!this.#openShards.has(shard)) return
       context.self.tell(toRegion({ type: 'Changed', name, ids }))
     })
-    context.timers.startTimerWithFixedDelay(
-      'start remembered',
-      toRegion({ type: 'StartDue' }),
-      TICK_MS,
-    )
+    const tick = toRegion({ type: 'StartDue' })
+    context.timers.startTimerWithFixedDelay('start remembered', tick, TICK_MS)
   }
 
   // ---- shards ----
@@ -119,11 +116,8 @@ export class RememberedEntities {
   /** Starts loading the remembered ids of a newly hosted shard. */
   openShard(shard: ShardId, epoch: number): void {
     if (this.#openShards.get(shard)?.epoch === epoch) return
-    this.#openShards.set(shard, {
-      epoch,
-      changes: new RememberedIdChanges(),
-      handOffUntil: undefined,
-    })
+    const changes = new RememberedIdChanges()
+    this.#openShards.set(shard, { epoch, changes, handOffUntil: undefined })
     this.#loadIds({ shard, epoch })
   }
 
@@ -259,14 +253,10 @@ export class RememberedEntities {
   /** Reads the shard's ids from a majority, so that no confirmed write is missed. */
   #loadIds({ shard, epoch }: ShardEpoch): void {
     const { data } = this.#env
+    const consistency = readMajority({ timeoutMs: TIMEOUT_MS })
+    const reading = data.get(this.#keys.forShard(shard), { consistency })
     const done = (reply: Reply) => toRegion({ type: 'Loaded', shard, epoch, reply })
-    this.#context.pipeToSelf(
-      data.get(this.#keys.forShard(shard), {
-        consistency: readMajority({ timeoutMs: TIMEOUT_MS }),
-      }),
-      done,
-      (cause) => done({ type: 'Failed', cause }),
-    )
+    this.#context.pipeToSelf(reading, done, (cause) => done({ type: 'Failed', cause }))
   }
 
   #onIdsLoaded({ shard, epoch }: ShardEpoch, reply: Reply): void {
@@ -293,11 +283,8 @@ export class RememberedEntities {
       if (moved.length === 0 && from !== undefined) this.#keysWithMisplacedIds.delete(key.name)
       const own = moved.filter((id) => this.#shardOf(id) === shard)
       for (const id of own) this.#reconcileEntity(key.name, id)
-      this.#removeFromOldSets(
-        shard,
-        own.filter((id) => stored?.has(id)),
-        [key],
-      )
+      const copied = own.filter((id) => stored?.has(id))
+      this.#removeFromOldSets(shard, copied, [key])
     }
     this.#writeNextBatch(shard)
   }
