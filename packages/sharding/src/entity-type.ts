@@ -37,7 +37,8 @@ export interface EntityType<in M> {
   /** Maps an entity id to its shard. Must be the same on all nodes. */
   readonly shardOf: (entityId: string, shards: number) => ShardId
   /**
-   * Whether the entities are daemon workers, which run indefinitely and are started by `workerKeeper` after a full restart.
+   * Whether the entities are daemon workers, which run indefinitely and are started by `workerKeeper` after a full
+   * restart.
    *
    * @internal
    */

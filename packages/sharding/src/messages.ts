@@ -153,7 +153,8 @@ export type RegionEffect =
   | { readonly type: 'Deliver'; readonly envelope: Envelope }
   | { readonly type: 'Forward'; readonly to: UniqueAddress; readonly envelope: Envelope }
   /**
-   * Stop the shard's entities, then call `onShardStopped`. If `isHard`, stop them without handling their queued messages.
+   * Stop the shard's entities, then call `onShardStopped`. If `isHard`, stop them without handling their queued
+   * messages.
    */
   | { readonly type: 'StopEntities'; readonly shard: ShardId; readonly isHard: boolean }
   /** Acquire the shard's lease, then call `onLeaseAcquired`. Call `onLeaseLost` if it is lost later. */

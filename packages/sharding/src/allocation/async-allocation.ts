@@ -43,11 +43,11 @@ class AsyncAllocator implements ShardAllocation {
   }
 
   allocate(shard: ShardId, hosts: readonly ShardHost[]): ShardHost | undefined {
-    const answer = this.#chosenOwners.get(shard)
-    if (answer === 'Open') return undefined
-    if (answer !== undefined) {
+    const result = this.#chosenOwners.get(shard)
+    if (result === 'Open') return undefined
+    if (result !== undefined) {
       this.#chosenOwners.delete(shard)
-      const isMeant = ({ node }: ShardHost): boolean => answer !== 'None' && node.uid === answer.uid
+      const isMeant = ({ node }: ShardHost): boolean => result !== 'None' && node.uid === result.uid
       return hosts.find(isMeant) ?? leastLoaded(hosts)
     }
     this.#chosenOwners.set(shard, 'Open')
@@ -74,18 +74,18 @@ class AsyncAllocator implements ShardAllocation {
   }
 
   /** Calls `done` once: with the result, or with undefined after a failure or timeout. */
-  #callStrategy<T>(call: () => Promise<T>, what: string, done: (answer?: T) => void): void {
+  #callStrategy<T>(call: () => Promise<T>, what: string, done: (result?: T) => void): void {
     const { system, typeName } = this.#context
     const { timers } = system.platform
     let isOpen = true
-    const end = (answer?: T, error?: unknown): void => {
+    const end = (result?: T, error?: unknown): void => {
       if (!isOpen) return
       isOpen = false
       timers.cancel(timer)
       if (error !== undefined) {
         system.log.warn({ entityType: typeName, what, err: error }, ALLOCATION_FAILED)
       }
-      done(answer)
+      done(result)
     }
     const late = new Error(`no response within ${this.#strategy.timeoutMs} ms`)
     const fire = (): void => end(undefined, late)
@@ -93,7 +93,7 @@ class AsyncAllocator implements ShardAllocation {
     timers.start(timer, this.#strategy.timeoutMs)
     // The async wrapper turns a synchronous exception into a rejection.
     void (async () => call())().then(
-      (answer) => end(answer),
+      (result) => end(result),
       (error: unknown) => end(undefined, error ?? late),
     )
   }

@@ -58,8 +58,8 @@ export interface CoordinatorStatus {
 }
 
 /**
- * Creates the coordinator actor, which runs on every eligible node. It is idle until `CoordinatorElection` elects this node, and
- * then continues from its predecessors' stored allocations.
+ * Creates the coordinator actor, which runs on every eligible node. It is idle until `CoordinatorElection` elects this
+ * node, and then continues from its predecessors' stored allocations.
  *
  * A leaving coordinator hands over to the oldest remaining node, and waits for its confirmation. After a crash, the
  * oldest node takes over once the crashed one is removed.

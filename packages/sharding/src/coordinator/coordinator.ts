@@ -383,8 +383,8 @@ export class Coordinator {
       }
       this.#moves.markPlainStop(shard)
     }
-    const answer = { type: 'StoppingShards', request, shards: running, epoch: latest } as const
-    return [...effects, send(by, answer)]
+    const reply = { type: 'StoppingShards', request, shards: running, epoch: latest } as const
+    return [...effects, send(by, reply)]
   }
 
   /** Whether the shard's entities may be running, or about to start. */

@@ -20,7 +20,8 @@ export type InboxEffect<T> =
  * Orders and deduplicates one producer's messages to an entity, and delivers them one at a time. It needs no timers or
  * persistence, because the producer keeps unconfirmed messages and drives retries.
  *
- * Invariants: `#confirmedSeqNr` <= `#receivedSeqNr`, and each message up to `#receivedSeqNr` is confirmed, delivered or in `#buffered`.
+ * Invariants: `#confirmedSeqNr` <= `#receivedSeqNr`, and each message up to the latter is confirmed, delivered or in
+ * `#buffered`.
  */
 export class Inbox<T extends Numbered> {
   #buffered: T[] = []

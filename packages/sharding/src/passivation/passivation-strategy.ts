@@ -13,26 +13,26 @@ export interface PassivationStrategy {
 /** Prefers to passivate the least recently used entity. A scan over all ids displaces even frequently used ones. */
 export class LeastRecentlyUsed implements PassivationStrategy {
   readonly #entitiesMax: number
-  readonly #running = new RecencyList()
+  readonly #byRecency = new RecencyList()
 
   constructor(max: number) {
     this.#entitiesMax = max
   }
 
   add(entry: LruEntry, hasWork?: HasWork): LruEntry | undefined {
-    this.#running.moveToNewest(entry)
-    if (this.#running.size <= this.#entitiesMax) return undefined
-    const victim = findIdleVictim(this.#running.oldest, 'newer', entry, hasWork)
-    if (victim !== undefined) this.#running.remove(victim)
+    this.#byRecency.moveToNewest(entry)
+    if (this.#byRecency.size <= this.#entitiesMax) return undefined
+    const victim = findIdleVictim(this.#byRecency.oldest, 'newer', entry, hasWork)
+    if (victim !== undefined) this.#byRecency.remove(victim)
     return victim
   }
 
   touch(entry: LruEntry): void {
-    this.#running.moveToNewest(entry)
+    this.#byRecency.moveToNewest(entry)
   }
 
   remove(entry: LruEntry): void {
-    this.#running.remove(entry)
+    this.#byRecency.remove(entry)
   }
 }
 
@@ -42,26 +42,26 @@ export class LeastRecentlyUsed implements PassivationStrategy {
  */
 export class MostRecentlyUsed implements PassivationStrategy {
   readonly #entitiesMax: number
-  readonly #running = new RecencyList()
+  readonly #byRecency = new RecencyList()
 
   constructor(max: number) {
     this.#entitiesMax = max
   }
 
   add(entry: LruEntry, hasWork?: HasWork): LruEntry | undefined {
-    const last = findIdleVictim(this.#running.newest, 'older', entry, hasWork)
-    this.#running.moveToNewest(entry)
-    if (this.#running.size <= this.#entitiesMax || last === undefined) return undefined
-    this.#running.remove(last)
+    const last = findIdleVictim(this.#byRecency.newest, 'older', entry, hasWork)
+    this.#byRecency.moveToNewest(entry)
+    if (this.#byRecency.size <= this.#entitiesMax || last === undefined) return undefined
+    this.#byRecency.remove(last)
     return last
   }
 
   touch(entry: LruEntry): void {
-    this.#running.moveToNewest(entry)
+    this.#byRecency.moveToNewest(entry)
   }
 
   remove(entry: LruEntry): void {
-    this.#running.remove(entry)
+    this.#byRecency.remove(entry)
   }
 }
 

@@ -44,8 +44,8 @@ export type LeaveEffect =
 
 /**
  * The state machine of one region's graceful leave. It ends when all shards and buffered messages have moved, when the
- * entities have stopped in `GivenUp`, or when the region is closed. It does no I/O: the region actor calls `finishIfDone`
- * whenever something has stopped, moved or closed.
+ * entities have stopped in `GivenUp`, or when the region is closed. It does no I/O: the region actor calls
+ * `finishIfDone` whenever something has stopped, moved or closed.
  */
 export class GracefulLeave {
   readonly #times: LeaveTimes

@@ -114,7 +114,8 @@ export function regionActor<M>(
 
 /**
  * Feeds messages to the `Region` state machine, and performs its effects. It communicates with the coordinator,
- * follows membership, and drives `Standby` and `GracefulLeave`. `EntityHost` runs the entities, and `HandOffs` stops shards.
+ * follows membership, and drives `Standby` and `GracefulLeave`. `EntityHost` runs the entities, and `HandOffs` stops
+ * shards.
  *
  * Hosting pauses while the node is on a partition's losing side, and ends permanently with its membership.
  */

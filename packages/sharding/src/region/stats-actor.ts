@@ -38,7 +38,7 @@ export interface HostAnswered {
 export interface LocalRegion {
   stats(): LocalStats
   isReadyHost(): boolean
-  onReadinessReply(answer: HostAnswered): void
+  onReadinessReply(reply: HostAnswered): void
 }
 
 /** Creates the actor that reports this node's entity counts, and collects those of other nodes. */
@@ -54,10 +54,10 @@ export function statsActor(env: Environment, region: LocalRegion): Behavior<GetC
       if (message.type === 'AskStats') {
         const { round } = message
         const isRefused = round === STANDBY_ROUND && !region.isReadyHost()
-        const answer: StatsMessage = isRefused
+        const reply: StatsMessage = isRefused
           ? { type: 'NotReady' }
           : { type: 'Stats', round, ...region.stats() }
-        cluster.remoting.post(from, protocol, answer)
+        cluster.remoting.post(from, protocol, reply)
       } else if (message.type === 'NotReady' || message.round === STANDBY_ROUND) {
         const isReady = message.type === 'Stats'
         const hasShards = isReady && message.entities.size > 0
