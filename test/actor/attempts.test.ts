@@ -23,7 +23,7 @@ function setUp() {
   async function outcome(asked: Promise<unknown>) {
     const settled = asked.catch(({ code, message }) => `${code}: ${message}`)
     await kit.clock.advance(5_000)
-    expect([attempts.waiting, attempts.repeated]).toEqual([0, 0])
+    expect([attempts.waitingCount, attempts.retriedRequestCount]).toEqual([0, 0])
     return await settled
   }
   return { kit, attempts, ran, behavior, busy, outcome }
@@ -40,7 +40,7 @@ describe("a request's retry that is queued in the target's mailbox", () => {
     busy(1_000, worker)
     expect(await outcome(asked)).toBe('job')
     expect(ran).toEqual(['busy', 'job', 'busy'])
-    expect(attempts.skippedRepeats).toBe(2)
+    expect(attempts.skippedRetryCount).toBe(2)
     // Only the reply to the first attempt is late.
     expect([...kit.system.deadLetters.counts]).toEqual([['LateReply', 1]])
   })
@@ -125,7 +125,11 @@ describe('startWithinMs', () => {
     const { kit, attempts, ran, busy, outcome } = setUp()
     const asked = request(busy(100), { name: 'job' }, soon)
     expect(await outcome(asked)).toMatch(/^NOT_DELIVERED.*Expired.*startWithinMs/)
-    expect([ran, attempts.expired, kit.system.deadLetters.counts.size]).toEqual([['busy'], 1, 0])
+    expect([ran, attempts.expiredCount, kit.system.deadLetters.counts.size]).toEqual([
+      ['busy'],
+      1,
+      0,
+    ])
   })
 
   it('also expires a request that waits behind a router, even if its reply ref field is not named replyTo', async () => {

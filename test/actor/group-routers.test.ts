@@ -221,7 +221,7 @@ describe('a group router with routees on other nodes', () => {
   /** Puts a cluster behind the kit's receptionist, as seen by the node `b:1`. */
   const clustered = async (kit: ActorTestKit) => {
     const receptionist = ReceptionistCore.of(kit.system)
-    const link = receptionist.link('b:1', kit.createProbe<unknown>().ref)
+    const link = receptionist.linkToCluster('b:1', kit.createProbe<unknown>().ref)
     const elsewhere = async (instances: readonly RemoteInstance[]) => {
       link.tell({ type: 'RemoteServices', name: jobs.name, instances })
       await kit.settle()

@@ -388,7 +388,7 @@ describe('a receptionist linked to a cluster', () => {
   const linked = async (kit: ActorTestKit) => {
     const receptionist = ReceptionistCore.of(kit.system)
     const observer = kit.createProbe<LocalServices>()
-    const link = receptionist.link('a:1', observer.ref)
+    const link = receptionist.linkToCluster('a:1', observer.ref)
     await kit.settle()
     return { receptionist, observer, link }
   }
@@ -444,7 +444,7 @@ describe('a receptionist linked to a cluster', () => {
     const { listings, start } = fixture(kit)
     const { receptionist } = await linked(kit)
     const observer = kit.spawn(Behaviors.ignore)
-    const link = receptionist.link('a:1', observer)
+    const link = receptionist.linkToCluster('a:1', observer)
     const [here, elsewhere] = [start(), start()]
     receptionist.register(pingKey, here)
     link.tell({

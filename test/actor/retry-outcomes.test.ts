@@ -79,7 +79,7 @@ it('request() retries after a short delay when sharding has routed the message t
   await using kit = ActorTestKit.create()
   const probe = kit.createProbe<Get>()
   const { path } = probe.ref
-  ;(kit.system as SystemCore).standIns.set(probe.ref, { actorPath: path })
+  ;(kit.system as SystemCore).proxyTargets.set(probe.ref, { actorPath: path })
   const result = request(probe.ref, { type: 'Get' }, { attempts: 2, retryTimeouts: false })
   const first = await probe.receiveMessage()
   await kit.clock.advance('5s')

@@ -34,7 +34,10 @@ const link = (node: SimulatedNode): Behavior<LinkMessage> =>
     let peers: readonly ActorRef<LinkMessage>[] = []
     const own = new Map<string, LocalServices>()
     const theirs = new Map<string, Map<string, readonly ActorRef<never>[]>>()
-    const receptionist = ReceptionistCore.of(context.system).link(node.address, context.self)
+    const receptionist = ReceptionistCore.of(context.system).linkToCluster(
+      node.address,
+      context.self,
+    )
 
     const tellPeers = ({ name, instances }: LocalServices): void => {
       for (const peer of peers)

@@ -306,7 +306,7 @@ it.each<[string, string, Path]>([
   async (_, code, send) => {
     await using nodes = await start()
     const isJson = code === 'NOT_ENCODABLE'
-    const losses = () => JSON.stringify(ValueAudit.get(nodes.a.system).incomplete)
+    const losses = () => JSON.stringify(ValueAudit.get(nodes.a.system).incompleteCounts)
     const accepted = []
     for (const [index, value] of SAMPLES.entries()) {
       const before = losses()
@@ -360,7 +360,7 @@ it('an entity either returns a value unchanged after storing it in its state, or
 
 it('ValueAudit counts each remote message in which an object loses its class, and logs at most 10 warnings', async () => {
   await using nodes = await start(() => 'ok')
-  const { incomplete } = ValueAudit.get(nodes.a.system)
+  const { incompleteCounts: incomplete } = ValueAudit.get(nodes.a.system)
   await nodes.ask(nodes.actor, [nodes.a.system, nodes.actor, nodes.sharded])
   // Uses up the budget for checks, which an instance does not need.
   await nodes.ask(nodes.actor, Array.from({ length: 30_000 }))

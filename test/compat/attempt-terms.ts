@@ -31,6 +31,6 @@ export function packAttempt(): Uint8Array {
 export function unpackAttempt(bytes: Uint8Array) {
   const { codec, attempts } = endOfLink()
   const message = codec.unpack(bytes) as { type: string; replyTo: ActorRef<unknown> }
-  const attempt = attempts.of(message)
+  const attempt = attempts.waitingAttemptOf(message)
   return [message.type, message.replyTo.path, attempt && attempts.termsOf(attempt)]
 }

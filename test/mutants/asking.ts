@@ -4,7 +4,7 @@ const question = 'packages/actor/src/refs/promise-ref.ts'
 const dispatcher = 'packages/actor/src/system/dispatcher.ts'
 const adapter = 'packages/actor/src/refs/function-ref.ts'
 const interpreter = 'packages/actor/src/cell/interpreter.ts'
-const around = 'packages/actor/src/cell/around.ts'
+const around = 'packages/actor/src/cell/handler-wrappers.ts'
 const orElse = 'packages/actor/src/cell/or-else.ts'
 const tap = 'packages/actor/src/system/tap.ts'
 const remoting = 'packages/cluster/src/remote/remoting.ts'
@@ -18,21 +18,21 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'a request expires after the app has forwarded it',
     file: 'packages/actor/src/refs/attempts.ts',
-    search: "    this.#end(attempt, 'Begun')\n",
+    search: "    this.#endWaiting(attempt, 'Begun')\n",
     replacement: '',
     tests: ['test/actor/attempts'],
   },
   {
     name: 'a repeat is skipped although no attempt has replied',
     file: 'packages/actor/src/refs/attempts.ts',
-    search: 'this.isAnswered = terms[3]',
-    replacement: 'this.isAnswered = this.number > 1',
+    search: 'this.hasReply = terms[3]',
+    replacement: 'this.hasReply = this.number > 1',
     tests: ['test/simulation/app-attempts'],
   },
   {
     name: 'a request is reported as expired although an earlier attempt has run',
     file: 'packages/actor/src/patterns/retry.ts',
-    search: '    mayHaveRun ||= isUncertain(error)\n',
+    search: '    mayHaveRun ||= mayHaveBeenHandled(error)\n',
     replacement: '',
     tests: ['test/simulation/app-attempts'],
   },
@@ -54,7 +54,7 @@ export const askingMutants: readonly Mutant[] = [
     name: 'a question is sent to an actor that has stopped',
     file: question,
     search:
-      '    if (internal(target).isTerminated) return Promise.reject(targetTerminated(target))\n',
+      '    if (internal(target).isTerminated) return Promise.reject(targetTerminatedError(target))\n',
     replacement: '',
     tests: asking,
   },
@@ -68,7 +68,7 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'a question that could not be made still takes answers',
     file: question,
-    search: '      if (ref.isOpen) ref.settle(Promise.reject(error))\n',
+    search: '      if (ref.isPending) ref.settle(Promise.reject(error))\n',
     replacement: '      return Promise.reject(error)\n',
     tests: asking,
   },
@@ -90,7 +90,7 @@ export const askingMutants: readonly Mutant[] = [
     name: 'questions one after the other never let sockets and timers have their chance',
     file: dispatcher,
     search: '    executor.afterIo(this.#drainAfterIo)\n    return undefined',
-    replacement: '    this.#isArmed = false\n    return undefined',
+    replacement: '    this.#isRunScheduled = false\n    return undefined',
     tests: ['src/system/dispatcher'],
   },
   {
@@ -111,7 +111,7 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'an answer is not checked',
     file: question,
-    search: 'const reply = tap.checked(this, message)',
+    search: 'const reply = tap.applyMessageCheck(this, message)',
     replacement: 'const reply = message',
     tests: ['test/actor/tap'],
   },
@@ -134,7 +134,7 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'what is adapted to nothing is lost without a word',
     file: interpreter,
-    search: "      cell.system.deadLetters.drop(special.value, cell, 'AdaptedToNothing')\n",
+    search: "      cell.system.deadLetters.drop(entry.value, cell, 'AdaptedToNothing')\n",
     replacement: '',
     tests: adapting,
   },
@@ -148,22 +148,22 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'an interceptor nests each time it is put around the behavior again',
     file: around,
-    search: "layer.type !== 'Interceptor' || !isSame(interceptor, layer.interceptor)",
+    search: "layer.type !== 'Interceptor' || !isSameInterceptor(interceptor, layer.interceptor)",
     replacement: 'layer.type !== undefined',
     tests: intercepting,
   },
   {
     name: 'messages may be transformed twice',
     file: around,
-    search: 'if (transforms && layers.some(',
-    replacement: 'if (!transforms && layers.some(',
+    search: 'if (transforms && wrappers.some(',
+    replacement: 'if (!transforms && wrappers.some(',
     tests: intercepting,
   },
   {
     name: 'the inner interceptor stands outside',
     file: around,
-    search: '  for (let i = layers.length - 1; i >= 0; i--) {\n',
-    replacement: '  for (let i = 0; i < layers.length; i++) {\n',
+    search: '  for (let i = wrappers.length - 1; i >= 0; i--) {\n',
+    replacement: '  for (let i = 0; i < wrappers.length; i++) {\n',
     tests: intercepting,
   },
   {
@@ -198,15 +198,15 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'an ask ends with any node that is gone',
     file: remoting,
-    search: 'system.endAsks((each) => sameNode(each, node))',
-    replacement: 'system.endAsks((each) => sameNode(each, each))',
+    search: 'system.failAsksToLostNodes((each) => sameNode(each, node))',
+    replacement: 'system.failAsksToLostNodes((each) => sameNode(each, each))',
     tests: between,
   },
   {
     name: 'who asks again at once for an entity of a node that has started anew hangs the process',
     file: question,
     search:
-      '    if (isNodeGone && actorPath !== undefined && this.rare?.retriesTimeouts !== false) return\n',
+      '    if (isNodeGone && actorPath !== undefined && this.askExtras?.retriesTimeouts !== false) return\n',
     replacement: '',
     tests: ['test/sharding/recovery'],
   },

@@ -12,14 +12,14 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: the next open does not wait for a late resource to close',
     file: 'packages/actor/src/cell/resource.ts',
-    search: 'if (isLate) this.#attach()',
+    search: 'if (isLate) this.#addToCell()',
     replacement: '',
     tests: ['test/actor/resources'],
   },
   {
     name: 'lifecycle: a resource that opens during a stop leaks',
     file: 'packages/actor/src/cell/resource.ts',
-    search: ' || this.#onEnded !== undefined',
+    search: ' || this.#releaseShutdown !== undefined',
     replacement: '',
     tests: ['test/actor/resources'],
   },
@@ -47,7 +47,7 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: a shutdown does not wait for close',
     file: 'packages/actor/src/coordinated-shutdown.ts',
-    search: 'await Promise.all(this.#delays)',
+    search: 'await Promise.all(this.#pendingDelays)',
     replacement: 'void 0',
     tests: ['test/actor/resources'],
   },
@@ -75,7 +75,7 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: a full mailbox drops an own result',
     file: 'packages/actor/src/mailbox/bounded-queue.ts',
-    search: 'entry instanceof OwnResult ||',
+    search: 'entry instanceof PipedResult ||',
     replacement: '',
     tests: ['test/actor/own-results'],
   },
@@ -95,14 +95,14 @@ export const lifecycleMutants: readonly Mutant[] = [
   },
   {
     name: 'lifecycle: a burst counts as a backlog',
-    file: 'packages/actor/src/mailbox/backlogs.ts',
+    file: 'packages/actor/src/mailbox/backlog-monitor.ts',
     search: '!isDraining && ',
     replacement: '',
     tests: ['test/actor/backlogs'],
   },
   {
     name: 'lifecycle: short waits count as a backlog',
-    file: 'packages/actor/src/mailbox/backlogs.ts',
+    file: 'packages/actor/src/mailbox/backlog-monitor.ts',
     search: ' && size > handledPerSecond',
     replacement: '',
     tests: ['test/actor/backlogs'],

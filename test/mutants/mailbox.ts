@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const cell = 'packages/actor/src/cell/actor-cell.ts'
 const turn = 'packages/actor/src/cell/turn.ts'
-const rare = 'packages/actor/src/mailbox/mailbox.ts'
+const rare = 'packages/actor/src/mailbox/operations.ts'
 const ring = 'packages/actor/src/mailbox/ring.ts'
 const heap = 'packages/actor/src/mailbox/heap.ts'
 const dispatcher = 'packages/actor/src/system/dispatcher.ts'
@@ -72,15 +72,15 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'signals are handled newest first',
     file: turn,
-    search: 'const oldest = oldestFirst(cell.signals)',
-    replacement: 'const oldest: SystemMessage | null = cell.signals',
+    search: 'const oldest = reverseSystemMessages(cell.systemMessages)',
+    replacement: 'const oldest: SystemMessage | null = cell.systemMessages',
     tests: ['test/actor/lifecycle', 'test/actor/context', 'test/actor/watches'],
   },
   {
     name: 'signals wait for the end of a turn',
     file: turn,
-    search: 'if (cell.signals !== null && !runSignals',
-    replacement: 'if (left === throughput && cell.signals !== null && !runSignals',
+    search: 'if (cell.systemMessages !== null && !handleSystemMessages',
+    replacement: 'if (left === throughput && cell.systemMessages !== null && !handleSystemMessages',
     tests: mailbox,
   },
   {
@@ -93,8 +93,8 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'a failing message does not count as processed',
     file: turn,
-    search: '  } catch (error) {\n    left--\n    fail(cell, error, message)',
-    replacement: '  } catch (error) {\n    fail(cell, error, message)',
+    search: '  } catch (error) {\n    left--\n    handleFailure(cell, error, message)',
+    replacement: '  } catch (error) {\n    handleFailure(cell, error, message)',
     tests: ['test/actor/failure-reports'],
   },
   {
@@ -128,14 +128,14 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'a queue that grows mixes up its order',
     file: ring,
-    search: 'places[i] = old[(this.#head + i) & this.#mask]',
-    replacement: 'places[i] = old[i]',
+    search: 'slots[i] = old[(this.#head + i) & this.#mask]',
+    replacement: 'slots[i] = old[i]',
     tests: ['test/actor/mailbox', 'src/mailbox/ring'],
   },
   {
     name: 'a queue keeps what was taken from it in memory',
     file: ring,
-    search: '    this.#places[head] = undefined\n',
+    search: '    this.#slots[head] = undefined\n',
     replacement: '',
     tests: ['test/actor/mailbox', 'src/mailbox/ring'],
   },
@@ -157,7 +157,7 @@ export const mailboxMutants: readonly Mutant[] = [
     name: 'a priority function may fail in the face of the sender',
     file: children,
     search:
-      "      logQuietly(child, 'error', { err: error, messageType: typeOf(message) }, 'priority failed')\n      return 0",
+      "      logWithPath(child, 'error', { err: error, messageType: typeOf(message) }, 'priority failed')\n      return 0",
     replacement: '      throw error',
     tests: mailbox,
   },
@@ -193,8 +193,8 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'busy actors never let sockets and timers have their chance',
     file: dispatcher,
-    search: 'if (now >= endsAt && ',
-    replacement: 'if (now === Infinity && ',
+    search: 'now >= endsAt &&',
+    replacement: 'now === Infinity &&',
     tests: fairness,
   },
   {
@@ -207,49 +207,50 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'budget: a run keeps the stride of the last run',
     file: dispatcher,
-    search: 'this.#stride = this.#isVirtual ? STRIDE_MAX : 1',
-    replacement: 'this.#stride = this.#isVirtual ? STRIDE_MAX : this.#stride',
+    search: 'this.#messagesPerClockRead = this.#isClockVirtual ? STRIDE_MAX : 1',
+    replacement:
+      'this.#messagesPerClockRead = this.#isClockVirtual ? STRIDE_MAX : this.#messagesPerClockRead',
     tests: fairness,
   },
   {
     name: 'budget: a turn is never sliced',
     file: dispatcher,
-    search: 'this.#isVirtual ? this.#throughput : 1',
+    search: 'this.#isClockVirtual ? this.#throughput : 1',
     replacement: 'this.#throughput',
     tests: fairness,
   },
   {
     name: 'budget: 128 actors run between two clock readings',
     file: dispatcher,
-    search: 'this.#isVirtual ? 1 : STRIDE_MAX / TURNS_MAX',
+    search: 'this.#isClockVirtual ? 1 : STRIDE_MAX / TURNS_MAX',
     replacement: '1',
     tests: fairness,
   },
   {
     name: 'budget: 128 runs start between two clock readings',
     file: dispatcher,
-    search: 'this.#isVirtual ? STRIDE_MAX : TURNS_MAX',
+    search: 'this.#isClockVirtual ? STRIDE_MAX : TURNS_MAX',
     replacement: 'STRIDE_MAX',
     tests: fairness,
   },
   {
     name: 'budget: an interrupted turn loses its place',
     file: dispatcher,
-    search: 'this.#rest > 0 && actor === this.current',
+    search: 'this.#messagesLeftInTurn > 0 && actor === this.current',
     replacement: 'false',
     tests: fairness,
   },
   {
     name: 'budget: interrupted turns do not get shorter',
     file: dispatcher,
-    search: 'isBudgetSpent && this.#paused !== null',
+    search: 'isBudgetSpent && this.#interruptedActor !== null',
     replacement: 'false',
     tests: fairness,
   },
   {
     name: 'budget: a short burst shortens turns',
     file: dispatcher,
-    search: 'this.#slowMs >= BURST_MS',
+    search: 'this.#recentSlowHandlerMs >= BURST_MS',
     replacement: 'true',
     tests: fairness,
   },
@@ -263,8 +264,8 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'budget: a promotion that empties the queue strands the urgent actors',
     file: dispatcher,
-    search: 'this.#urgentLeft < 0 || this.#queue.isEmpty',
-    replacement: 'this.#urgentLeft < 0',
+    search: 'this.#urgentTurnsLeft < 0 || this.#queue.isEmpty',
+    replacement: 'this.#urgentTurnsLeft < 0',
     tests: fairness,
   },
   {
@@ -284,14 +285,14 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'promotion never happens during a backlog',
     file: dispatcher,
-    search: 'now >= this.#promoteAt',
+    search: 'now >= this.#nextPromotionAt',
     replacement: 'now === Infinity',
     tests: fairness,
   },
   {
     name: 'promotion happens during a short backlog',
     file: dispatcher,
-    search: 'now >= this.#promoteAt',
+    search: 'now >= this.#nextPromotionAt',
     replacement: 'now >= 0',
     tests: fairness,
   },

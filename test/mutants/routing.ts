@@ -129,8 +129,8 @@ export const routingMutants: readonly Mutant[] = [
   {
     name: 'a second registration counts as a change',
     file: registry,
-    search: 'if (entry.local.has(identity)) return false',
-    replacement: 'if (entry.local.has(identity)) return true',
+    search: 'if (entry.localInstances.has(identity)) return false',
+    replacement: 'if (entry.localInstances.has(identity)) return true',
     tests: registering,
   },
   {
@@ -143,8 +143,8 @@ export const routingMutants: readonly Mutant[] = [
   {
     name: 'listings are out of date',
     file: registry,
-    search: '    entry.local.set(identity, ref)\n    entry.forgetLists()\n',
-    replacement: '    entry.local.set(identity, ref)\n',
+    search: '    entry.localInstances.set(identity, ref)\n    entry.invalidateLists()\n',
+    replacement: '    entry.localInstances.set(identity, ref)\n',
     tests: registering,
   },
   {
@@ -164,8 +164,8 @@ export const routingMutants: readonly Mutant[] = [
   {
     name: 'a service is not watched any more when it gives up one of its keys',
     file: receptionist,
-    search: 'if (this.#observer?.equals(ref) === true || this.#registry.isUsed(ref)) return',
-    replacement: 'if (this.#observer?.equals(ref) === true) return',
+    search: 'if (this.#clusterObserver?.equals(ref) === true || this.#registry.isUsed(ref)) return',
+    replacement: 'if (this.#clusterObserver?.equals(ref) === true) return',
     tests: registering,
   },
   {
@@ -178,28 +178,28 @@ export const routingMutants: readonly Mutant[] = [
   {
     name: 'a topic publishes to its own subscribers only',
     file: topic,
-    search: '    for (const other of this.#others) other.tell(published)\n',
+    search: '    for (const other of this.#otherInstances) other.tell(published)\n',
     replacement: '    void published\n',
     tests: publishing,
   },
   {
     name: 'a topic serves its own subscribers twice',
     file: topic,
-    search: 'message.instances.filter((each) => !each.equals(this.#context.self))',
-    replacement: 'message.instances',
+    search: '(each) => !each.equals(this.#context.self)',
+    replacement: '() => true',
     tests: publishing,
   },
   {
     name: 'a topic is deregistered while it has subscribers',
     file: topic,
-    search: 'wasThere && this.#count === 0',
+    search: 'wasThere && this.#subscriberCount === 0',
     replacement: 'wasThere',
     tests: publishing,
   },
   {
     name: 'a topic that was restarted listens twice',
     file: topic,
-    search: '    this.#receptionist.unsubscribe(this.#key, this.#listings)\n',
+    search: '    this.#receptionist.unsubscribe(this.#key, this.#listingAdapter)\n',
     replacement: '',
     tests: publishing,
   },

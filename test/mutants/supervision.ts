@@ -112,23 +112,22 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'a strategy wrapped again has its budget back',
     file: lifecycle,
-    search:
-      'known?.decision.isFor(strategy) === true ? known.decision : new RestartDecision(strategy)',
-    replacement: 'new RestartDecision(strategy)',
+    search: '? known.decision',
+    replacement: '? new RestartDecision(strategy)',
     tests: supervision,
   },
   {
     name: 'the outermost strategy decides instead of the innermost',
     file: 'packages/actor/src/cell/failure.ts',
-    search: 'layers?.findLast((each) => matches(each, error))',
-    replacement: 'layers?.find((each) => matches(each, error))',
+    search: 'wrappers?.findLast((each) => supervisesError(each, error))',
+    replacement: 'wrappers?.find((each) => supervisesError(each, error))',
     tests: supervision,
   },
   {
     name: 'a restart leaves the timers of the old behavior running',
     file: lifecycle,
-    search: "  const wait = beginHold(cell, 'Restarting')\n  endAllTimers(cell, extras)\n",
-    replacement: "  const wait = beginHold(cell, 'Restarting')\n",
+    search: "  const suspensionId = suspend(cell, 'Restarting')\n  cancelAllTimers(cell, extras)\n",
+    replacement: "  const suspensionId = suspend(cell, 'Restarting')\n",
     tests: supervision,
   },
   {
@@ -141,7 +140,7 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'a restart does not wait for its pause',
     file: lifecycle,
-    search: '    if (extras.pausing) return\n',
+    search: '    if (extras.isBackingOff) return\n',
     replacement: '',
     tests: supervision,
   },
@@ -169,15 +168,15 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'a restart is not announced',
     file: lifecycle,
-    search: "  if (isStarted(cell)) signalQuietly(cell, { type: 'PreRestart' })\n",
+    search: "  if (isStarted(cell)) signalAndLogErrors(cell, { type: 'PreRestart' })\n",
     replacement: '',
     tests: supervision,
   },
   {
     name: 'interceptors outside of the strategy miss the start after a restart',
     file: lifecycle,
-    search: 'cell.install(layer.initial, true)',
-    replacement: 'cell.install(layer.initial)',
+    search: 'cell.installBehavior(layer.initial, true)',
+    replacement: 'cell.installBehavior(layer.initial)',
     tests: ['test/actor/interceptors', 'test/actor/built-in'],
   },
   {
@@ -191,22 +190,22 @@ export const supervisionMutants: readonly Mutant[] = [
     name: 'a stop leaves the children running',
     file: lifecycle,
     search:
-      "  for (const child of extras.children?.values() ?? []) child.tellSystem(new SystemMessage('Stop'))\n  goOn(cell)",
-    replacement: '  goOn(cell)',
+      "  for (const child of extras.children?.values() ?? []) child.tellSystem(new SystemMessage('Stop'))\n  continueStopOrRestart(cell)",
+    replacement: '  continueStopOrRestart(cell)',
     tests: ['test/actor/lifecycle'],
   },
   {
     name: 'the last signal is not sent',
     file: lifecycle,
-    search: "  if (isStarted(cell)) signalQuietly(cell, { type: 'PostStop' })\n",
+    search: "  if (isStarted(cell)) signalAndLogErrors(cell, { type: 'PostStop' })\n",
     replacement: '',
     tests: ['test/actor/lifecycle'],
   },
   {
     name: 'the last words are not said',
     file: lifecycle,
-    search: 'if (extras.afterwards !== undefined)',
-    replacement: 'if (extras.afterwards === null)',
+    search: 'if (extras.postStop !== undefined)',
+    replacement: 'if (extras.postStop === null)',
     tests: ['test/actor/stopping'],
   },
   {
@@ -240,7 +239,7 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'an async handler that settles late ends a later wait',
     file: lifecycle,
-    search: "extras.held !== 'Awaiting' || extras.wait !== wait",
+    search: "extras.held !== 'Awaiting' || extras.suspensionId !== suspensionId",
     replacement: "extras.held !== 'Awaiting'",
     tests: ['test/actor/async'],
   },
@@ -254,7 +253,7 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'the deadline of an async handler stays behind as a timer',
     file: lifecycle,
-    search: '  cell.system.platform.timers.cancel(extras.waitTimer)\n',
+    search: '  cell.system.platform.timers.cancel(extras.suspensionTimer)\n',
     replacement: '',
     tests: ['test/actor/async', ...supervision],
   },
@@ -296,7 +295,7 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'a receive timeout does not wait for async handlers',
     file: lifecycle,
-    search: '      cell.extras?.silence?.settled()\n',
+    search: '      cell.extras?.receiveTimeout?.onHandlerSettled()\n',
     replacement: '',
     tests: ['test/actor/receive-timeout'],
   },
@@ -310,7 +309,7 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'the actors of packages are stopped with those of users',
     file: 'packages/actor/src/system/system-core.ts',
-    search: '    await this.#stopped(this.#guardian)\n',
+    search: '    await this.#stopAndWait(this.#guardian)\n',
     replacement: '',
     tests: ['test/actor/guardian', 'test/actor/system'],
   },

@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const timers = 'packages/actor/src/timers/actor-timers.ts'
 const wheel = 'packages/actor/src/timers/timer-wheel.ts'
-const silence = 'packages/actor/src/timers/silence.ts'
+const silence = 'packages/actor/src/timers/receive-timeout.ts'
 const facilities = 'packages/actor/src/cell/actor-cell.ts'
 const ofActors = ['test/actor/timers.test', 'test/actor/timers-over', 'test/actor/edge-cases']
 const ofWheel = ['src/timers/timer-wheel']
@@ -19,7 +19,7 @@ export const timeMutants: readonly Mutant[] = [
   {
     name: 'a single timer stays active after it has delivered',
     file: timers,
-    search: '    forget(this.cell, this.key)\n',
+    search: '    removeTimer(this.cell, this.key)\n',
     replacement: '',
     tests: ofActors,
   },
@@ -47,22 +47,22 @@ export const timeMutants: readonly Mutant[] = [
   {
     name: 'a timer that is started again leaves the old one running',
     file: timers,
-    search: '  if (replaced !== undefined) end(cell, replaced)\n',
+    search: '  if (replaced !== undefined) unschedule(cell, replaced)\n',
     replacement: '',
     tests: ofActors,
   },
   {
     name: 'one of several timers is not cancelled at the end of its actor',
     file: timers,
-    search: '  else for (const timer of timers.values()) end(cell, timer)\n',
+    search: '  else for (const timer of timers.values()) unschedule(cell, timer)\n',
     replacement: '',
     tests: [...ofActors, 'test/actor/guardian'],
   },
   {
     name: 'a cancelled timer stays in the wheel',
     file: timers,
-    search: '  forget(cell, key)\n  end(cell, timer)\n',
-    replacement: '  forget(cell, key)\n',
+    search: '  removeTimer(cell, key)\n  unschedule(cell, timer)\n',
+    replacement: '  removeTimer(cell, key)\n',
     tests: ofActors,
   },
   {
@@ -75,7 +75,7 @@ export const timeMutants: readonly Mutant[] = [
   {
     name: 'the wheel forgets those behind one that throws',
     file: wheel,
-    search: '      while (end.next !== end) this.#fireLater(end.next, now)\n',
+    search: '      while (end.next !== end) this.#deferToNextTick(end.next, now)\n',
     replacement: '',
     tests: ofWheel,
   },
@@ -103,42 +103,43 @@ export const timeMutants: readonly Mutant[] = [
   {
     name: 'a receive timeout comes although something was heard meanwhile',
     file: silence,
-    search: 'return this.#heard === heard',
-    replacement: 'return heard !== undefined',
+    search: 'return this.#resetCount === resetCount',
+    replacement: 'return resetCount !== undefined',
     tests: ['test/actor/receive-timeout'],
   },
   {
     name: 'a receive timeout waits anew after messages it should ignore',
     file: silence,
-    search: 'this.#isIgnored = this.#ignoring?.(message) === true',
-    replacement: 'this.#isIgnored = false',
+    search: 'this.#isLastMessageIgnored = this.#ignoresMessage?.(message) === true',
+    replacement: 'this.#isLastMessageIgnored = false',
     tests: ['test/actor/receive-timeout'],
   },
   {
     name: 'a receive timeout begins again at the last signal',
     file: silence,
-    search: '    if (this.#isOver) return\n',
+    search: '    if (this.#isCanceled) return\n',
     replacement: '',
     tests: ['test/actor/receive-timeout'],
   },
   {
     name: 'a receive timeout that is replaced goes on',
     file: facilities,
-    search: '  extras.silence?.end()\n',
+    search: '  extras.receiveTimeout?.cancel()\n',
     replacement: '',
     tests: ['test/actor/receive-timeout'],
   },
   {
     name: 'each receive timeout that is set stands around the one before',
-    file: 'packages/actor/src/cell/around.ts',
-    search: '    extras.bare = bare\n',
+    file: 'packages/actor/src/cell/handler-wrappers.ts',
+    search: '    extras.unwrapped = unwrapped\n',
     replacement: '',
     tests: ['test/actor/receive-timeout'],
   },
   {
     name: 'a receive timeout that a handler sets does not hear of messages',
-    file: 'packages/actor/src/cell/around.ts',
-    search: '  surround(cell, onMessage, onSignal)\n}\n\n/** Builds the wrapped message handler',
+    file: 'packages/actor/src/cell/handler-wrappers.ts',
+    search:
+      '  installHandlers(cell, onMessage, onSignal)\n}\n\n/** Builds the wrapped message handler',
     replacement: '  void [onMessage, onSignal]\n}\n\n/** Builds the wrapped message handler',
     tests: ['test/actor/receive-timeout'],
   },

@@ -8,7 +8,7 @@ const TIMELINE = 'troupe/src/entity/timeline/timeline'
 
 const TABLE = [
   ['a released message is held again', TRACER, 'if (isReleased) return false', '', KIT],
-  ['a stashed message is recorded twice', TRACER, 'known?.stashed ?? ', '', KIT],
+  ['a stashed message is recorded twice', TRACER, 'known?.stashedRecord ??', '', KIT],
   [
     'a rejected handler counts as handled',
     TRACER,

@@ -109,7 +109,7 @@ export const watchingMutants: readonly Mutant[] = [
   {
     name: 'a stash may be filled from outside of the turn',
     file: stash,
-    search: "    this.#checkTurn('stash')\n",
+    search: "    this.#assertInTurn('stash')\n",
     replacement: '',
     tests: ['test/actor/behaviors', ...stashing],
   },

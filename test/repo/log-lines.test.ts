@@ -22,7 +22,7 @@ it('docs/reference/log-messages.md quotes only log phrases and reasons that exis
 
 /** The phrase is the last argument: a string literal, or a constant of the same file. */
 function warningsIn(text: string): readonly string[] {
-  const calls = text.matchAll(/\b(?:warn|error|logError|logQuietly)\(\s*[{a-z]/g)
+  const calls = text.matchAll(/\b(?:warn|error|logError|logWithPath)\(\s*[{a-z]/g)
   return [...calls].flatMap(({ index }) => {
     const last = /(?:(['"])([^\n]*?)\1|([A-Z_]+)),?\s*\)$/
     const [, , literal, name] = last.exec(callAt(text, index).replace(/'\w+'/g, '')) ?? []

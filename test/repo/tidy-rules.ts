@@ -249,11 +249,11 @@ function checkGlobals(program: ReturnType<typeof parseSync>['program'], report: 
 /** The mutually recursive runtime of `actor`: the cell, the system, and what they own. No public type is here. */
 const ACTOR_CORE = new Set(
   Object.entries({
-    cell: 'abandoned-work actor-cell admission around cell-extras child-table children death-watch failure interpreter lifecycle resource turn work',
-    mailbox: 'backlogs mailbox',
+    cell: 'abandoned-work actor-cell admission cell-extras child-table children death-watch failure handler-wrappers interpreter lifecycle resource turn work',
+    mailbox: 'backlog-monitor operations',
     refs: 'function-ref promise-ref',
     system: 'dispatcher print-tree system-core tap',
-    timers: 'actor-timers silence',
+    timers: 'actor-timers receive-timeout',
   }).flatMap(([folder, names]) =>
     names.split(' ').map((name) => `packages/actor/src/${folder}/${name}.ts`),
   ),

@@ -72,7 +72,7 @@ it("under faults and handoffs, an actor skips a request's attempt only if the re
     const taps = Object.getPrototypeOf((t.nodes[0].system as SystemCore).tap) as NonNullable<
       SystemCore['tap']
     >
-    vi.spyOn(taps, 'skipped').mockImplementation(skipped).mockClear()
+    vi.spyOn(taps, 'onRequestSkipped').mockImplementation(skipped).mockClear()
     t.always('each request has a possible history', () => {
       const id = requests.findIndex(problemOf)
       if (id >= 0) throw new Error(`request ${id} ${problemOf(requests[id]!, id)}`)
@@ -109,7 +109,8 @@ it("under faults and handoffs, an actor skips a request's attempt only if the re
     async function expectNothingKept() {
       for (let i = 0; i < 3; i++) await t.clock.advance('1m')
       for (const { system } of t.nodes) {
-        const { waiting, repeated } = (system as SystemCore).dispatcher.attempts
+        const { waitingCount: waiting, retriedRequestCount: repeated } = (system as SystemCore)
+          .dispatcher.attempts
         expect({ waiting, repeated }).toEqual({ waiting: 0, repeated: 0 })
       }
     }

@@ -6,7 +6,7 @@ import {
   type ErrorClass,
   type Kind,
   kindOf,
-  receiving,
+  receiveBehavior,
   SAME,
   UNHANDLED,
 } from './cell/behavior-kind.ts'
@@ -211,9 +211,9 @@ export const Behaviors: {
   /** A behavior that silently discards every message. */
   readonly ignore: Behavior<unknown>
 } = {
-  handle: (handlers, onSignal) => receiving(dispatchTo(handlers as never), onSignal),
-  receive: receiving,
-  receiveSignal: (onSignal) => receiving(() => UNHANDLED, onSignal),
+  handle: (handlers, onSignal) => receiveBehavior(dispatchTo(handlers as never), onSignal),
+  receive: receiveBehavior,
+  receiveSignal: (onSignal) => receiveBehavior(() => UNHANDLED, onSignal),
   setup: (factory) => asBehavior({ tag: 'setup', factory } as unknown as Kind),
   withResource: (resource, factory) => {
     if ([resource?.open, resource?.close, factory].some((each) => typeof each !== 'function'))
@@ -228,25 +228,26 @@ export const Behaviors: {
   orElse: (first, second) =>
     asBehavior({ tag: 'orElse', first: kindOf(first), second: kindOf(second) }),
   intercept: (behavior, interceptor) =>
-    intercepted(behavior, interceptor as unknown as Interceptor<unknown>),
-  monitor: (probe, behavior) => intercepted(behavior, monitor(probe as ActorRef<unknown>)),
-  logMessages: (behavior, { level = 'debug' } = {}) => intercepted(behavior, logMessages(level)),
+    withInterceptor(behavior, interceptor as unknown as Interceptor<unknown>),
+  monitor: (probe, behavior) => withInterceptor(behavior, monitor(probe as ActorRef<unknown>)),
+  logMessages: (behavior, { level = 'debug' } = {}) =>
+    withInterceptor(behavior, logMessages(level)),
   withLogFields: (behavior, { fixed = {}, perMessage }) =>
-    intercepted(
+    withInterceptor(
       behavior,
       logFields(fixed, perMessage as ((message: unknown) => object) | undefined),
     ),
   transformMessages: (behavior, into) =>
-    intercepted(behavior, transform(into as (message: unknown) => unknown), true),
-  stoppedWith: (postStop) => asBehavior({ tag: 'stopped', afterwards: postStop }),
+    withInterceptor(behavior, transform(into as (message: unknown) => unknown), true),
+  stoppedWith: (postStop) => asBehavior({ tag: 'stopped', postStop: postStop }),
   same: SAME,
   unhandled: UNHANDLED,
-  stopped: asBehavior({ tag: 'stopped', afterwards: undefined }),
-  empty: receiving(() => UNHANDLED, undefined),
-  ignore: receiving(() => SAME, undefined),
+  stopped: asBehavior({ tag: 'stopped', postStop: undefined }),
+  empty: receiveBehavior(() => UNHANDLED, undefined),
+  ignore: receiveBehavior(() => SAME, undefined),
 }
 
-function intercepted(
+function withInterceptor(
   behavior: Behavior<never>,
   interceptor: Interceptor<unknown>,
   transforms = false,

@@ -80,15 +80,15 @@ export class CoordinatedShutdown {
   readonly #tasks = new Map<ShutdownPhase, Task[]>()
   readonly #timeouts = new Map<ShutdownPhase, number>()
   readonly #timeoutsMin = new Map<ShutdownPhase, number>()
-  readonly #aborting = new Set<ShutdownPhase>()
+  readonly #abortingPhases = new Set<ShutdownPhase>()
   readonly #reports: PhaseReport[] = []
-  readonly #delays = new Set<Promise<void>>()
-  #run: Promise<void> | undefined
+  readonly #pendingDelays = new Set<Promise<void>>()
+  #completion: Promise<void> | undefined
   #reason: ShutdownReason | undefined
   #isAborted = false
   #isFailure = false
   /** Index of the phase that runs, or ran last. */
-  #at = -1
+  #phaseIndex = -1
 
   /** `timeoutMs` is each phase's timeout, doubled for LONG_PHASES. @internal */
   constructor(platform: Platform, log: Logger, timeoutMs: number) {
@@ -104,7 +104,7 @@ export class CoordinatedShutdown {
 
   /** The current or last phase. Undefined until the shutdown begins. */
   get phase(): ShutdownPhase | undefined {
-    return SHUTDOWN_PHASES[this.#at]
+    return SHUTDOWN_PHASES[this.#phaseIndex]
   }
 
   /**
@@ -135,7 +135,7 @@ export class CoordinatedShutdown {
 
   static {
     addShutdownStep = (shutdown, ...task) => shutdown.#addStep(...task)
-    delayShutdown = (shutdown) => shutdown.#delay()
+    delayShutdown = (shutdown) => shutdown.#addDelay()
   }
 
   #addStep(
@@ -145,7 +145,7 @@ export class CoordinatedShutdown {
     work: ShutdownTask,
     timedAs: ShutdownPhase = phase,
   ): () => boolean {
-    if (SHUTDOWN_PHASES.indexOf(phase) <= this.#at) {
+    if (SHUTDOWN_PHASES.indexOf(phase) <= this.#phaseIndex) {
       this.#log.warn(
         { phase, task: name },
         'shutdown task added after its phase started; it will not run',
@@ -158,7 +158,7 @@ export class CoordinatedShutdown {
     tasks.push(task)
     return () => {
       const index = tasks.indexOf(task)
-      if (index < 0 || SHUTDOWN_PHASES.indexOf(phase) <= this.#at) return false
+      if (index < 0 || SHUTDOWN_PHASES.indexOf(phase) <= this.#phaseIndex) return false
       tasks.splice(index, 1)
       return true
     }
@@ -204,11 +204,11 @@ export class CoordinatedShutdown {
     this.#timeoutsMin.set(phase, Math.max(timeoutMs, this.#timeoutsMin.get(phase) ?? 0))
   }
 
-  #delay(): () => void {
+  #addDelay(): () => void {
     let end!: () => void
     const delay = new Promise<void>((resolve) => (end = resolve))
-    this.#delays.add(delay)
-    void delay.then(() => this.#delays.delete(delay))
+    this.#pendingDelays.add(delay)
+    void delay.then(() => this.#pendingDelays.delete(delay))
     return end
   }
 
@@ -217,8 +217,8 @@ export class CoordinatedShutdown {
    * phases are skipped, the actors keep running, and `run` rejects with SHUTDOWN_ABORTED.
    */
   phaseRecover(phase: ShutdownPhase, recover: boolean): void {
-    if (recover) this.#aborting.delete(phase)
-    else this.#aborting.add(phase)
+    if (recover) this.#abortingPhases.delete(phase)
+    else this.#abortingPhases.add(phase)
   }
 
   /**
@@ -226,17 +226,17 @@ export class CoordinatedShutdown {
    * `phaseRecover`). Only the first call's arguments apply.
    */
   run(reason: ShutdownReason, from: ShutdownPhase = SHUTDOWN_PHASES[0]): Promise<void> {
-    if (this.#run === undefined) {
+    if (this.#completion === undefined) {
       const isNested = this.#reason !== undefined
       this.#reason ??= reason
-      // The first tasks run before `#phases` returns its promise, and may call this method again.
-      this.#run = isNested
-        ? Promise.resolve().then(() => this.#run)
-        : this.#phases(reason, SHUTDOWN_PHASES.indexOf(from))
+      // The first tasks run before `#runPhases` returns its promise, and may call this method again.
+      this.#completion = isNested
+        ? Promise.resolve().then(() => this.#completion)
+        : this.#runPhases(reason, SHUTDOWN_PHASES.indexOf(from))
       // A shutdown triggered by the guardian is not awaited, and an abort is already logged.
-      this.#run.catch(() => {})
+      this.#completion.catch(() => {})
     }
-    return this.#run
+    return this.#completion
   }
 
   /** Runs the shutdown and marks it as a failure, so `terminateOnSignals` sets exit code 1. */
@@ -245,15 +245,15 @@ export class CoordinatedShutdown {
     return this.run(reason)
   }
 
-  async #phases(reason: ShutdownReason, first: number): Promise<void> {
+  async #runPhases(reason: ShutdownReason, first: number): Promise<void> {
     for (const [index, phase] of SHUTDOWN_PHASES.entries()) {
       if (index < first) continue
-      this.#at = index
+      this.#phaseIndex = index
       const tasks = this.#tasks.get(phase)
       if (tasks === undefined || tasks.length === 0) continue
       const report = await this.#runPhase(phase, tasks, reason)
       this.#reports.push(report)
-      if (!this.#aborting.has(phase) || report.failed.length + report.unfinished.length === 0)
+      if (!this.#abortingPhases.has(phase) || report.failed.length + report.unfinished.length === 0)
         continue
       const { failed, unfinished } = report
       this.#isAborted = true
@@ -261,7 +261,7 @@ export class CoordinatedShutdown {
       throw new ActorError(
         'SHUTDOWN_ABORTED',
         `the shutdown ended in the phase ${phase}, which does not recover; ` +
-          `failed: ${listOf(failed)}; not done in time: ${listOf(unfinished)}`,
+          `failed: ${joinOrNone(failed)}; not done in time: ${joinOrNone(unfinished)}`,
       )
     }
   }
@@ -287,12 +287,18 @@ export class CoordinatedShutdown {
     const names: string[] = []
     for (const [step, timeoutMs] of [...timeouts].sort(([a], [b]) => a - b)) {
       const due = tasks.filter((task) => task.step === step)
-      if (!(await this.#within(timeoutMs, Promise.all(due.map((task) => run(task, timeoutMs)))))) {
+      if (
+        !(await this.#finishesWithin(
+          timeoutMs,
+          Promise.all(due.map((task) => run(task, timeoutMs))),
+        ))
+      ) {
         const late = due.filter((task) => unfinished.has(task)).map(({ name }) => name)
         this.#log.warn({ phase, timeoutMs, unfinished: late }, 'shutdown phase timed out')
         names.push(...late)
       }
-      if (this.#delays.size > 0 && LONG_PHASES.has(phase)) await Promise.all(this.#delays)
+      if (this.#pendingDelays.size > 0 && LONG_PHASES.has(phase))
+        await Promise.all(this.#pendingDelays)
     }
     const tookMs = this.#platform.clock.monotonicMs() - startedAt
     return { phase, tookMs, failed: [...failed], unfinished: names }
@@ -305,7 +311,7 @@ export class CoordinatedShutdown {
     )
   }
 
-  #within(timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
+  #finishesWithin(timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
     return new Promise((resolve) => {
       const timer: TimerTask = timerTask(() => resolve(false))
       this.#platform.timers.start(timer, timeoutMs)
@@ -331,6 +337,6 @@ const LONG_PHASES: ReadonlySet<ShutdownPhase> = new Set<ShutdownPhase>([
   'actor-system-terminate',
 ])
 
-function listOf(names: readonly string[]): string {
+function joinOrNone(names: readonly string[]): string {
   return names.length === 0 ? 'none' : names.join(', ')
 }

@@ -76,22 +76,22 @@ export interface DeadLetterLogging {
 export class DeadLetters {
   /** Set by a message tracer. @internal */
   onDrop: ((message: unknown, recipient: ActorRef<never>, reason: string) => void) | undefined
-  readonly #events: EventStream
+  readonly #eventStream: EventStream
   readonly #log: Logger
   readonly #clock: Clock
-  readonly #logging: DeadLetterLogging
+  readonly #logSettings: DeadLetterLogging
   readonly #isShuttingDown: () => boolean
-  readonly #forget: ((message: unknown) => void) | undefined
+  readonly #forgetAttempt: ((message: unknown) => void) | undefined
   readonly #counts = new Map<string, number>()
   readonly #suppressed = new Map<string, number>()
   /** The published `DeadLetter` events. Losing one of them must not publish another. */
-  readonly #published = new WeakSet<DeadLetter>()
+  readonly #publishedLetters = new WeakSet<DeadLetter>()
   #isPublishing = false
   /** The message types dropped in the current logging period. */
-  readonly #seen = new Set<string>()
-  #logged = 0
-  #unlogged = 0
-  #quietUntil = 0
+  readonly #seenTypes = new Set<string>()
+  #loggedCount = 0
+  #unloggedCount = 0
+  #logPausedUntil = 0
 
   /** @internal */
   constructor(
@@ -102,11 +102,11 @@ export class DeadLetters {
     isShuttingDown: () => boolean,
     forget?: (message: unknown) => void,
   ) {
-    this.#forget = forget
-    this.#events = events
+    this.#forgetAttempt = forget
+    this.#eventStream = events
     this.#log = log
     this.#clock = clock
-    this.#logging = logging
+    this.#logSettings = logging
     this.#isShuttingDown = isShuttingDown
   }
 
@@ -130,23 +130,23 @@ export class DeadLetters {
    * further ones count as `OtherReasons`.
    */
   drop(message: unknown, recipient: ActorRef<never>, reason: DropReason): void {
-    if (isSuppressed(message) || this.#published.has(message as DeadLetter)) {
+    if (isSuppressed(message) || this.#publishedLetters.has(message as DeadLetter)) {
       this.suppress(message, recipient, reason)
       return
     }
-    count(this.#counts, reason)
-    this.#forget?.(message)
+    countReason(this.#counts, reason)
+    this.#forgetAttempt?.(message)
     this.onDrop?.(message, recipient, reason)
     this.#publish(DeadLetterEvents, message, recipient, reason)
-    this.#logSparingly(message, recipient, reason)
+    this.#logRateLimited(message, recipient, reason)
     notifyAskerOfLoss(message, recipient, reason)
   }
 
   /** Records a harmless loss, which is counted separately and never logged. */
   suppress(message: unknown, recipient: ActorRef<never>, reason: DropReason): void {
-    count(this.#suppressed, reason)
-    this.#forget?.(message)
-    if (!this.#published.has(message as DeadLetter)) {
+    countReason(this.#suppressed, reason)
+    this.#forgetAttempt?.(message)
+    if (!this.#publishedLetters.has(message as DeadLetter)) {
       this.#publish(SuppressedDeadLetterEvents, message, recipient, reason)
     }
   }
@@ -158,48 +158,49 @@ export class DeadLetters {
     reason: DropReason,
   ): void {
     // Avoid recursion when a subscriber's full mailbox drops the event itself.
-    if (this.#isPublishing || this.#events.subscriberCount(kind) === 0) return
+    if (this.#isPublishing || this.#eventStream.subscriberCount(kind) === 0) return
     const letter: DeadLetter = { type: 'DeadLetter', message, recipient, reason }
-    this.#published.add(letter)
+    this.#publishedLetters.add(letter)
     this.#isPublishing = true
-    this.#events.publish(kind, letter)
+    this.#eventStream.publish(kind, letter)
     this.#isPublishing = false
   }
 
   /**
    * Records a message type, and returns whether it is new. Types beyond TYPES_MAX count as seen, which bounds memory.
    */
-  #isFirst(messageType: string): boolean {
-    if (this.#seen.has(messageType) || this.#seen.size >= TYPES_MAX) return false
-    this.#seen.add(messageType)
+  #addTypeIfNew(messageType: string): boolean {
+    if (this.#seenTypes.has(messageType) || this.#seenTypes.size >= TYPES_MAX) return false
+    this.#seenTypes.add(messageType)
     return true
   }
 
-  #logSparingly(message: unknown, recipient: ActorRef<never>, reason: DropReason): void {
-    const { deadLettersLoggedMax, deadLettersQuietMs, deadLettersLoggedInShutdown } = this.#logging
+  #logRateLimited(message: unknown, recipient: ActorRef<never>, reason: DropReason): void {
+    const { deadLettersLoggedMax, deadLettersQuietMs, deadLettersLoggedInShutdown } =
+      this.#logSettings
     const now = this.#clock.monotonicMs()
-    if (this.#logged >= deadLettersLoggedMax && now >= this.#quietUntil) {
-      this.#logged = 0
-      this.#seen.clear()
+    if (this.#loggedCount >= deadLettersLoggedMax && now >= this.#logPausedUntil) {
+      this.#loggedCount = 0
+      this.#seenTypes.clear()
     }
     const messageType = typeOf(message)
     // A flood of one message type, as after a crash, must not hide other types.
-    const isFirst = this.#isFirst(messageType) && deadLettersLoggedMax > 0
-    const isQuiet = this.#logged >= deadLettersLoggedMax && !isFirst
+    const isFirst = this.#addTypeIfNew(messageType) && deadLettersLoggedMax > 0
+    const isQuiet = this.#loggedCount >= deadLettersLoggedMax && !isFirst
     if (isQuiet || (!deadLettersLoggedInShutdown && this.#isShuttingDown())) {
-      this.#unlogged++
+      this.#unloggedCount++
       return
     }
-    const isLast = ++this.#logged === deadLettersLoggedMax
-    if (isLast) this.#quietUntil = now + deadLettersQuietMs
+    const isLast = ++this.#loggedCount === deadLettersLoggedMax
+    if (isLast) this.#logPausedUntil = now + deadLettersQuietMs
     const fields = {
       recipient: recipient.path,
       messageType,
       reason,
-      ...(this.#unlogged > 0 ? { unlogged: this.#unlogged } : {}),
+      ...(this.#unloggedCount > 0 ? { unlogged: this.#unloggedCount } : {}),
       ...(isLast ? { quietMs: deadLettersQuietMs } : {}),
     }
-    this.#unlogged = 0
+    this.#unloggedCount = 0
     this.#log.info(fields, 'dead letter')
   }
 }
@@ -215,7 +216,7 @@ function isSuppressed(message: unknown): boolean {
 }
 
 /** Counts `reason`. Reasons beyond REASONS_MAX share one key, so dynamic reasons cannot grow the map forever. */
-function count(counts: Map<string, number>, reason: string): void {
+function countReason(counts: Map<string, number>, reason: string): void {
   const key = counts.has(reason) || counts.size < REASONS_MAX ? reason : 'OtherReasons'
   counts.set(key, (counts.get(key) ?? 0) + 1)
 }

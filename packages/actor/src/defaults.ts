@@ -126,13 +126,13 @@ export function switchesOf(
 ): Switches {
   const switches = SWITCHES.get(defaults)
   if (switches !== undefined) return switches
-  const known = [...SWITCHES.keys()].slice(1).map(quoted).join(', ')
+  const known = [...SWITCHES.keys()].slice(1).map(describeValue).join(', ')
   throw new Refusal(
     'INVALID_SETTING',
-    `defaults must be ${known} or omitted, got ${quoted(defaults)}`,
+    `defaults must be ${known} or omitted, got ${describeValue(defaults)}`,
   )
 }
 
-function quoted(value: unknown): string {
+function describeValue(value: unknown): string {
   return typeof value === 'string' ? `'${value}'` : `the ${typeof value} ${String(value)}`
 }

@@ -70,7 +70,7 @@ export function reasonOf(error: unknown): string {
  * Guards the result of a user callback that should be synchronous. If it is a promise, its rejection goes to `report`
  * instead of ending the process.
  */
-export function onRejection<T>(result: T, report: (error: unknown) => void): T {
+export function catchIfPromise<T>(result: T, report: (error: unknown) => void): T {
   if (result instanceof Promise) result.catch(report)
   return result
 }

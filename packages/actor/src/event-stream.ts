@@ -1,5 +1,5 @@
 import type { ActorRef } from './actor-ref.ts'
-import { onRejection } from './errors.ts'
+import { catchIfPromise } from './errors.ts'
 import type { Logger } from './logger.ts'
 import { internal, type InternalRef, SystemMessage } from './refs/internal-ref.ts'
 import { predecessorsOf } from './refs/succession.ts'
@@ -69,7 +69,7 @@ export class EventStream {
   unsubscribe<E>(kind: EventKind<E>, subscriber: ActorRef<E>): void {
     const ref = internal(subscriber as ActorRef<never>)
     const identity = identityOf(ref)
-    if (!this.#forget(identity, kind.name)) return
+    if (!this.#removeSubscription(identity, kind.name)) return
     const watch = this.#watches.get(identity)
     watch?.kinds.delete(kind.name)
     if (watch?.kinds.size !== 0) return
@@ -85,31 +85,32 @@ export class EventStream {
   /** Sends `event` once to each subscriber of `kind` or its ancestors. Never throws. */
   publish<E>(kind: EventKind<E>, event: NoInfer<E>): void {
     if (kind.parent !== undefined) {
-      this.#publishToAll(kind, event)
+      this.#publishWithAncestors(kind, event)
       return
     }
     const all = this.#subscriptions.get(kind.name)
     if (all === undefined) return
-    for (const subscription of all.values()) this.#offer(kind, subscription, event)
+    for (const subscription of all.values()) this.#deliverIfAccepted(kind, subscription, event)
   }
 
-  #publishToAll(kind: AnyKind, event: unknown): void {
+  #publishWithAncestors(kind: AnyKind, event: unknown): void {
     const told = new Set<unknown>()
     for (let each: AnyKind | undefined = kind; each !== undefined; each = each.parent) {
       for (const [identity, subscription] of this.#subscriptions.get(each.name) ?? []) {
-        if (!told.has(identity) && this.#offer(each, subscription, event)) told.add(identity)
+        if (!told.has(identity) && this.#deliverIfAccepted(each, subscription, event))
+          told.add(identity)
       }
     }
   }
 
-  #offer(kind: AnyKind, { ref, filter }: Subscription, event: unknown): boolean {
+  #deliverIfAccepted(kind: AnyKind, { ref, filter }: Subscription, event: unknown): boolean {
     const report = (error: unknown): void =>
       this.#log?.error(
         { kind: kind.name, subscriber: ref.path, err: error },
         'event not delivered: the subscriber or its filter threw',
       )
     try {
-      if (filter !== undefined && !onRejection(filter(event), report)) return false
+      if (filter !== undefined && !catchIfPromise(filter(event), report)) return false
       if (ref.tellUnchecked === undefined) ref.tell(event)
       else ref.tellUnchecked(event)
       return true
@@ -127,18 +128,21 @@ export class EventStream {
       known.kinds.add(kindName)
       return
     }
-    const listener = new TerminationListener(() => this.#terminated(identity), 'event-stream')
+    const listener = new TerminationListener(
+      () => this.#onSubscriberTerminated(identity),
+      'event-stream',
+    )
     this.#watches.set(identity, { listener, kinds: new Set([kindName]) })
     ref.tellSystem(new SystemMessage('Watch', listener))
   }
 
-  #terminated(identity: unknown): void {
+  #onSubscriberTerminated(identity: unknown): void {
     const watch = this.#watches.get(identity)
     this.#watches.delete(identity)
-    for (const kindName of watch?.kinds ?? []) this.#forget(identity, kindName)
+    for (const kindName of watch?.kinds ?? []) this.#removeSubscription(identity, kindName)
   }
 
-  #forget(identity: unknown, kindName: string): boolean {
+  #removeSubscription(identity: unknown, kindName: string): boolean {
     const all = this.#subscriptions.get(kindName)
     if (all?.delete(identity) !== true) return false
     if (all.size === 0) this.#subscriptions.delete(kindName)

@@ -55,7 +55,7 @@ export function dispatchTo(handlers: Readonly<Record<string, Handler>>): Handler
     const result = handler.call(handlers, message, context)
     return typeof result === 'object' &&
       typeof (result as PromiseLike<unknown> | null)?.then === 'function'
-      ? replyLater(message as Request, result)
+      ? replyWhenResolved(message as Request, result)
       : reply(message as Request, result)
   }
 }
@@ -72,7 +72,7 @@ function reply(message: Request, result: unknown): unknown {
   return SAME
 }
 
-function replyLater(message: Request, result: unknown): Promise<unknown> {
+function replyWhenResolved(message: Request, result: unknown): Promise<unknown> {
   return Promise.resolve(result).then((value) => reply(message, value))
 }
 

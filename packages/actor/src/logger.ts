@@ -1,4 +1,4 @@
-import { onRejection } from './errors.ts'
+import { catchIfPromise } from './errors.ts'
 
 /**
  * The runtime's structured logger, which takes fields and a constant phrase. The default is pino. The core never logs
@@ -28,7 +28,7 @@ export function guardedLogger(logger: Logger, onFailure: (error: unknown) => voi
     (level: Exclude<keyof Logger, 'child'>) =>
     (...args: Parameters<Logger['info']>): void => {
       try {
-        onRejection(logger[level](...args), onFailure)
+        catchIfPromise(logger[level](...args), onFailure)
       } catch (error) {
         onFailure(error)
       }

@@ -30,7 +30,7 @@ export interface MetricSource<T = never> {
 export class MetricSources {
   readonly #system: ActorSystem
   readonly #sources: MetricSource[] = []
-  readonly #followers = new Set<(source: MetricSource) => void>()
+  readonly #subscribers = new Set<(source: MetricSource) => void>()
 
   /** Use `MetricSources.get` instead. */
   constructor(system: ActorSystem) {
@@ -45,9 +45,9 @@ export class MetricSources {
   add<T>(source: MetricSource<T>): void {
     const known = source as unknown as MetricSource
     this.#sources.push(known)
-    for (const follower of this.#followers) {
+    for (const subscriber of this.#subscribers) {
       try {
-        follower(known)
+        subscriber(known)
       } catch (err) {
         this.#system.log.error({ err }, 'metrics not exposed')
       }
@@ -55,10 +55,10 @@ export class MetricSources {
   }
 
   /** Calls `follower` with every current and future source. Returns a function that unsubscribes. */
-  follow(follower: (source: MetricSource) => void): () => void {
-    for (const source of this.#sources) follower(source)
-    this.#followers.add(follower)
-    return () => void this.#followers.delete(follower)
+  subscribe(subscriber: (source: MetricSource) => void): () => void {
+    for (const source of this.#sources) subscriber(source)
+    this.#subscribers.add(subscriber)
+    return () => void this.#subscribers.delete(subscriber)
   }
 }
 

@@ -71,7 +71,7 @@ export function openTelemetryObserver(options: OpenTelemetryOptions = {}): Obser
       const attributes = { 'troupe.actor.path': recipient.path, 'troupe.message.type': type }
       const span = tracer.startSpan(type, { kind: SpanKind.CONSUMER, attributes }, parent)
       const within = trace.setSpan(parent, span).setValue(OWN, span)
-      return context.with(within, () => handledWithin(span, handle))
+      return context.with(within, () => runInSpan(span, handle))
     },
     [CAUGHT](error, isRefusal) {
       const span = context.active().getValue(OWN) as Span | undefined
@@ -89,7 +89,7 @@ function contextOf(carried: unknown): Context {
 }
 
 /** Runs `handle`, ends `span` when it finishes, and passes on its result or error. */
-function handledWithin(span: Span, handle: () => unknown): unknown {
+function runInSpan(span: Span, handle: () => unknown): unknown {
   let result: unknown
   try {
     result = handle()

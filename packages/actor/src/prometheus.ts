@@ -32,11 +32,11 @@ export function registerActorMetrics(
 ): () => void {
   const { prefix = 'troupe_', circuitBreakers = [] } = options
   const systems: readonly ActorSystem[] = 'length' in system ? system : [system]
-  const exposed = new Exposed(registry, prefix)
+  const exposed = new RegisteredMetrics(registry, prefix)
   const unfollow: (() => void)[] = []
   const unregister = (): void => {
     for (const end of unfollow) end()
-    exposed.end()
+    exposed.unregister()
   }
 
   try {
@@ -46,7 +46,7 @@ export function registerActorMetrics(
       exposed.add({ counts: () => breaker, figures: OF_CIRCUIT_BREAKER, labels })
     }
     for (const each of systems) {
-      unfollow.push(MetricSources.get(each).follow((source) => exposed.add(source, each)))
+      unfollow.push(MetricSources.get(each).subscribe((source) => exposed.add(source, each)))
     }
   } catch (error) {
     unregister()
@@ -56,10 +56,10 @@ export function registerActorMetrics(
 }
 
 /** The metrics that one `registerActorMetrics` call has registered. Sources that use the same name share a metric. */
-class Exposed {
+class RegisteredMetrics {
   readonly #registry: Registry
   readonly #prefix: string
-  readonly #reads = new Map<string, Read[]>()
+  readonly #readersByName = new Map<string, Read[]>()
 
   constructor(registry: Registry, prefix: string) {
     this.#registry = registry
@@ -68,19 +68,19 @@ class Exposed {
 
   add<T>({ counts, figures, labels = {} }: MetricSource<T>, system?: ActorSystem): void {
     const ofAll = system === undefined ? labels : { system: system.name, ...labels }
-    const countsNow = oncePerTurn(counts)
+    const countsNow = cacheUntilMicrotask(counts)
     for (const figure of figures) {
       const [name, help, , by] = figure
       const read: Read = () => valuesOf(figure, countsNow(), ofAll)
-      const known = this.#reads.get(name)
+      const known = this.#readersByName.get(name)
       if (known === undefined) {
         const labelNames = by === undefined ? Object.keys(ofAll) : [...Object.keys(ofAll), by]
-        this.#expose(name, help, labelNames, [read])
+        this.#register(name, help, labelNames, [read])
       } else known.push(read)
     }
   }
 
-  #expose(name: string, help: string, labelNames: string[], reads: Read[]): void {
+  #register(name: string, help: string, labelNames: string[], reads: Read[]): void {
     const about = { name: `${this.#prefix}${name}`, help, labelNames, registers: [this.#registry] }
     if (labelNames.includes('le')) this.#registry.registerMetric(histogram(about.name, help, reads))
     else if (name.endsWith('_total')) {
@@ -100,14 +100,14 @@ class Exposed {
         },
       })
     }
-    this.#reads.set(name, reads)
+    this.#readersByName.set(name, reads)
   }
 
-  end(): void {
-    for (const name of this.#reads.keys()) {
+  unregister(): void {
+    for (const name of this.#readersByName.keys()) {
       this.#registry.removeSingleMetric(`${this.#prefix}${name}`)
     }
-    this.#reads.clear()
+    this.#readersByName.clear()
   }
 }
 
@@ -148,7 +148,7 @@ function* valuesOf<T>(figure: Figure<T>, counts: T, labels: Labels): ReturnType<
 }
 
 /** Caches the result of `take` until the next microtask, so that a scrape computes expensive counts only once. */
-function oncePerTurn<T>(take: () => T): () => T {
+function cacheUntilMicrotask<T>(take: () => T): () => T {
   let taken: { readonly value: T } | undefined
   return () => {
     if (taken === undefined) {
@@ -198,12 +198,12 @@ const OF_SYSTEM: readonly Figure<ActorSystem>[] = [
   [
     'requests_expired_total',
     'Requests that an actor of this node skipped because their startWithinMs had passed.',
-    (system) => (system as Partial<SystemCore>).dispatcher?.attempts.expired,
+    (system) => (system as Partial<SystemCore>).dispatcher?.attempts.expiredCount,
   ],
   [
     'repeats_skipped_total',
     'Repeats of a request that an actor of this node skipped because it had replied to an earlier attempt.',
-    (system) => (system as Partial<SystemCore>).dispatcher?.attempts.skippedRepeats,
+    (system) => (system as Partial<SystemCore>).dispatcher?.attempts.skippedRetryCount,
   ],
   [
     'unhandled_messages_total',
@@ -223,7 +223,7 @@ const OF_SYSTEM: readonly Figure<ActorSystem>[] = [
   [
     'mailbox_backlogs',
     'Actors whose mailbox has a standing backlog.',
-    (system) => (system as Partial<SystemCore>).backlogs?.standing,
+    (system) => (system as Partial<SystemCore>).backlogMonitor?.backloggedActorCount,
   ],
   [
     'abandoned_work_total',

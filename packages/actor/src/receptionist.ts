@@ -1,6 +1,6 @@
 import type { ActorRef, AskOptions } from './actor-ref.ts'
 import type { ActorSystem, Extension } from './actor-system.ts'
-import { type Claimer, startClaims } from './receptionist/claims.ts'
+import { type Claimer, startClaimExchange } from './receptionist/claims.ts'
 import {
   type Deregistered,
   type Listing,
@@ -60,7 +60,7 @@ export class ReceptionistCore implements Receptionist {
 
   constructor(system: ActorSystem) {
     let claimer: Claimer | undefined
-    this.claim = (...args) => (claimer ??= startClaims(system, this.ref))(...args)
+    this.claim = (...args) => (claimer ??= startClaimExchange(system, this.ref))(...args)
     this.#ref = this.ref = system.systemActorOf(receptionistActor(this.claim), 'receptionist')
   }
 
@@ -77,7 +77,7 @@ export class ReceptionistCore implements Receptionist {
    * Connects this receptionist to the cluster. `observer` receives the local services, and sends remote ones to the
    * returned ref. When it stops, the remote services are removed.
    */
-  link(nodeAddress: string, observer: ActorRef<LocalServices>): ActorRef<LinkCommand> {
+  linkToCluster(nodeAddress: string, observer: ActorRef<LocalServices>): ActorRef<LinkCommand> {
     this.#nodeAddress = nodeAddress
     this.#ref.tell({ type: 'Link', observer })
     return this.#ref

@@ -37,19 +37,23 @@ export const defaultActorSettings: ActorSettings = {
 export function actorSettings(overrides: Partial<ActorSettings> = {}): ActorSettings {
   const settings = { ...defaultActorSettings, ...overrides }
   for (const [name, value] of Object.entries(settings)) {
-    if (!(name in defaultActorSettings)) refuse(unknownName(name, defaultActorSettings))
+    if (!(name in defaultActorSettings))
+      throwInvalidSetting(unknownName(name, defaultActorSettings))
     if (name === 'deadLettersLoggedInShutdown') {
-      if (typeof value !== 'boolean') refuse(`${name} must be true or false, got ${String(value)}`)
+      if (typeof value !== 'boolean')
+        throwInvalidSetting(`${name} must be true or false, got ${String(value)}`)
       continue
     }
     const isZeroFine = name === 'deadLettersLoggedMax'
     if (typeof value !== 'number' || !(isZeroFine ? value >= 0 : value > 0)) {
-      refuse(`${name} must be a number ${isZeroFine ? '>= 0' : '> 0'}, got ${String(value)}`)
+      throwInvalidSetting(
+        `${name} must be a number ${isZeroFine ? '>= 0' : '> 0'}, got ${String(value)}`,
+      )
     }
   }
   return settings
 }
 
-function refuse(sentence: string): never {
+function throwInvalidSetting(sentence: string): never {
   throw new ActorError('INVALID_SETTING', sentence)
 }

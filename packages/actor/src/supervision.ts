@@ -1,4 +1,4 @@
-import { checkBackoff, checkLeast } from './fault-tolerance/backoff.ts'
+import { checkBackoff, checkAtLeast } from './fault-tolerance/backoff.ts'
 import { checkNames } from './system/unknown-name.ts'
 import { outOfRange } from './errors.ts'
 
@@ -75,23 +75,23 @@ export const SupervisorStrategy: {
     if (options.withinMs !== undefined && options.limit === undefined) {
       throw outOfRange('restart: withinMs needs a limit')
     }
-    atLeast('limit', options.limit, 0)
-    atLeast('withinMs', options.withinMs, 1)
+    checkOptionalMinimum('limit', options.limit, 0)
+    checkOptionalMinimum('withinMs', options.withinMs, 1)
     return { type: 'Restart', ...options }
   },
   restartWithBackoff: (options) => {
     checkNames(options, BACKOFF_OPTIONS)
     checkBackoff(options)
-    atLeast('limit', options.limit, 0)
-    atLeast('resetAfterMs', options.resetAfterMs, 1)
-    atLeast('criticalAfter', options.criticalAfter, 1)
+    checkOptionalMinimum('limit', options.limit, 0)
+    checkOptionalMinimum('resetAfterMs', options.resetAfterMs, 1)
+    checkOptionalMinimum('criticalAfter', options.criticalAfter, 1)
     return { type: 'Backoff', ...options }
   },
   withLogLevel: (strategy, level) => ({ ...strategy, logLevel: level }),
 }
 
-function atLeast(name: string, value: number | undefined, least: number): void {
-  if (value !== undefined) checkLeast(name, value, least)
+function checkOptionalMinimum(name: string, value: number | undefined, least: number): void {
+  if (value !== undefined) checkAtLeast(name, value, least)
 }
 
 const RESTART_OPTIONS: Readonly<Record<keyof RestartOptions, true>> = {

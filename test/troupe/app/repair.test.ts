@@ -91,7 +91,7 @@ function toolsOf(app: Pick<TestApp, 'run'>) {
     gauges: async () => {
       await app.run(node.workGauges.refresh())
       const values: unknown[] = []
-      MetricSources.get(node.system).follow(({ figures, counts }) => {
+      MetricSources.get(node.system).subscribe(({ figures, counts }) => {
         for (const [name, , read] of figures)
           if (name.startsWith('app_stored_work')) values.push(read(counts()))
       })()

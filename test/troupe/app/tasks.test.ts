@@ -89,7 +89,7 @@ function toolsOf(t: Pick<TestApp, 'run'>) {
     metrics: async () => {
       await t.run(node.workGauges.refresh())
       const values: Record<string, unknown> = {}
-      MetricSources.get(node.system).follow(({ figures, counts, labels }) => {
+      MetricSources.get(node.system).subscribe(({ figures, counts, labels }) => {
         if (labels?.['task'] === 'other') return
         for (const [name, , read] of figures) values[name.replace('app_', '')] = read(counts())
       })()

@@ -16,56 +16,61 @@ export class AbandonedWork {
   readonly counts: Counts = { ...NONE }
   readonly #system: SystemCore
   /** What is not logged yet, by entity type or top-level actor. `example` names the first actor that left work. */
-  readonly #unlogged = new Map<string, Counts & { readonly example: string }>()
-  readonly #timer: SystemTimer
-  #quietUntil = -Infinity
-  #reports = 0
+  readonly #unloggedCounts = new Map<string, Counts & { readonly example: string }>()
+  readonly #logTimer: SystemTimer
+  #logPausedUntil = -Infinity
+  #reportCount = 0
 
   constructor(system: SystemCore) {
     this.#system = system
-    this.#timer = { ...timerTask(() => this.#log()), system, systemEnded: () => this.#log() }
+    this.#logTimer = {
+      ...timerTask(() => this.#logCounts()),
+      system,
+      onSystemTerminated: () => this.#logCounts(),
+    }
   }
 
   /** Records what a cell leaves, after `PostStop` and its resources had the chance to deal with the stash. */
-  stopped(cell: ActorCell, { stash, pendingPipes, awaited }: CellExtras): void {
+  onActorStopped(cell: ActorCell, { stash, pendingPipes, awaited }: CellExtras): void {
     this.#add(cell, cell, 'stashed', stash?.unvisitedSize ?? 0)
     this.#add(cell, cell, 'piped', pendingPipes)
     this.#add(cell, cell, 'running', awaited === undefined ? 0 : 1)
   }
 
   /** Records the mailbox of a descendant. That of the actor itself is passed on, or has a warning of its own. */
-  drained(cell: ActorCell, messages: number): void {
+  onMailboxDrained(cell: ActorCell, messages: number): void {
     this.#add(cell, cell.parent, 'queued', messages)
   }
 
   #add(cell: ActorCell, stopping: ActorCell | null, kind: keyof Counts, count: number): void {
     if (count === 0 || !isStoppedByRuntime(stopping)) return
-    if (this.#unlogged.size === 0) this.#system.platform.timers.start(this.#timer, this.#delayMs())
+    if (this.#unloggedCounts.size === 0)
+      this.#system.platform.timers.start(this.#logTimer, this.#logDelayMs())
     const example = actorName(cell) ?? cell.path
-    const unlogged = this.#unlogged.get(familyOf(example)) ?? { example, ...NONE }
-    this.#unlogged.set(familyOf(example), unlogged)
+    const unlogged = this.#unloggedCounts.get(familyOf(example)) ?? { example, ...NONE }
+    this.#unloggedCounts.set(familyOf(example), unlogged)
     unlogged[kind] += count
     this.counts[kind] += count
   }
 
   /** A stopping node logs when it terminates, so that each line has the total. Others wait ever longer, because polls never end. */
-  #delayMs(): number {
+  #logDelayMs(): number {
     const { platform, coordinatedShutdown } = this.#system
     if (coordinatedShutdown.reason !== undefined) return SHUTDOWN_MS
-    return Math.max(COLLECT_MS, this.#quietUntil - platform.clock.monotonicMs())
+    return Math.max(COLLECT_MS, this.#logPausedUntil - platform.clock.monotonicMs())
   }
 
-  #log(): void {
+  #logCounts(): void {
     const { timers, clock } = this.#system.platform
-    timers.cancel(this.#timer)
-    this.#quietUntil =
-      clock.monotonicMs() + Math.min(QUIET_MS_MIN * 2 ** this.#reports++, QUIET_MS_MAX)
-    for (const [actor, counts] of this.#unlogged)
+    timers.cancel(this.#logTimer)
+    this.#logPausedUntil =
+      clock.monotonicMs() + Math.min(QUIET_MS_MIN * 2 ** this.#reportCount++, QUIET_MS_MAX)
+    for (const [actor, counts] of this.#unloggedCounts)
       this.#system.log.warn(
         { actor, ...counts },
         'actor or child actor did not finish its work before it had to stop; the counted messages and results are lost. Unless that work is a poll, shorten it, or store it',
       )
-    this.#unlogged.clear()
+    this.#unloggedCounts.clear()
   }
 }
 

@@ -10,31 +10,31 @@ import type { ActorCell } from './actor-cell.ts'
 export class ChildTable {
   readonly #cells = new Map<number | string, ActorCell>()
   /** The number of children keyed by name after a collision. */
-  #named = 0
+  #collisionCount = 0
 
   get size(): number {
     return this.#cells.size
   }
 
   get(name: string): ActorCell | undefined {
-    const cell = this.#cells.get(numberOf(name))
+    const cell = this.#cells.get(hashName(name))
     if (cell?.name === name) return cell
-    return this.#named === 0 ? undefined : this.#cells.get(name)
+    return this.#collisionCount === 0 ? undefined : this.#cells.get(name)
   }
 
   /** Adds a child, whose name must be unused. */
   add(child: ActorCell): void {
-    const number = numberOf(child.name)
+    const number = hashName(child.name)
     if (this.#cells.has(number)) {
       this.#cells.set(child.name, child)
-      this.#named++
+      this.#collisionCount++
     } else this.#cells.set(number, child)
   }
 
   delete(child: ActorCell): void {
-    const number = numberOf(child.name)
+    const number = hashName(child.name)
     if (this.#cells.get(number) === child) this.#cells.delete(number)
-    else if (this.#cells.delete(child.name)) this.#named--
+    else if (this.#cells.delete(child.name)) this.#collisionCount--
   }
 
   values(): Iterable<ActorCell> {
@@ -43,7 +43,7 @@ export class ChildTable {
 }
 
 /** Hashes a name to 30 bits, because V8 boxes larger numbers. */
-function numberOf(name: string): number {
+function hashName(name: string): number {
   let number = 0
   for (let i = 0; i < name.length; i++) {
     number = Math.imul(number ^ name.charCodeAt(i), 0x5b_d1_e9_95)

@@ -1,20 +1,20 @@
 import { generatedName } from '../refs/actor-path.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
-import { ActorError, wrongType, onRejection } from '../errors.ts'
+import { ActorError, wrongType, catchIfPromise } from '../errors.ts'
 import type { ActorCell } from './actor-cell.ts'
 import type { Kind } from './behavior-kind.ts'
 import { BoundedQueue } from '../mailbox/bounded-queue.ts'
 import { DEAD, NOT_STARTED } from './cell-status.ts'
 import { ChildTable } from './child-table.ts'
-import { dropFull } from '../mailbox/mailbox.ts'
+import { dropOnOverflow } from '../mailbox/operations.ts'
 import { PriorityQueue } from '../mailbox/priority-queue.ts'
 import { Ring } from '../mailbox/ring.ts'
 import { RuntimeEntry, messageOf } from '../mailbox/runtime-entry.ts'
 import { SystemMessage } from '../refs/internal-ref.ts'
 import { checkNames } from '../system/unknown-name.ts'
 import type { SpawnOptions } from '../behavior.ts'
-import { logQuietly, tellQuietly } from './lifecycle.ts'
+import { logWithPath, notifyObserver } from './lifecycle.ts'
 
 /** Starts a child of `parent`. The caller validates the name. */
 export function spawnChild(
@@ -23,7 +23,7 @@ export function spawnChild(
   name: string | undefined,
   options: SpawnOptions<never> | undefined,
 ): ActorCell {
-  if (parent.status === DEAD || parent.extras?.held === 'Stopping') throw cannotStart(parent)
+  if (parent.status === DEAD || parent.extras?.held === 'Stopping') throw cannotStartError(parent)
   const extras = parent.extra()
   const children = (extras.children ??= new ChildTable())
   const childName = name ?? generatedName(extras.nameless++)
@@ -34,22 +34,22 @@ export function spawnChild(
     )
   }
   const child = parent.newChild(childName)
-  if (options !== undefined) apply(child, options)
+  if (options !== undefined) applySpawnOptions(child, options)
   children.add(child)
   const { observer, tap } = child.system
-  if (observer !== undefined) tellQuietly(child, () => observer.started?.(child))
-  tap?.tracer?.spawned(
+  if (observer !== undefined) notifyObserver(child, () => observer.started?.(child))
+  tap?.tracer?.onSpawned(
     child,
     parent,
     () => child.handler === NOT_STARTED && child.restartCount === 0,
   )
   // Installing a plain `receive` runs no user code. Other behaviors start in the child's own turn.
-  if (kind.tag === 'receive') child.install(kind)
+  if (kind.tag === 'receive') child.installBehavior(kind)
   else child.tellSystem(new SystemMessage('Start', undefined, kind))
   return child
 }
 
-function apply(child: ActorCell, options: SpawnOptions<never>): void {
+function applySpawnOptions(child: ActorCell, options: SpawnOptions<never>): void {
   checkOptions(options)
   const { handlerTimeoutMs, mailboxCapacity, overflow, priority } = options
   if (handlerTimeoutMs !== undefined) child.extra().handlerTimeoutMs = handlerTimeoutMs
@@ -57,18 +57,18 @@ function apply(child: ActorCell, options: SpawnOptions<never>): void {
   const queue =
     priority === undefined
       ? new Ring()
-      : new PriorityQueue(prioritiesBy(child, priority as (message: unknown) => number))
+      : new PriorityQueue(entryPriorityFunction(child, priority as (message: unknown) => number))
   child.queue =
     mailboxCapacity === undefined
       ? queue
-      : new BoundedQueue(queue, mailboxCapacity, overflow, (entry) => dropFull(child, entry))
+      : new BoundedQueue(queue, mailboxCapacity, overflow, (entry) => dropOnOverflow(child, entry))
 }
 
 /**
  * Extends `priorityOf` to mailbox entries. Runtime entries get priority 0. So does a message for which `priorityOf`
  * throws, because it runs in the sender's turn, which must not fail.
  */
-function prioritiesBy(
+function entryPriorityFunction(
   child: ActorCell,
   priorityOf: (message: unknown) => number,
 ): (entry: unknown) => number {
@@ -78,11 +78,11 @@ function prioritiesBy(
     if (entry instanceof RuntimeEntry && entry.type !== 'Observed') return 0
     const message = messageOf(entry)
     try {
-      const priority = onRejection(priorityOf(message), () => {})
+      const priority = catchIfPromise(priorityOf(message), () => {})
       if (Number.isNaN(Number(priority))) throw wrongType(`not a number: ${String(priority)}`)
       return priority
     } catch (error) {
-      logQuietly(child, 'error', { err: error, messageType: typeOf(message) }, 'priority failed')
+      logWithPath(child, 'error', { err: error, messageType: typeOf(message) }, 'priority failed')
       return 0
     }
   }
@@ -91,19 +91,22 @@ function prioritiesBy(
 function checkOptions(options: SpawnOptions<never>): void {
   checkNames(options, SPAWN_OPTIONS)
   const { mailboxCapacity = 1, handlerTimeoutMs = 1, overflow, priority } = options
-  if (!(mailboxCapacity >= 1)) throw invalid(`mailboxCapacity must be >= 1, got ${mailboxCapacity}`)
+  if (!(mailboxCapacity >= 1))
+    throw invalidSettingError(`mailboxCapacity must be >= 1, got ${mailboxCapacity}`)
   if (!(handlerTimeoutMs > 0))
-    throw invalid(`handlerTimeoutMs must be > 0, got ${handlerTimeoutMs}`)
+    throw invalidSettingError(`handlerTimeoutMs must be > 0, got ${handlerTimeoutMs}`)
   if (overflow === 'DropOldest' && priority !== undefined) {
-    throw invalid('a mailbox with priorities cannot drop its oldest message; leave overflow out')
+    throw invalidSettingError(
+      'a mailbox with priorities cannot drop its oldest message; leave overflow out',
+    )
   }
 }
 
-function invalid(text: string): ActorError {
+function invalidSettingError(text: string): ActorError {
   return new ActorError('INVALID_SETTING', text)
 }
 
-function cannotStart({ path, system }: ActorCell): ActorError {
+function cannotStartError({ path, system }: ActorCell): ActorError {
   return system.isTerminated
     ? new ActorError(
         'SYSTEM_TERMINATED',

@@ -1,18 +1,18 @@
 import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
-import { boundMailbox } from '../mailbox/mailbox.ts'
+import { setMailboxCapacity } from '../mailbox/operations.ts'
 import { type Gate, RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { internal, type SystemMessage } from '../refs/internal-ref.ts'
 import type { ActorCell } from './actor-cell.ts'
 import type { Persistent } from './cell-extras.ts'
 import { HELD_READY } from './cell-status.ts'
-import { limitWait } from './lifecycle.ts'
+import { startHandlerTimeout } from './lifecycle.ts'
 
 // Control over a running actor for sharding, singletons and persistence, through `spi.ts`.
 
 /** Lets a behavior bound its own mailbox. A capacity given at spawn takes precedence. */
 export function limitMailbox(context: ActorContext<never>, capacity: number): void {
-  boundMailbox(context as unknown as ActorCell, capacity)
+  setMailboxCapacity(context as unknown as ActorCell, capacity)
 }
 
 /**
@@ -21,8 +21,8 @@ export function limitMailbox(context: ActorContext<never>, capacity: number): vo
  */
 export function postponeStart(ref: ActorRef<never>): () => void {
   const cell = ref as unknown as ActorCell
-  const start = cell.signals as SystemMessage
-  cell.signals = null
+  const start = cell.systemMessages as SystemMessage
+  cell.systemMessages = null
   // The spawn has queued the cell at the dispatcher.
   cell.status = HELD_READY
   return () => cell.tellSystem(start)
@@ -41,7 +41,7 @@ export function limitHandlers(
 
 /** Restarts the running async handler's timeout, for when it begins another piece of work. */
 export function renewHandlerLimit(context: ActorContext<never>): void {
-  limitWait(context as unknown as ActorCell)
+  startHandlerTimeout(context as unknown as ActorCell)
 }
 
 /**

@@ -70,26 +70,26 @@ export function onDeathNotice(cell: ActorCell, ref: InternalRef, detail: unknown
   const signal: Terminated | ChildFailed = failedChild
     ? { type: 'ChildFailed', ref, cause: detail.cause }
     : { type: 'Terminated', ref }
-  const special = new RuntimeEntry('Terminated', watched, signal)
+  const entry = new RuntimeEntry('Terminated', watched, signal)
   const listener = cell.dispatcher.tap?.tracer?.listener
   const isHeld = listener?.holdsNotice?.(actorName(ref), actorName(cell), () =>
-    cell.tellSpecial(special),
+    cell.tellSpecial(entry),
   )
-  if (isHeld !== true) cell.tellSpecial(special)
+  if (isHeld !== true) cell.tellSpecial(entry)
 }
 
 /** Delivers a dequeued termination as a signal, or passes its `watchWith` message to `deliver`. */
 export function deliverTermination(
   cell: ActorCell,
-  special: RuntimeEntry,
+  entry: RuntimeEntry,
   deliver: (message: unknown) => unknown,
 ): unknown {
-  const watched = special.subject as Watched
+  const watched = entry.subject as Watched
   const watching = cell.extras?.watching
   if (watching?.get(watched.ref.identity) !== watched) return Behaviors.same
   watching.delete(watched.ref.identity)
   if (watched.hasMessage) return deliver(watched.message)
-  const signal = special.value as Terminated | ChildFailed
+  const signal = entry.value as Terminated | ChildFailed
   let next = cell.extras?.onSignal?.(signal, cell)
   if (next === Behaviors.unhandled && signal.type === 'ChildFailed') {
     next = cell.extras?.onSignal?.({ type: 'Terminated', ref: signal.ref }, cell)
@@ -104,13 +104,13 @@ export function deliverTermination(
 }
 
 /** Removes a stopped child. The parent gets a signal only if it watches the child. */
-export function childTerminated(cell: ActorCell, ref: InternalRef, detail: unknown): void {
+export function onChildTerminated(cell: ActorCell, ref: InternalRef, detail: unknown): void {
   cell.extras?.children?.delete(ref as ActorCell)
   onDeathNotice(cell, ref, detail)
 }
 
 /** Ends the watches of all children, including stopped ones whose termination is still in the mailbox. */
-export function forgetChildren(cell: ActorCell, { watching }: CellExtras): void {
+export function unwatchChildren(cell: ActorCell, { watching }: CellExtras): void {
   for (const [identity, { ref }] of watching ?? [])
     if ((ref as Partial<ActorCell>).parent === cell) watching?.delete(identity)
 }

@@ -6,7 +6,7 @@ import type { Interceptor } from '../interceptor.ts'
 /** The built-in interceptors. Two with the same settings are equal, and the newer replaces the older. */
 
 export function monitor(probe: ActorRef<unknown>): Interceptor<unknown> {
-  return marked('monitor', probe, {
+  return withEqualityKey('monitor', probe, {
     aroundReceive: (message, _context, receive) => {
       probe.tell(message)
       return receive(message)
@@ -15,7 +15,7 @@ export function monitor(probe: ActorRef<unknown>): Interceptor<unknown> {
 }
 
 export function logMessages(level: 'trace' | 'debug' | 'info'): Interceptor<unknown> {
-  return marked('logMessages', level, {
+  return withEqualityKey('logMessages', level, {
     aroundReceive: (message, context, receive) => {
       context.log[level]({ messageType: typeOf(message), message }, 'message')
       return receive(message)
@@ -56,7 +56,7 @@ export function logFields(
   }
   // Compare closures by source text, so that a recursive behavior does not stack interceptors.
   const setting = `${Object.keys(fixed).join()} ${perMessage?.toString()}`
-  return marked('logFields', setting, {
+  return withEqualityKey('logFields', setting, {
     aroundStart: (context, start) => within(context, undefined, start),
     aroundReceive: (message, context, receive) =>
       within(context, perMessage?.(message), () => receive(message)),
@@ -68,7 +68,7 @@ export function transform(into: (message: unknown) => unknown): Interceptor<unkn
   return { aroundReceive: (message, _context, receive) => receive(into(message)) }
 }
 
-function marked(
+function withEqualityKey(
   name: string,
   setting: unknown,
   interceptor: Interceptor<unknown>,

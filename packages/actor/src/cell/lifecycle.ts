@@ -1,43 +1,49 @@
 import { Behaviors } from '../behaviors.ts'
 import { typeOf } from '../dead-letters.ts'
-import { ActorError, onRejection } from '../errors.ts'
-import { reportedOf } from '../fault-tolerance/reported-error.ts'
+import { ActorError, catchIfPromise } from '../errors.ts'
+import { reportedMarkOf } from '../fault-tolerance/reported-error.ts'
 import { RestartDecision } from '../fault-tolerance/restart-decision.ts'
 import { RestartPace } from '../fault-tolerance/restart-pace.ts'
-import { drainMailbox, dropEntry, mailboxSize, nextEntry } from '../mailbox/mailbox.ts'
+import { drainMailbox, dropEntry, mailboxSize, nextEntry } from '../mailbox/operations.ts'
 import { deliveredMessageOf, type RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { timerTask } from '../platform.ts'
 import { Failure, SystemMessage } from '../refs/internal-ref.ts'
 import { notifyAskerOfLoss } from '../refs/undelivered.ts'
 import { ActorFailedEvents } from '../telemetry/actor-failed.ts'
 import { mistakeLog } from '../telemetry/mistakes.ts'
-import { endTimers } from '../timers/actor-timers.ts'
+import { cancelTimers } from '../timers/actor-timers.ts'
 import type { ActorCell } from './actor-cell.ts'
 import { type Kind, kindOf, type SupervisedKind } from './behavior-kind.ts'
 import type { CellExtras, SupervisionLayer } from './cell-extras.ts'
 import { DEAD, HELD_READY, NOT_STARTED, READY } from './cell-status.ts'
 import {
-  childTerminated,
-  forgetChildren,
+  onChildTerminated,
+  unwatchChildren,
   notifyWatchers,
   onDeathNotice,
   unwatchAll,
 } from './death-watch.ts'
-import { decide, failCaller, reportIfLost, restartingParents, type Verdict } from './failure.ts'
-import { lastResource } from './resource.ts'
+import {
+  decideOnFailure,
+  failCaller,
+  reportIfStoppedPermanently,
+  restartingParents,
+  type Verdict,
+} from './failure.ts'
+import { innermostResource } from './resource.ts'
 
 /**
  * The cold paths of a cell: starting, waiting, failing, restarting and stopping.
  *
  * While a cell waits for a promise, its children or a backoff, user messages are suspended. System messages are still
- * handled, so it can be stopped. Each wait has a sequence number, and outcomes of earlier waits are ignored.
+ * handled, so it can be stopped. Each suspension has an id, and outcomes of earlier ones are ignored.
  */
 export function handleSystemMessage(cell: ActorCell, message: SystemMessage): void {
   switch (message.type) {
     case 'Start':
       // End the suspension of `postponeStart`.
       if (cell.status === HELD_READY && cell.extras?.held === undefined) cell.status = READY
-      if (cell.status !== DEAD && !isStarted(cell)) cell.install(message.detail as Kind)
+      if (cell.status !== DEAD && !isStarted(cell)) cell.installBehavior(message.detail as Kind)
       return
     case 'Stop':
       beginStop(cell, undefined)
@@ -60,29 +66,30 @@ export function handleSystemMessage(cell: ActorCell, message: SystemMessage): vo
       return
     case 'ChildTerminated':
       if (message.ref === undefined) return
-      childTerminated(cell, message.ref, message.detail)
-      goOn(cell)
+      onChildTerminated(cell, message.ref, message.detail)
+      continueStopOrRestart(cell)
       return
     case 'Settled': {
-      const taken = cell.extras?.awaited
-      if (!endWait(cell, message.wait)) return
-      cell.extras?.silence?.settled()
-      cell.become(message.detail, taken)
+      const awaited = cell.extras?.awaited
+      if (!resumeIfCurrent(cell, message.suspensionId)) return
+      cell.extras?.receiveTimeout?.onHandlerSettled()
+      cell.become(message.detail, awaited)
       return
     }
     case 'SettledWithError': {
-      const taken = cell.extras?.awaited
-      if (endWait(cell, message.wait)) fail(cell, message.detail, taken)
+      const awaited = cell.extras?.awaited
+      if (resumeIfCurrent(cell, message.suspensionId)) handleFailure(cell, message.detail, awaited)
       else reportLateFailure(cell, message.detail)
       return
     }
     case 'RestartDue':
-      if (cell.extras?.wait !== message.wait || cell.extras.held !== 'Restarting') return
-      cell.extras.pausing = false
-      goOn(cell)
+      if (cell.extras?.suspensionId !== message.suspensionId || cell.extras.held !== 'Restarting')
+        return
+      cell.extras.isBackingOff = false
+      continueStopOrRestart(cell)
       return
     case 'ResourceEnded':
-      goOn(cell)
+      continueStopOrRestart(cell)
       return
     default:
       return message.type satisfies never
@@ -92,32 +99,41 @@ export function handleSystemMessage(cell: ActorCell, message: SystemMessage): vo
 // ---- waiting for an async handler ----
 
 /** Suspends user messages until `work` settles or times out. */
-export function hold(cell: ActorCell, work: Promise<unknown>, message: unknown): void {
-  const wait = beginHold(cell, 'Awaiting')
+export function suspendUntilSettled(
+  cell: ActorCell,
+  work: Promise<unknown>,
+  message: unknown,
+): void {
+  const suspensionId = suspend(cell, 'Awaiting')
   cell.extra().awaited = message
-  limitWait(cell)
+  startHandlerTimeout(cell)
   work.then(
-    (next) => cell.tellSystem(new SystemMessage('Settled', undefined, next, wait)),
+    (next) => cell.tellSystem(new SystemMessage('Settled', undefined, next, suspensionId)),
     (error: unknown) =>
-      cell.tellSystem(new SystemMessage('SettledWithError', undefined, error, wait)),
+      cell.tellSystem(new SystemMessage('SettledWithError', undefined, error, suspensionId)),
   )
 }
 
 /** Starts or restarts the timeout of the pending async handler. */
-export function limitWait(cell: ActorCell): void {
+export function startHandlerTimeout(cell: ActorCell): void {
   const extras = cell.extra()
   if (extras.held !== 'Awaiting') return
-  endWaitTimer(cell, extras)
-  const { wait } = extras
+  cancelSuspensionTimer(cell, extras)
+  const { suspensionId } = extras
   const timeoutMs = extras.handlerTimeoutMs ?? cell.system.settings.handlerTimeoutMs
-  startWaitTimer(cell, timeoutMs, () =>
+  startSuspensionTimer(cell, timeoutMs, () =>
     cell.tellSystem(
-      new SystemMessage('SettledWithError', undefined, handlerTimedOut(cell, timeoutMs), wait),
+      new SystemMessage(
+        'SettledWithError',
+        undefined,
+        handlerTimeoutError(cell, timeoutMs),
+        suspensionId,
+      ),
     ),
   )
 }
 
-function handlerTimedOut(cell: ActorCell, timeoutMs: number): ActorError {
+function handlerTimeoutError(cell: ActorCell, timeoutMs: number): ActorError {
   return new ActorError(
     'HANDLER_TIMED_OUT',
     `an async handler of ${cell.path} did not finish within ${timeoutMs} ms; ` +
@@ -128,7 +144,7 @@ function handlerTimedOut(cell: ActorCell, timeoutMs: number): ActorError {
 /** Logs the failure of an async handler that was abandoned after a timeout, stop or restart. */
 function reportLateFailure(cell: ActorCell, error: unknown): void {
   if (error instanceof ActorError && error.code === 'HANDLER_TIMED_OUT') return
-  logQuietly(
+  logWithPath(
     cell,
     'warn',
     { err: error },
@@ -136,25 +152,26 @@ function reportLateFailure(cell: ActorCell, error: unknown): void {
   )
 }
 
-export function beginHold(cell: ActorCell, why: 'Awaiting' | 'Restarting' | 'Stopping'): number {
+export function suspend(cell: ActorCell, why: 'Awaiting' | 'Restarting' | 'Stopping'): number {
   const extras = cell.extra()
-  endWaitTimer(cell, extras)
+  cancelSuspensionTimer(cell, extras)
   extras.held = why
   // This runs inside a turn, so the status must be HELD_READY, not HELD.
   cell.status = HELD_READY
-  return ++extras.wait
+  return ++extras.suspensionId
 }
 
-/** Resumes user messages and returns true, if `wait` is the current wait. */
-function endWait(cell: ActorCell, wait: number): boolean {
+/** Resumes user messages and returns true, if `suspensionId` is the current suspension. */
+function resumeIfCurrent(cell: ActorCell, suspensionId: number): boolean {
   const extras = cell.extras
-  if (extras === null || extras.held !== 'Awaiting' || extras.wait !== wait) return false
-  release(cell, extras)
+  if (extras === null || extras.held !== 'Awaiting' || extras.suspensionId !== suspensionId)
+    return false
+  resume(cell, extras)
   return true
 }
 
-function release(cell: ActorCell, extras: CellExtras): void {
-  endWaitTimer(cell, extras)
+function resume(cell: ActorCell, extras: CellExtras): void {
+  cancelSuspensionTimer(cell, extras)
   extras.held = undefined
   extras.awaited = undefined
   // A timed-out handler may never settle, so clear its log fields here.
@@ -162,17 +179,17 @@ function release(cell: ActorCell, extras: CellExtras): void {
   cell.status = READY
 }
 
-function startWaitTimer(cell: ActorCell, delayMs: number, fire: () => void): void {
+function startSuspensionTimer(cell: ActorCell, delayMs: number, fire: () => void): void {
   const whenSkipped = cell.extra().held === 'Awaiting' ? 'Forbid' : undefined
   const timer = timerTask(fire, whenSkipped)
-  cell.extra().waitTimer = timer
+  cell.extra().suspensionTimer = timer
   cell.system.platform.timers.start(timer, delayMs)
 }
 
-function endWaitTimer(cell: ActorCell, extras: CellExtras): void {
-  if (extras.waitTimer === undefined) return
-  cell.system.platform.timers.cancel(extras.waitTimer)
-  extras.waitTimer = undefined
+function cancelSuspensionTimer(cell: ActorCell, extras: CellExtras): void {
+  if (extras.suspensionTimer === undefined) return
+  cell.system.platform.timers.cancel(extras.suspensionTimer)
+  extras.suspensionTimer = undefined
 }
 
 // ---- failing ----
@@ -181,35 +198,41 @@ function endWaitTimer(cell: ActorCell, extras: CellExtras): void {
  * Adds a supervisor. It replaces one for the same error class, so that behaviors can recurse, and inherits its restart
  * count if the strategy is equal. A default supervisor with a `RestartPace` stays, to take over if this one gives up.
  */
-export function addLayer(cell: ActorCell, { errorClass, strategy, inner }: SupervisedKind): void {
+export function addSupervisor(
+  cell: ActorCell,
+  { errorClass, strategy, inner }: SupervisedKind,
+): void {
   const extras = cell.extra()
-  const layers = extras.layers ?? []
-  const known = layers.find(
+  const wrappers = extras.wrappers ?? []
+  const known = wrappers.find(
     (layer): layer is SupervisionLayer =>
       layer.type === 'Supervision' && layer.errorClass === errorClass && layer.pace === undefined,
   )
   const decision =
-    known?.decision.isFor(strategy) === true ? known.decision : new RestartDecision(strategy)
+    known?.decision.hasSameStrategy(strategy) === true
+      ? known.decision
+      : new RestartDecision(strategy)
   const layer: SupervisionLayer = { type: 'Supervision', errorClass, decision, initial: inner }
-  if (decision.isDefault && cell.system.switches.revivesActors) layer.pace = new RestartPace()
-  extras.layers = [...layers.filter((each) => each !== known), layer]
+  if (decision.isDefaultStrategy && cell.system.switches.revivesActors)
+    layer.pace = new RestartPace()
+  extras.wrappers = [...wrappers.filter((each) => each !== known), layer]
 }
 
 /** Handles a handler's exception or rejection, as the innermost matching supervisor decides. */
-export function fail(cell: ActorCell, error: unknown, message: unknown): void {
+export function handleFailure(cell: ActorCell, error: unknown, message: unknown): void {
   const { system } = cell
   system.failures++
   if (cell.status === DEAD || cell.extras?.held === 'Stopping') {
-    logQuietly(cell, 'error', { err: error }, 'actor failed while stopping')
+    logWithPath(cell, 'error', { err: error }, 'actor failed while stopping')
     return
   }
   const extras = cell.extra()
   const isAsk = failCaller(cell, deliveredMessageOf(message), error)
-  const { layer, decision } = decide(cell, error, message, isAsk)
-  report(cell, error, deliveredMessageOf(message), { layer, decision })
-  if (layer?.decision.isChosen(decision) !== true && reportedOf(error) === undefined) {
+  const { layer, decision } = decideOnFailure(cell, error, message, isAsk)
+  reportFailure(cell, error, deliveredMessageOf(message), { layer, decision })
+  if (layer?.decision.isChosenByUser(decision) !== true && reportedMarkOf(error) === undefined) {
     const parent = cell.parent as ActorCell | undefined
-    system.tap?.tracer?.failed(
+    system.tap?.tracer?.onActorFailed(
       cell,
       error,
       parent?.extras?.watching?.has(cell) ? parent : undefined,
@@ -219,17 +242,19 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
     case 'Resume':
       return
     case 'Stop':
-      reportIfLost(cell)
+      reportIfStoppedPermanently(cell)
       beginStop(cell, new Failure(error, deliveredMessageOf(message), layer !== undefined))
       return
     case 'Restart': {
-      const index = extras.layers?.indexOf(layer as SupervisionLayer) ?? 0
-      extras.layers = extras.layers?.filter((each, at) => at <= index || each.type === 'Resource')
+      const index = extras.wrappers?.indexOf(layer as SupervisionLayer) ?? 0
+      extras.wrappers = extras.wrappers?.filter(
+        (each, at) => at <= index || each.type === 'Resource',
+      )
       system.failedOnByActor.set(
         cell,
         message === undefined ? 'Start' : typeOf(deliveredMessageOf(message)),
       )
-      if (layer?.decision.isPatient === true && decision.delayMs > 0)
+      if (layer?.decision.hasUnlimitedBackoff === true && decision.delayMs > 0)
         system.failedOnByActor.delete(cell)
       beginRestart(cell, layer as SupervisionLayer, decision)
       return
@@ -240,7 +265,7 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
 }
 
 /** Reports a failure to the log, the event stream and the observer. */
-function report(
+function reportFailure(
   cell: ActorCell,
   cause: unknown,
   message: unknown,
@@ -256,9 +281,9 @@ function report(
       restartingParents.has(cell.parent as object)
     const fields = { err: cause, messageType, decision: isRestarted ? 'Restart' : decision.type }
     // Avoid logging a shared failure, such as a database outage, for every restarting actor.
-    const told = reportedOf(cause)
+    const told = reportedMarkOf(cause)
     const isNews = told === undefined || (told === 'Restarts' && decision.type !== 'Restart')
-    logQuietly(cell, isNews ? decision.logLevel : 'debug', fields, 'actor failed')
+    logWithPath(cell, isNews ? decision.logLevel : 'debug', fields, 'actor failed')
   }
   system.eventStream.publish(ActorFailedEvents, {
     type: 'ActorFailed',
@@ -268,18 +293,22 @@ function report(
   })
   const { observer } = system
   if (observer !== undefined) {
-    tellQuietly(cell, () => observer.failed?.(cell, cause, decision.type))
+    notifyObserver(cell, () => observer.failed?.(cell, cause, decision.type))
   }
 }
 
 /** Signals that a message adapter threw. Rethrows the error if the behavior leaves the signal unhandled. */
-export function adaptionFailed(cell: ActorCell, adapted: RuntimeEntry, error: unknown): unknown {
+export function signalAdaptionFailure(
+  cell: ActorCell,
+  adapted: RuntimeEntry,
+  error: unknown,
+): unknown {
   const signal = { type: 'MessageAdaptionFailure', cause: error } as const
   adapted.delivered = signal
   const next = cell.extras?.onSignal?.(signal, cell)
   if (next === undefined || next === Behaviors.unhandled) throw error
   const isSuspicion = !cell.system.switches.printsAdaptionFailures
-  mistakeLog(cell.system, { log: cell.system.sparingLog, isAdvice: true, isSuspicion }).warn(
+  mistakeLog(cell.system, { log: cell.system.rateLimitedLog, isAdvice: true, isSuspicion }).warn(
     { actor: cell.path, err: error },
     'message conversion failed in an adapter, pipeToSelf or context.ask, and the signal handler ignored or handled that. Return Behaviors.unhandled for signals that you do not expect',
   )
@@ -294,15 +323,15 @@ function beginRestart(
   { delayMs, stopChildren }: { readonly delayMs: number; readonly stopChildren: boolean },
 ): void {
   const extras = cell.extra()
-  if (isStarted(cell)) signalQuietly(cell, { type: 'PreRestart' })
+  if (isStarted(cell)) signalAndLogErrors(cell, { type: 'PreRestart' })
   cell.system.restarts++
   cell.system.restartsByActor.set(cell, cell.restartCount + 1)
-  const wait = beginHold(cell, 'Restarting')
-  endAllTimers(cell, extras)
-  forgetBehavior(cell)
-  extras.restarting = layer
+  const suspensionId = suspend(cell, 'Restarting')
+  cancelAllTimers(cell, extras)
+  clearBehavior(cell)
+  extras.restartingSupervisor = layer
   if (stopChildren) {
-    if (cell.system.switches.forgetsStoppedChildren) forgetChildren(cell, extras)
+    if (cell.system.switches.forgetsStoppedChildren) unwatchChildren(cell, extras)
     for (const child of extras.children?.values() ?? []) {
       // The restarted behavior does not know these children, so it must not receive their `Terminated`.
       extras.watching?.delete(child)
@@ -310,34 +339,34 @@ function beginRestart(
     }
   }
   extras.keepsChildren = !stopChildren
-  extras.pausing = true
+  extras.isBackingOff = true
   // Restart through a system message even without a delay, so that a repeatedly failing start cannot recurse.
   const due = (): void =>
-    cell.tellSystem(new SystemMessage('RestartDue', undefined, undefined, wait))
-  if (delayMs > 0) startWaitTimer(cell, delayMs, due)
+    cell.tellSystem(new SystemMessage('RestartDue', undefined, undefined, suspensionId))
+  if (delayMs > 0) startSuspensionTimer(cell, delayMs, due)
   else due()
 }
 
 /** Continues a stop or restart if it has nothing left to wait for. */
-function goOn(cell: ActorCell): void {
+function continueStopOrRestart(cell: ActorCell): void {
   const extras = cell.extras
   if (extras === null) return
   const alone = extras.children === undefined || extras.children.size === 0
   if (extras.held === 'Stopping' && alone) finishStop(cell, extras)
   else if (extras.held === 'Restarting' && (alone || extras.keepsChildren)) {
-    const resource = lastResource(cell, extras.restarting)
+    const resource = innermostResource(cell, extras.restartingSupervisor)
     if (resource !== undefined) return resource.close()
-    if (extras.pausing) return
-    const layer = extras.restarting
-    extras.restarting = undefined
-    release(cell, extras)
+    if (extras.isBackingOff) return
+    const layer = extras.restartingSupervisor
+    extras.restartingSupervisor = undefined
+    resume(cell, extras)
     // The restarted behavior does not know about stashed messages, so requeue them. Outer wrappers keep the buffer
     // itself.
     cell.putBack(extras.stash?.drain() ?? [])
-    if (layer?.decision.isDefault) layer.firstEntry = nextEntry(cell)
-    layer?.pace?.restarted(mailboxSize(cell))
+    if (layer?.decision.isDefaultStrategy) layer.firstEntry = nextEntry(cell)
+    layer?.pace?.onRestart(mailboxSize(cell))
     // If this start fails too, the same supervisor decides again.
-    if (layer !== undefined) cell.install(layer.initial, true)
+    if (layer !== undefined) cell.installBehavior(layer.initial, true)
   }
 }
 
@@ -348,81 +377,81 @@ export function beginStop(cell: ActorCell, failure: Failure | undefined): void {
   if (cell.status === DEAD || cell.extras?.held === 'Stopping') return
   // Fast path: most actors have no children, watchers or signal handler.
   if (cell.extras === null) {
-    end(cell, failure)
+    markTerminated(cell, failure)
     return
   }
   const extras = cell.extras
-  beginHold(cell, 'Stopping')
+  suspend(cell, 'Stopping')
   extras.failure = failure
   extras.gatekeeper?.stopping?.(cell)
-  endAllTimers(cell, extras)
+  cancelAllTimers(cell, extras)
   for (const child of extras.children?.values() ?? []) child.tellSystem(new SystemMessage('Stop'))
-  goOn(cell)
+  continueStopOrRestart(cell)
 }
 
 function finishStop(cell: ActorCell, extras: CellExtras): void {
-  if (isStarted(cell)) signalQuietly(cell, { type: 'PostStop' })
-  const resource = lastResource(cell)
+  if (isStarted(cell)) signalAndLogErrors(cell, { type: 'PostStop' })
+  const resource = innermostResource(cell)
   if (resource !== undefined) {
     // This function runs again when the resource has closed, and must not repeat the signal.
-    forgetBehavior(cell)
+    clearBehavior(cell)
     return resource.close()
   }
-  if (extras.afterwards !== undefined) quietly(cell, 'stopped', extras.afterwards)
+  if (extras.postStop !== undefined) runAndLogErrors(cell, 'stopped', extras.postStop)
   extras.gatekeeper?.stopped?.(cell)
-  cell.system.abandonedWork.stopped(cell, extras)
+  cell.system.abandonedWork.onActorStopped(cell, extras)
   cell.status = DEAD
   // The `PostStop` handler may have started new timers.
-  endAllTimers(cell, extras)
+  cancelAllTimers(cell, extras)
   for (const entry of extras.stash?.drain() ?? []) {
     dropEntry(cell, entry, 'ActorStopped')
   }
   for (const adapter of extras.adapters ?? []) adapter.terminate()
   unwatchAll(cell, extras)
-  end(cell, extras.failure as Failure | undefined)
+  markTerminated(cell, extras.failure as Failure | undefined)
   notifyWatchers(cell, extras)
   cell.extras = null
 }
 
 /** Marks the cell dead, drains its mailbox and notifies its parent. */
-function end(cell: ActorCell, failure: Failure | undefined): void {
+function markTerminated(cell: ActorCell, failure: Failure | undefined): void {
   cell.status = DEAD
-  forgetBehavior(cell)
-  cell.system.abandonedWork.drained(cell, drainMailbox(cell))
+  clearBehavior(cell)
+  cell.system.abandonedWork.onMailboxDrained(cell, drainMailbox(cell))
   // Unless `failCaller` has failed the ask, do so only now, because the `PostStop` handler may have replied.
   if (failure !== undefined && !cell.system.switches.reportsThrows)
     notifyAskerOfLoss(failure.message, cell, 'ActorFailed')
   cell.parent?.tellSystem(new SystemMessage('ChildTerminated', cell, failure))
   cell.system.actorsStopped++
   const { observer } = cell.system
-  if (observer !== undefined) tellQuietly(cell, () => observer.stopped?.(cell))
+  if (observer !== undefined) notifyObserver(cell, () => observer.stopped?.(cell))
 }
 
 /** Cancels the timers and the receive timeout, which must not outlive their behavior. */
-function endAllTimers(cell: ActorCell, extras: CellExtras): void {
-  endTimers(cell)
-  extras.silence?.end()
-  extras.silence = undefined
+function cancelAllTimers(cell: ActorCell, extras: CellExtras): void {
+  cancelTimers(cell)
+  extras.receiveTimeout?.cancel()
+  extras.receiveTimeout = undefined
 }
 
-function signalQuietly(
+function signalAndLogErrors(
   cell: ActorCell,
   signal: { type: 'PostStop' } | { type: 'PreRestart' },
 ): void {
-  quietly(cell, signal.type, () => {
+  runAndLogErrors(cell, signal.type, () => {
     const next = cell.extras?.onSignal?.(signal, cell)
     if (next !== undefined) kindOf(next)
   })
 }
 
 /** Runs a behavior's cleanup code, and only logs a failure. */
-function quietly(cell: ActorCell, signal: string, run: () => void): void {
+function runAndLogErrors(cell: ActorCell, signal: string, run: () => void): void {
   const failed = (err: unknown): void => {
-    logQuietly(cell, 'error', { err, signal }, 'signal handler failed')
-    cell.system.tap?.tracer?.failed(cell, err)
+    logWithPath(cell, 'error', { err, signal }, 'signal handler failed')
+    cell.system.tap?.tracer?.onActorFailed(cell, err)
   }
   try {
-    onRejection(run(), failed)
+    catchIfPromise(run(), failed)
   } catch (error) {
     failed(error)
   }
@@ -432,16 +461,16 @@ function isStarted(cell: ActorCell): boolean {
   return cell.handler !== NOT_STARTED
 }
 
-function forgetBehavior(cell: ActorCell): void {
+function clearBehavior(cell: ActorCell): void {
   cell.handler = NOT_STARTED
   if (cell.extras === null) return
   cell.extras.onSignal = undefined
-  cell.extras.bare = undefined
-  cell.extras.gated = undefined
+  cell.extras.unwrapped = undefined
+  cell.extras.handlerBehindGate = undefined
 }
 
 /** Logs with the actor's path, without creating the actor's own logger. */
-export function logQuietly(
+export function logWithPath(
   cell: ActorCell,
   level: 'debug' | 'error' | 'info' | 'warn',
   fields: object,
@@ -451,10 +480,10 @@ export function logQuietly(
 }
 
 /** Calls an observer, whose failure must not leave an actor half started or stopped. */
-export function tellQuietly(cell: ActorCell, tell: () => void): void {
-  const report = (err: unknown): void => logQuietly(cell, 'error', { err }, 'observer failed')
+export function notifyObserver(cell: ActorCell, tell: () => void): void {
+  const report = (err: unknown): void => logWithPath(cell, 'error', { err }, 'observer failed')
   try {
-    onRejection(tell(), report)
+    catchIfPromise(tell(), report)
   } catch (error) {
     report(error)
   }

@@ -23,8 +23,8 @@ export function orElse(
 ): StartedKind {
   if (first.tag === 'stopped') return first
   if (second.tag === 'stopped') return second
-  const one = started(cell, first)
-  const other = started(cell, second)
+  const one = requireReceive(cell, first)
+  const other = requireReceive(cell, second)
 
   /** Returns the pair's next behavior, after one side has returned `next` for the message or signal `given`. */
   const after = (
@@ -66,7 +66,7 @@ export function orElse(
   }
 }
 
-function started(cell: ActorRef<never>, kind: StartedKind): ReceiveKind {
+function requireReceive(cell: ActorRef<never>, kind: StartedKind): ReceiveKind {
   if (kind.tag === 'receive') return kind
   throw new ActorError(
     'INVALID_BEHAVIOR',

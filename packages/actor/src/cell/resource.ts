@@ -7,63 +7,63 @@ import type { Kind, ResourceKind } from './behavior-kind.ts'
 import type { Layer } from './cell-extras.ts'
 
 /**
- * One resource of `Behaviors.withResource`. It is in the cell's `layers` exactly while a stop or restart must wait for
+ * One resource of `Behaviors.withResource`. It is in the cell's `wrappers` exactly while a stop or restart must wait for
  * it. A restart closes it only if the deciding supervisor is earlier in that list.
  */
 export class ResourceLayer {
   readonly type = 'Resource'
   readonly #cell: ActorCell
-  readonly #kind: ResourceKind
+  readonly #behavior: ResourceKind
   readonly #timeoutMs: number
   #state: 'Opening' | 'Open' | 'Closing' | 'Ended' = 'Opening'
-  #value: unknown
+  #resource: unknown
   /** Releases the system shutdown that waits for this resource. Set by `close`. */
-  #onEnded: (() => void) | undefined
+  #releaseShutdown: (() => void) | undefined
 
   constructor(cell: ActorCell, kind: ResourceKind) {
     this.#cell = cell
-    this.#kind = kind
+    this.#behavior = kind
     this.#timeoutMs = cell.extras?.handlerTimeoutMs ?? cell.system.settings.handlerTimeoutMs
   }
 
   /**
    * Opens the resource, and then resumes the cell with the behavior or the failure. `wait` identifies the suspension.
    */
-  open(wait: number): void {
+  open(suspensionId: number): void {
     const cell = this.#cell
     const opened = (value: unknown): void => {
       const isLate = this.#state === 'Ended'
       this.#state = 'Open'
-      this.#value = value
-      if (isLate) this.#attach()
-      if (isLate || this.#onEnded !== undefined) return this.close()
-      const next: Kind = { tag: 'setup', factory: () => this.#kind.factory(value, cell) }
-      cell.tellSystem(new SystemMessage('Settled', undefined, next, wait))
+      this.#resource = value
+      if (isLate) this.#addToCell()
+      if (isLate || this.#releaseShutdown !== undefined) return this.close()
+      const next: Kind = { tag: 'setup', factory: () => this.#behavior.factory(value, cell) }
+      cell.tellSystem(new SystemMessage('Settled', undefined, next, suspensionId))
     }
-    this.#attach()
-    this.#run('open', this.#kind.open, opened, (error) => {
-      cell.tellSystem(new SystemMessage('SettledWithError', undefined, error, wait))
-      this.#end()
+    this.#addToCell()
+    this.#runWithTimeout('open', this.#behavior.open, opened, (error) => {
+      cell.tellSystem(new SystemMessage('SettledWithError', undefined, error, suspensionId))
+      this.#removeFromCell()
     })
   }
 
   /** Closes the resource, now or when it has opened. Idempotent. */
   close(): void {
     const { system, path } = this.#cell
-    this.#onEnded ??= delayShutdown(system.coordinatedShutdown)
+    this.#releaseShutdown ??= delayShutdown(system.coordinatedShutdown)
     if (this.#state !== 'Open') return
     this.#state = 'Closing'
-    const close = (): unknown => this.#kind.close(this.#value)
-    const end = (): void => this.#end()
-    this.#run('close', close, end, (err) => {
+    const close = (): unknown => this.#behavior.close(this.#resource)
+    const end = (): void => this.#removeFromCell()
+    this.#runWithTimeout('close', close, end, (err) => {
       system.log.error({ actor: path, err }, 'resource failed to close, and may still be open')
-      system.tap?.tracer?.failed(this.#cell, err)
+      system.tap?.tracer?.onActorFailed(this.#cell, err)
       end()
     })
   }
 
   /** Runs `work`, and calls `failed` if it times out. A later outcome is still reported. */
-  #run(name: string, work: () => unknown, succeeded: Callback, failed: Callback): void {
+  #runWithTimeout(name: string, work: () => unknown, succeeded: Callback, failed: Callback): void {
     const { system, path } = this.#cell
     const timer = timerTask(() => {
       const text = `the resource of ${path} did not ${name} within ${this.#timeoutMs} ms; check what it waits for, or raise handlerTimeoutMs`
@@ -83,32 +83,35 @@ export class ResourceLayer {
       .then(succeeded, failed)
   }
 
-  #attach(): void {
+  #addToCell(): void {
     const { extras } = this.#cell
-    if (extras !== null) extras.layers = [...(extras.layers ?? []), this]
+    if (extras !== null) extras.wrappers = [...(extras.wrappers ?? []), this]
   }
 
-  #end(): void {
+  #removeFromCell(): void {
     const { extras } = this.#cell
-    if (extras !== null) extras.layers = extras.layers?.filter((layer) => layer !== this)
+    if (extras !== null) extras.wrappers = extras.wrappers?.filter((layer) => layer !== this)
     this.#state = 'Ended'
     this.#cell.tellSystem(new SystemMessage('ResourceEnded'))
-    this.#onEnded?.()
-    this.#onEnded = undefined
+    this.#releaseShutdown?.()
+    this.#releaseShutdown = undefined
   }
 }
 
 type Callback = (outcome: unknown) => void
 
 /** Returns the cell's innermost resource, considering only those inside `supervisor` if given. */
-export function lastResource({ extras }: ActorCell, supervisor?: Layer): ResourceLayer | undefined {
-  const last = extras?.layers?.findLast((each) => each.type === 'Resource' || each === supervisor)
+export function innermostResource(
+  { extras }: ActorCell,
+  supervisor?: Layer,
+): ResourceLayer | undefined {
+  const last = extras?.wrappers?.findLast((each) => each.type === 'Resource' || each === supervisor)
   return last?.type === 'Resource' ? last : undefined
 }
 
 /** Whether a stop of the cell has to wait for a resource, its own or a descendant's. */
 export function holdsResource(cell: ActorCell): boolean {
-  if (lastResource(cell) !== undefined) return true
+  if (innermostResource(cell) !== undefined) return true
   for (const child of cell.extras?.children?.values() ?? [])
     if (holdsResource(child as ActorCell)) return true
   return false

@@ -1,14 +1,14 @@
 import { Behaviors } from '../behaviors.ts'
-import { BACKLOG_MIN } from '../mailbox/backlogs.ts'
-import { mailboxSize } from '../mailbox/mailbox.ts'
+import { BACKLOG_MIN } from '../mailbox/backlog-monitor.ts'
+import { mailboxSize } from '../mailbox/operations.ts'
 import { deliveredMessageOf, RuntimeEntry } from '../mailbox/runtime-entry.ts'
-import { oldestFirst, type SystemMessage } from '../refs/internal-ref.ts'
+import { reverseSystemMessages, type SystemMessage } from '../refs/internal-ref.ts'
 import type { ActorCell } from './actor-cell.ts'
 import { isUnknownMessage, kindOf } from './behavior-kind.ts'
 import { HELD, HELD_READY, IDLE, READY } from './cell-status.ts'
-import { noteAwaited } from './failure.ts'
-import { install, open, reportUnhandled } from './interpreter.ts'
-import { fail, handleSystemMessage, hold } from './lifecycle.ts'
+import { recordAsyncHandler } from './failure.ts'
+import { install, processRuntimeEntry, reportUnhandled } from './interpreter.ts'
+import { handleFailure, handleSystemMessage, suspendUntilSettled } from './lifecycle.ts'
 
 /**
  * Runs one turn: handles up to `throughput` messages, with all system messages before each, and requeues the cell if
@@ -23,7 +23,7 @@ export function runTurn(cell: ActorCell, throughput: number): void {
   }
   try {
     do {
-      if (cell.signals !== null && !runSignals(cell)) break
+      if (cell.systemMessages !== null && !handleSystemMessages(cell)) break
       message = cell.first
       if (message !== undefined) cell.first = undefined
       else {
@@ -33,7 +33,7 @@ export function runTurn(cell: ActorCell, throughput: number): void {
       }
       const next =
         cell.specials !== 0 && message instanceof RuntimeEntry
-          ? openSpecial(cell, message)
+          ? onRuntimeEntry(cell, message)
           : cell.handler(message, cell)
       if (next !== SAME && !cell.become(next, message)) {
         left--
@@ -42,10 +42,10 @@ export function runTurn(cell: ActorCell, throughput: number): void {
     } while (--left > 0)
   } catch (error) {
     left--
-    fail(cell, error, message)
+    handleFailure(cell, error, message)
   }
-  cell.dispatcher.processed += throughput - left
-  if (queued >= BACKLOG_MIN) cell.system.backlogs.turnEnded(cell, throughput - left)
+  cell.dispatcher.processedCount += throughput - left
+  if (queued >= BACKLOG_MIN) cell.system.backlogMonitor.onTurnEnded(cell, throughput - left)
   endTurn(cell)
 }
 
@@ -53,37 +53,37 @@ function endTurn(cell: ActorCell): void {
   if (cell.status === READY) {
     const queue = cell.queue
     const isEmpty = cell.first === undefined && (queue === null || queue.size === 0)
-    if (cell.signals !== null || !isEmpty) cell.dispatcher.ready(cell)
+    if (cell.systemMessages !== null || !isEmpty) cell.dispatcher.schedule(cell)
     else {
       cell.status = IDLE
-      if (queue !== null && queue.places > PLACES_KEPT_MAX) queue.shrink()
+      if (queue !== null && queue.slotCount > SLOTS_KEPT_MAX) queue.shrink()
     }
   } else if (cell.status === HELD_READY) {
-    if (cell.signals !== null) cell.dispatcher.ready(cell)
+    if (cell.systemMessages !== null) cell.dispatcher.schedule(cell)
     else cell.status = HELD
   }
 }
 
 /** Handles all system messages, oldest first. Returns whether user messages may follow. */
-function runSignals(cell: ActorCell): boolean {
-  while (cell.signals !== null) {
-    const oldest = oldestFirst(cell.signals)
-    cell.signals = null
+function handleSystemMessages(cell: ActorCell): boolean {
+  while (cell.systemMessages !== null) {
+    const oldest = reverseSystemMessages(cell.systemMessages)
+    cell.systemMessages = null
     for (let each: SystemMessage | null = oldest; each !== null; each = each.next) {
       try {
         handleSystemMessage(cell, each)
       } catch (error) {
-        fail(cell, error, undefined)
+        handleFailure(cell, error, undefined)
       }
     }
   }
   return cell.status === READY
 }
 
-function openSpecial(cell: ActorCell, special: RuntimeEntry): unknown {
+function onRuntimeEntry(cell: ActorCell, entry: RuntimeEntry): unknown {
   cell.specials--
-  if (special.type !== 'Observed') cell.dispatcher.processed--
-  return open(cell, special)
+  if (entry.type !== 'Observed') cell.dispatcher.processedCount--
+  return processRuntimeEntry(cell, entry)
 }
 
 /** Applies a handler's result. Returns false if the turn must end, because the actor is waiting or stopping. */
@@ -94,8 +94,8 @@ export function become(cell: ActorCell, next: unknown, message: unknown): boolea
     return true
   }
   if (next instanceof Promise) {
-    noteAwaited(cell, message)
-    hold(cell, next, deliveredMessageOf(message))
+    recordAsyncHandler(cell, message)
+    suspendUntilSettled(cell, next, deliveredMessageOf(message))
     return false
   }
   install(cell, kindOf(next))
@@ -105,4 +105,4 @@ export function become(cell: ActorCell, next: unknown, message: unknown): boolea
 const SAME = Behaviors.same
 const UNHANDLED = Behaviors.unhandled
 /** An idle actor shrinks a mailbox that has grown beyond this many slots. */
-const PLACES_KEPT_MAX = 1_024
+const SLOTS_KEPT_MAX = 1_024

@@ -1,7 +1,7 @@
 /** Finds the unfinished work of an actor and its descendants, for graceful stops. */
-import { mailboxSize, nextEntry } from '../mailbox/mailbox.ts'
+import { mailboxSize, nextEntry } from '../mailbox/operations.ts'
 import { isUserMessage } from '../mailbox/runtime-entry.ts'
-import { surplusTicks } from '../timers/actor-timers.ts'
+import { extraQueuedTicks } from '../timers/actor-timers.ts'
 import type { ActorCell } from './actor-cell.ts'
 
 /**
@@ -20,7 +20,7 @@ export function isBusy(cell: ActorCell): boolean {
  */
 export function hasWorkingDescendant(cell: ActorCell, withinMs: number = Infinity): boolean {
   if (cell.extras?.children === undefined) return false
-  if (cell.system.switches.awaitsChildResults && queuedMessages(cell) > 0) return true
+  if (cell.system.switches.awaitsChildResults && queuedMessageCount(cell) > 0) return true
   // Visit all of them, so that each backlog is noted.
   return descendantsOf(cell).filter((each) => isWorking(each, withinMs)).length > 0
 }
@@ -29,7 +29,7 @@ export function hasWorkingDescendant(cell: ActorCell, withinMs: number = Infinit
 export function descendantBacklog(cell: ActorCell): number {
   if (cell.extras?.children === undefined) return 0
   let count = 0
-  for (const each of descendantsOf(cell)) if (hasJobs(each)) count += backlogOf(each)
+  for (const each of descendantsOf(cell)) if (hasNonPollingWork(each)) count += backlogSize(each)
   return count
 }
 
@@ -40,20 +40,20 @@ const backlogged = new WeakSet<ActorCell>()
 
 function isWorking(cell: ActorCell, withinMs: number): boolean {
   const { extras } = cell
-  if (hasJobs(cell) || extras?.persistent?.isWriting === true) return true
+  if (hasNonPollingWork(cell) || extras?.persistent?.isWriting === true) return true
   // An actor that is about to run may pass on work. A pending system message may be its `Start`.
   if (extras?.held === 'Awaiting') return false
-  return cell.signals !== null || (mailboxSize(cell) > 0 && runsWithin(cell, withinMs))
+  return cell.systemMessages !== null || (mailboxSize(cell) > 0 && resumesWithin(cell, withinMs))
 }
 
 /** False if the actor is in a backoff that lasts for more than another `ms`. */
-function runsWithin({ extras, system }: ActorCell, ms: number): boolean {
-  const restartAt = extras?.restarting?.decision.restartAt
+function resumesWithin({ extras, system }: ActorCell, ms: number): boolean {
+  const restartAt = extras?.restartingSupervisor?.decision.restartAt
   return restartAt === undefined || restartAt - system.platform.clock.monotonicMs() <= ms
 }
 
 /** Whether the actor is busy. Without `defaults`, work that may be an endless poll does not count. */
-function hasJobs(cell: ActorCell): boolean {
+function hasNonPollingWork(cell: ActorCell): boolean {
   if (!isBusy(cell)) {
     backlogged.delete(cell)
     return false
@@ -61,7 +61,7 @@ function hasJobs(cell: ActorCell): boolean {
   if (cell.system.switches.awaitsChildResults || usedPools.has(cell.parent as ActorCell))
     return true
   // A single waiting message may be the next poll.
-  if (backlogOf(cell) > 1) backlogged.add(cell)
+  if (backlogSize(cell) > 1) backlogged.add(cell)
   // A pipe can outlive the backlog as a long poll, unless the actor stashes its messages meanwhile.
   const { extras } = cell
   return (
@@ -70,15 +70,15 @@ function hasJobs(cell: ActorCell): boolean {
   )
 }
 
-function backlogOf(cell: ActorCell): number {
-  return queuedMessages(cell) + (cell.extras?.stash?.size ?? 0)
+function backlogSize(cell: ActorCell): number {
+  return queuedMessageCount(cell) + (cell.extras?.stash?.size ?? 0)
 }
 
 /** Estimates the size of the mailbox without the ticks of timers. */
-function queuedMessages(cell: ActorCell): number {
+function queuedMessageCount(cell: ActorCell): number {
   const timers = cell.extras?.timers
   const ticks = isUserMessage(nextEntry(cell)) ? 0 : timers instanceof Map ? timers.size : 1
-  return Math.max(0, mailboxSize(cell) - ticks - surplusTicks(cell))
+  return Math.max(0, mailboxSize(cell) - ticks - extraQueuedTicks(cell))
 }
 
 function descendantsOf(cell: ActorCell): ActorCell[] {

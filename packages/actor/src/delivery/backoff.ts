@@ -14,7 +14,7 @@ export class Backoff {
     return this.#nextMs
   }
 
-  get isLong(): boolean {
+  get hasGrown(): boolean {
     return this.#nextMs > this.#minMs
   }
 

@@ -8,7 +8,7 @@ import { captureCarried, withCarried } from '../system/tap.ts'
 import { checkNames } from '../system/unknown-name.ts'
 import { Backoff } from './backoff.ts'
 import { type ConsumerEffect, ConsumerWindow } from './consumer-window.ts'
-import { joined, type MessageCodec } from './message-codec.ts'
+import { concatChunks, type MessageCodec } from './message-codec.ts'
 import type {
   Confirmed,
   ConsumerControllerCommand,
@@ -42,7 +42,7 @@ export const ConsumerController: {
       const driver = new ConsumerDriver(context, options, settings)
       return Behaviors.receive<Message<A>>(
         (message) => driver.handle(message),
-        (signal) => driver.signalled(signal),
+        (signal) => driver.onSignal(signal),
       )
     })
   },
@@ -60,12 +60,12 @@ class ConsumerDriver<A> {
   /** The trace in which each buffered message arrived. */
   readonly #traces = new WeakMap<Sequenced<A>, unknown>()
   readonly #window: ConsumerWindow<A>
-  readonly #registering: Backoff
+  readonly #registerBackoff: Backoff
   #consumer: ActorRef<Delivery<A>> | undefined
   /** The current producer's controller. */
   #producer: ActorRef<Request | RegisterConsumer<A>> | undefined
   /** The producer to register with. Cleared once its messages arrive. */
-  #wanted: ActorRef<RegisterConsumer<A>> | undefined
+  #producerToRegisterWith: ActorRef<RegisterConsumer<A>> | undefined
 
   constructor(
     context: ActorContext<Message<A>>,
@@ -75,30 +75,30 @@ class ConsumerDriver<A> {
     this.#context = context
     this.#options = options
     this.#window = new ConsumerWindow(settings)
-    this.#registering = new Backoff(settings.resendIntervalMinMs, settings.resendIntervalMaxMs)
+    this.#registerBackoff = new Backoff(settings.resendIntervalMinMs, settings.resendIntervalMaxMs)
   }
 
   handle(message: Message<A>): Behavior<Message<A>> {
     switch (message.type) {
       case 'SequencedMessage':
       case 'SequencedChunk':
-        this.#received(message)
+        this.#onSequenced(message)
         return Behaviors.same
       case 'Confirmed':
-        this.#perform(this.#window.confirmed(message.seqNr, this.#now()))
+        this.#perform(this.#window.onConfirmed(message.seqNr, this.#now()))
         return Behaviors.same
       case 'Start':
-        this.#watch(message.deliverTo, this.#consumer)
+        this.#watchInstead(message.deliverTo, this.#consumer)
         this.#consumer = message.deliverTo
-        this.#perform(this.#window.started())
+        this.#perform(this.#window.onConsumerStarted())
         return Behaviors.same
       case 'RegisterToProducer':
-        this.#wanted = message.producer
-        this.#registering.reset()
+        this.#producerToRegisterWith = message.producer
+        this.#registerBackoff.reset()
         this.#register()
         return Behaviors.same
       case 'RegisterAgain':
-        this.#registering.grow()
+        this.#registerBackoff.grow()
         this.#register()
         return Behaviors.same
       case 'Tick':
@@ -109,33 +109,33 @@ class ConsumerDriver<A> {
     }
   }
 
-  signalled(signal: Signal): Behavior<Message<A>> {
+  onSignal(signal: Signal): Behavior<Message<A>> {
     if (signal.type !== 'Terminated' && signal.type !== 'ChildFailed') {
       return signal.type === 'MessageAdaptionFailure' ? Behaviors.unhandled : Behaviors.same
     }
     if (this.#consumer?.equals(signal.ref) === true) return Behaviors.stopped
     if (this.#producer?.equals(signal.ref) === true) {
       this.#producer = undefined
-      this.#perform(this.#window.producerLost())
+      this.#perform(this.#window.onProducerLost())
     }
     return Behaviors.same
   }
 
   #register(): void {
-    if (this.#wanted === undefined) return
+    if (this.#producerToRegisterWith === undefined) return
     const { self, timers } = this.#context
-    this.#wanted.tell({ type: 'RegisterConsumer', consumer: self })
-    const delayMs = this.#registering.currentMs
+    this.#producerToRegisterWith.tell({ type: 'RegisterConsumer', consumer: self })
+    const delayMs = this.#registerBackoff.currentMs
     timers.startSingleTimer('register', { type: 'RegisterAgain' }, delayMs)
   }
 
-  #received(message: Sequenced<A>): void {
+  #onSequenced(message: Sequenced<A>): void {
     const carried = captureCarried(this.#context.system, this.#context.self, message)
     if (carried !== undefined) this.#traces.set(message, carried)
-    const isWanted = this.#wanted?.equals(message.producer) === true
-    this.#perform(this.#window.received(message, this.#now(), isWanted))
+    const isWanted = this.#producerToRegisterWith?.equals(message.producer) === true
+    this.#perform(this.#window.onMessage(message, this.#now(), isWanted))
     if (isWanted && this.#producer?.equals(message.producer) === true) {
-      this.#wanted = undefined
+      this.#producerToRegisterWith = undefined
       this.#context.timers.cancel('register')
     }
   }
@@ -150,7 +150,7 @@ class ConsumerDriver<A> {
           this.#producer?.tell(effect)
           break
         case 'Follow':
-          this.#watch(effect.message.producer, this.#producer)
+          this.#watchInstead(effect.message.producer, this.#producer)
           this.#producer = effect.message.producer
           break
         case 'Register':
@@ -175,7 +175,7 @@ class ConsumerDriver<A> {
     const { producerId, seqNr } = last
     let message: A
     try {
-      message = this.#messageIn(parts)
+      message = this.#decodeMessage(parts)
     } catch (error) {
       if (error instanceof ActorError) throw error
       log.error(
@@ -184,7 +184,7 @@ class ConsumerDriver<A> {
       )
       this.#drop(parts, 'Undecodable')
       // Confirm the message, because a resend would fail to decode too.
-      this.#perform(this.#window.confirmed(seqNr, this.#now()))
+      this.#perform(this.#window.onConfirmed(seqNr, this.#now()))
       return
     }
     withCarried(this.#context.system, this.#traces.get(last), () =>
@@ -192,7 +192,7 @@ class ConsumerDriver<A> {
     )
   }
 
-  #messageIn(parts: readonly Sequenced<A>[]): A {
+  #decodeMessage(parts: readonly Sequenced<A>[]): A {
     const [first] = parts
     if (first?.type === 'SequencedMessage') return first.message
     const { codec } = this.#options
@@ -202,7 +202,9 @@ class ConsumerDriver<A> {
         `${this.#context.self.path} receives chunked messages; give it the codec of the producer's chunking option`,
       )
     }
-    return codec.decode(joined(parts.flatMap((part) => ('bytes' in part ? [part.bytes] : []))))
+    return codec.decode(
+      concatChunks(parts.flatMap((part) => ('bytes' in part ? [part.bytes] : []))),
+    )
   }
 
   #drop(parts: readonly Sequenced<A>[], reason: string): void {
@@ -212,7 +214,7 @@ class ConsumerDriver<A> {
     system.deadLetters.drop(message, this.#consumer ?? self, reason)
   }
 
-  #watch(ref: ActorRef<never>, before: ActorRef<never> | undefined): void {
+  #watchInstead(ref: ActorRef<never>, before: ActorRef<never> | undefined): void {
     if (before?.equals(ref) === true) return
     if (before !== undefined) this.#context.unwatch(before)
     this.#context.watch(ref)

@@ -6,7 +6,7 @@ import { type ConsumerControllerSettings, consumerControllerSettings } from './s
 
 function started(settings: Partial<ConsumerControllerSettings> = {}): ConsumerWindow<string> {
   const window = new ConsumerWindow<string>(consumerControllerSettings(settings))
-  window.started()
+  window.onConsumerStarted()
   return window
 }
 
@@ -59,20 +59,20 @@ describe('ConsumerWindow', () => {
   it('buffers messages until the consumer has started', () => {
     const window = new ConsumerWindow<string>(consumerControllerSettings())
     const effects = [
-      ...window.received(message(1), 0, false),
-      ...window.received(message(2), 0, false),
+      ...window.onMessage(message(1), 0, false),
+      ...window.onMessage(message(2), 0, false),
     ]
     expect(delivered(effects)).toEqual([])
 
-    expect(delivered(window.started())).toEqual(['m1'])
+    expect(delivered(window.onConsumerStarted())).toEqual(['m1'])
   })
 
   it('skips ahead to the first message of a newer producer session, without requesting the sequence numbers in between', () => {
     const window = started()
-    window.received(message(1), 0, false)
-    window.confirmed(1, 0)
+    window.onMessage(message(1), 0, false)
+    window.onConfirmed(1, 0)
 
-    const effects = window.received(message(10, { session: 3, isFirst: true }), 0, false)
+    const effects = window.onMessage(message(10, { session: 3, isFirst: true }), 0, false)
 
     expect(delivered(effects)).toEqual(['m10'])
     expect(asked(effects)).toEqual([[9, 59, 0]])
@@ -80,52 +80,52 @@ describe('ConsumerWindow', () => {
 
   it('does not deliver a message that is marked as first but belongs to an older producer session', () => {
     const window = started()
-    window.received(message(1, { session: 2 }), 0, false)
+    window.onMessage(message(1, { session: 2 }), 0, false)
 
     expect(
-      delivered(window.received(message(10, { session: 1, isFirst: true }), 0, false)),
+      delivered(window.onMessage(message(10, { session: 1, isFirst: true }), 0, false)),
     ).toEqual([])
   })
 
   it('switches back to a previous producer only while registering with it, and only for a new session', () => {
     const window = started()
-    window.received(message(1), 0, false)
-    window.confirmed(1, 0)
+    window.onMessage(message(1), 0, false)
+    window.onConfirmed(1, 0)
     const other = { producerId: 'q', incarnation: 'j1' }
-    expect(delivered(window.received(message(1, { ...other, message: 'q1' }), 0, true))).toEqual([
+    expect(delivered(window.onMessage(message(1, { ...other, message: 'q1' }), 0, true))).toEqual([
       'q1',
     ])
-    window.confirmed(1, 0)
+    window.onConfirmed(1, 0)
     const again = { isFirst: true, session: 2 }
 
-    expect(window.received(message(2, again), 0, false)).toEqual([])
-    expect(window.received(message(2, { ...again, session: 1 }), 0, true)).toEqual([])
-    expect(delivered(window.received(message(2, again), 0, true))).toEqual(['m2'])
+    expect(window.onMessage(message(2, again), 0, false)).toEqual([])
+    expect(window.onMessage(message(2, { ...again, session: 1 }), 0, true)).toEqual([])
+    expect(delivered(window.onMessage(message(2, again), 0, true))).toEqual(['m2'])
   })
 
   it("requests more messages from a new producer once the consumer confirms the previous producer's last message", () => {
     const window = started({ flowControlWindow: 2 })
-    window.received(message(1), 0, false)
-    window.producerLost()
+    window.onMessage(message(1), 0, false)
+    window.onProducerLost()
     const next = { incarnation: 'i2' }
-    window.received({ ...part(1, 0, false), ...next, isFirst: true }, 0, false)
-    window.received({ ...part(2, 1, false), ...next }, 0, false)
+    window.onMessage({ ...part(1, 0, false), ...next, isFirst: true }, 0, false)
+    window.onMessage({ ...part(2, 1, false), ...next }, 0, false)
 
-    expect(asked(window.confirmed(1, 0))).toEqual([[0, 4, 0]])
+    expect(asked(window.onConfirmed(1, 0))).toEqual([[0, 4, 0]])
   })
 
   it('repeats the resend request for a missing message while the consumer is busy', () => {
     const window = started()
-    window.received(message(1), 0, false)
-    expect(asked(window.received(message(3), 0, false))).toEqual([[0, 50, 2]])
+    window.onMessage(message(1), 0, false)
+    expect(asked(window.onMessage(message(3), 0, false))).toEqual([[0, 50, 2]])
 
     expect(asked(window.tick(2_000))).toEqual([[0, 50, 2]])
   })
 
   it('sends a pending confirmation to the producer on the next timer tick, and only once, while the consumer is busy', () => {
     const window = started()
-    for (const n of [1, 2, 3]) window.received(message(n), 0, false)
-    window.confirmed(1, 0)
+    for (const n of [1, 2, 3]) window.onMessage(message(n), 0, false)
+    window.onConfirmed(1, 0)
 
     expect(asked(window.tick(2_000))).toEqual([[1, 51, 0]])
     expect(asked(window.tick(4_000))).toEqual([])
@@ -133,10 +133,10 @@ describe('ConsumerWindow', () => {
 
   it('drops a chunked message that exceeds bufferMax, and confirms it to the producer', () => {
     const window = started({ flowControlWindow: 2, bufferMax: 2 })
-    window.received(part(1, 0, false), 0, false)
-    window.received(part(2, 1, false), 0, false)
-    window.received(part(3, 2, false), 0, false)
-    const effects = window.received(part(4, 3, true), 0, false)
+    window.onMessage(part(1, 0, false), 0, false)
+    window.onMessage(part(2, 1, false), 0, false)
+    window.onMessage(part(3, 2, false), 0, false)
+    const effects = window.onMessage(part(4, 3, true), 0, false)
 
     expect(delivered(effects)).toEqual([])
     expect(asked(effects).at(-1)).toEqual([4, 6, 0])
@@ -144,17 +144,17 @@ describe('ConsumerWindow', () => {
 
   it('sends no requests or confirmations after the producer is lost', () => {
     const window = started()
-    window.received(message(1), 0, false)
+    window.onMessage(message(1), 0, false)
 
-    expect(window.producerLost()).toEqual([])
+    expect(window.onProducerLost()).toEqual([])
     expect(window.tick(2_000)).toEqual([])
-    expect(window.confirmed(1, 2_000)).toEqual([])
+    expect(window.onConfirmed(1, 2_000)).toEqual([])
   })
 
   it('drops a partly received message with the reason PartLost when the producer is lost', () => {
     const window = started()
-    window.received(part(1, 0, false), 0, false)
+    window.onMessage(part(1, 0, false), 0, false)
 
-    expect(window.producerLost()).toMatchObject([{ type: 'Drop', reason: 'PartLost' }])
+    expect(window.onProducerLost()).toMatchObject([{ type: 'Drop', reason: 'PartLost' }])
   })
 })

@@ -3,7 +3,7 @@ import type { Request, Sequenced } from './messages.ts'
 import type { ConsumerControllerSettings } from './settings.ts'
 
 export type ConsumerEffect<A> =
-  /** Deliver the message made of `parts`, and call `confirmed` when the consumer confirms it. */
+  /** Deliver the message made of `parts`, and call `onConfirmed` when the consumer confirms it. */
   | { readonly type: 'Deliver'; readonly parts: readonly Sequenced<A>[] }
   /** Send future requests to this message's `producer`. */
   | { readonly type: 'Follow'; readonly message: Sequenced<A> }
@@ -30,34 +30,34 @@ export type ConsumerDrop = 'MessageTooLarge' | 'PartLost' | 'ProducerChanged'
  * if the consumer invited it, or if there is no current producer. Late messages from former incarnations are ignored,
  * unless those are invited again and begin a new session.
  *
- * Invariants: `#confirmed` <= `#received`, and every message between them is delivered, waiting or being reassembled.
+ * Invariants: `#confirmedSeqNr` <= `#receivedSeqNr`, and every message between them is delivered, waiting or being reassembled.
  * Each message yields exactly one `Deliver` or `Drop`, except for redelivery to a restarted consumer.
  */
 export class ConsumerWindow<A> {
   readonly #settings: ConsumerControllerSettings
   readonly #backoff: Backoff
   /** The last session of each former producer incarnation, oldest first. */
-  readonly #left = new Map<string, number>()
-  #followed: Sequenced<A> | undefined
+  readonly #formerProducers = new Map<string, number>()
+  #currentProducer: Sequenced<A> | undefined
   #session = 0
-  #received = 0
-  #confirmed = 0
-  #requested = 0
+  #receivedSeqNr = 0
+  #confirmedSeqNr = 0
+  #requestedSeqNr = 0
   /** The last `confirmedSeqNr` sent to the producer. */
-  #saidConfirmed = 0
+  #reportedConfirmedSeqNr = 0
   /** The chunks of the message being reassembled. */
-  #parts: Sequenced<A>[] = []
+  #chunks: Sequenced<A>[] = []
   /** Whether the current message's remaining chunks are discarded. */
-  #isSkipping = false
+  #isSkippingChunks = false
   /** Complete messages that wait for the consumer. */
-  #waiting: Complete<A>[] = []
-  #delivered: Complete<A> | undefined
+  #undelivered: Complete<A>[] = []
+  #awaitingConfirmation: Complete<A> | undefined
   #isStarted = false
-  /** The highest sequence number seen. It exceeds `#received` after a gap. */
-  #seen = 0
+  /** The highest sequence number seen. It exceeds `#receivedSeqNr` after a gap. */
+  #highestSeenSeqNr = 0
   /** The sequence number up to which a resend was requested, so that each gap causes only one request. */
-  #askedUpTo = 0
-  #progressAt = 0
+  #resendRequestedUpTo = 0
+  #lastProgressAt = 0
   #registeredAt = -Infinity
 
   constructor(settings: ConsumerControllerSettings) {
@@ -67,77 +67,80 @@ export class ConsumerWindow<A> {
 
   /** The number of complete, unconfirmed messages. */
   get size(): number {
-    return this.#waiting.length + (this.#delivered === undefined ? 0 : 1)
+    return this.#undelivered.length + (this.#awaitingConfirmation === undefined ? 0 : 1)
   }
 
   /** Starts delivering. A restarted consumer receives its unconfirmed message again. */
-  started(): ConsumerEffect<A>[] {
+  onConsumerStarted(): ConsumerEffect<A>[] {
     this.#isStarted = true
-    const again = this.#delivered
+    const again = this.#awaitingConfirmation
     return again === undefined ? this.#deliverNext([]) : [{ type: 'Deliver', parts: again.parts }]
   }
 
   /** Handles an incoming message. `isInvited` means that the consumer is registering with its producer. */
-  received(message: Sequenced<A>, now: number, isInvited: boolean): ConsumerEffect<A>[] {
+  onMessage(message: Sequenced<A>, now: number, isInvited: boolean): ConsumerEffect<A>[] {
     const effects: ConsumerEffect<A>[] = []
-    if (this.#followed?.incarnation !== message.incarnation) {
-      if (!this.#mayFollow(message, isInvited)) return effects
+    if (this.#currentProducer?.incarnation !== message.incarnation) {
+      if (!this.#maySwitchProducer(message, isInvited)) return effects
       if (!message.isFirst) return this.#register(message, now)
-      this.#follow(message, now, effects)
+      this.#switchProducer(message, now, effects)
     } else if (message.session > this.#session) {
       this.#session = message.session
       // A previous consumer has confirmed everything before a session's first message.
-      if (message.isFirst && message.seqNr > this.#received + 1) this.#jumpTo(message.seqNr - 1)
+      if (message.isFirst && message.seqNr > this.#receivedSeqNr + 1)
+        this.#resetSeqNrs(message.seqNr - 1)
     }
-    this.#take(message, now, effects)
+    this.#acceptIfExpected(message, now, effects)
     return this.#deliverNext(effects)
   }
 
   /** Handles the consumer's confirmation of `seqNr`. */
-  confirmed(seqNr: number, now: number): ConsumerEffect<A>[] {
-    const delivered = this.#delivered
+  onConfirmed(seqNr: number, now: number): ConsumerEffect<A>[] {
+    const delivered = this.#awaitingConfirmation
     if (delivered === undefined || delivered.last.seqNr !== seqNr) return []
-    this.#delivered = undefined
+    this.#awaitingConfirmation = undefined
     const effects: ConsumerEffect<A>[] = []
-    this.#progress(now, effects)
-    this.#done(delivered, effects)
+    this.#recordProgress(now, effects)
+    this.#markConfirmed(delivered, effects)
     return this.#deliverNext(effects)
   }
 
   /** Handles the `TickIn` timer. */
   tick(now: number): ConsumerEffect<A>[] {
-    if (this.#followed === undefined) return []
-    const waitMs = this.#progressAt + this.#backoff.currentMs - now
+    if (this.#currentProducer === undefined) return []
+    const waitMs = this.#lastProgressAt + this.#backoff.currentMs - now
     if (waitMs > 0) return [{ type: 'TickIn', delayMs: waitMs }]
     // A busy consumer with no gaps expects no new messages, so needs no resend.
-    const isBusy = this.size > 0 && this.#seen <= this.#received
+    const isBusy = this.size > 0 && this.#highestSeenSeqNr <= this.#receivedSeqNr
     const effects: ConsumerEffect<A>[] = []
     if (isBusy) {
       this.#backoff.reset()
-      if (this.#confirmed > this.#saidConfirmed) this.#request(0, effects)
+      if (this.#confirmedSeqNr > this.#reportedConfirmedSeqNr) this.#sendRequest(0, effects)
     } else {
-      this.#request(this.#received + 1, effects)
+      this.#sendRequest(this.#receivedSeqNr + 1, effects)
       this.#backoff.grow()
     }
-    this.#progressAt = now
+    this.#lastProgressAt = now
     effects.push({ type: 'TickIn', delayMs: this.#backoff.currentMs })
     return effects
   }
 
   /** Handles the termination of the producer's controller. Complete buffered messages are still delivered. */
-  producerLost(): ConsumerEffect<A>[] {
-    const effects = this.#dropParts('PartLost', [])
-    this.#leave()
+  onProducerLost(): ConsumerEffect<A>[] {
+    const effects = this.#dropChunks('PartLost', [])
+    this.#retireProducer()
     return effects
   }
 
   // ---- choosing the producer ----
 
-  #mayFollow(message: Sequenced<A>, isInvited: boolean): boolean {
-    const left = this.#left.get(message.incarnation)
+  #maySwitchProducer(message: Sequenced<A>, isInvited: boolean): boolean {
+    const left = this.#formerProducers.get(message.incarnation)
     if (left !== undefined) return isInvited && message.session > left
     return (
-      isInvited || this.#followed === undefined || this.#followed.producerId === message.producerId
+      isInvited ||
+      this.#currentProducer === undefined ||
+      this.#currentProducer.producerId === message.producerId
     )
   }
 
@@ -148,133 +151,136 @@ export class ConsumerWindow<A> {
     return [{ type: 'Register', message }]
   }
 
-  #follow(message: Sequenced<A>, now: number, effects: ConsumerEffect<A>[]): void {
+  #switchProducer(message: Sequenced<A>, now: number, effects: ConsumerEffect<A>[]): void {
     // A restarted producer resends its predecessor's messages from a durable queue, or gives them to another worker.
     // Delivering the buffered copies would duplicate them.
-    this.#waiting = this.#waiting.filter(({ parts, last }) => {
+    this.#undelivered = this.#undelivered.filter(({ parts, last }) => {
       if (last.producerId !== message.producerId) return true
       if (parts.length > 0) effects.push({ type: 'Drop', parts, reason: 'ProducerChanged' })
       return false
     })
-    this.#dropParts('ProducerChanged', effects)
-    this.#leave()
-    this.#followed = message
+    this.#dropChunks('ProducerChanged', effects)
+    this.#retireProducer()
+    this.#currentProducer = message
     this.#session = message.session
-    this.#jumpTo(message.seqNr - 1)
-    this.#progressAt = now
+    this.#resetSeqNrs(message.seqNr - 1)
+    this.#lastProgressAt = now
     this.#backoff.reset()
     effects.push({ type: 'Follow', message })
     effects.push({ type: 'TickIn', delayMs: this.#backoff.currentMs })
   }
 
-  #leave(): void {
-    if (this.#followed !== undefined) {
-      this.#left.set(this.#followed.incarnation, this.#session)
-      const [oldest] = this.#left.keys()
-      if (oldest !== undefined && this.#left.size > LEFT_MAX) this.#left.delete(oldest)
+  #retireProducer(): void {
+    if (this.#currentProducer !== undefined) {
+      this.#formerProducers.set(this.#currentProducer.incarnation, this.#session)
+      const [oldest] = this.#formerProducers.keys()
+      if (oldest !== undefined && this.#formerProducers.size > FORMER_PRODUCERS_MAX)
+        this.#formerProducers.delete(oldest)
     }
-    this.#followed = undefined
-    this.#isSkipping = false
+    this.#currentProducer = undefined
+    this.#isSkippingChunks = false
   }
 
-  #jumpTo(seqNr: number): void {
-    this.#received = seqNr
-    this.#confirmed = seqNr
-    this.#requested = seqNr
-    this.#saidConfirmed = seqNr
-    this.#seen = seqNr
-    this.#askedUpTo = seqNr
+  #resetSeqNrs(seqNr: number): void {
+    this.#receivedSeqNr = seqNr
+    this.#confirmedSeqNr = seqNr
+    this.#requestedSeqNr = seqNr
+    this.#reportedConfirmedSeqNr = seqNr
+    this.#highestSeenSeqNr = seqNr
+    this.#resendRequestedUpTo = seqNr
   }
 
   // ---- receiving ----
 
-  #take(message: Sequenced<A>, now: number, effects: ConsumerEffect<A>[]): void {
+  #acceptIfExpected(message: Sequenced<A>, now: number, effects: ConsumerEffect<A>[]): void {
     const { seqNr, isFirst } = message
-    this.#seen = Math.max(this.#seen, seqNr)
+    this.#highestSeenSeqNr = Math.max(this.#highestSeenSeqNr, seqNr)
     const isExpected =
-      seqNr === this.#received + 1 || (this.#settings.onlyFlowControl && seqNr > this.#received)
-    if (isExpected && this.#waiting.length + this.#parts.length <= this.#settings.bufferMax) {
-      this.#received = seqNr
-      this.#progress(now, effects)
-      this.#assemble(message, effects)
-      if (!isFirst) this.#askForMore(effects)
-    } else if (seqNr > Math.max(this.#received, this.#askedUpTo)) {
-      this.#request(this.#received + 1, effects)
-      this.#askedUpTo = this.#requested
+      seqNr === this.#receivedSeqNr + 1 ||
+      (this.#settings.onlyFlowControl && seqNr > this.#receivedSeqNr)
+    if (isExpected && this.#undelivered.length + this.#chunks.length <= this.#settings.bufferMax) {
+      this.#receivedSeqNr = seqNr
+      this.#recordProgress(now, effects)
+      this.#assembleChunks(message, effects)
+      if (!isFirst) this.#requestMoreIfDue(effects)
+    } else if (seqNr > Math.max(this.#receivedSeqNr, this.#resendRequestedUpTo)) {
+      this.#sendRequest(this.#receivedSeqNr + 1, effects)
+      this.#resendRequestedUpTo = this.#requestedSeqNr
     }
     // The producer repeats a session's first message until acknowledged, so acknowledge duplicates too.
-    if (isFirst) this.#request(0, effects)
+    if (isFirst) this.#sendRequest(0, effects)
   }
 
   /** Records progress, and resets the resend interval to its minimum. */
-  #progress(now: number, effects: ConsumerEffect<A>[]): void {
-    this.#progressAt = now
-    if (!this.#backoff.isLong) return
+  #recordProgress(now: number, effects: ConsumerEffect<A>[]): void {
+    this.#lastProgressAt = now
+    if (!this.#backoff.hasGrown) return
     this.#backoff.reset()
-    if (this.#followed !== undefined) {
+    if (this.#currentProducer !== undefined) {
       effects.push({ type: 'TickIn', delayMs: this.#backoff.currentMs })
     }
   }
 
-  #assemble(message: Sequenced<A>, effects: ConsumerEffect<A>[]): void {
+  #assembleChunks(message: Sequenced<A>, effects: ConsumerEffect<A>[]): void {
     const isWhole = message.type === 'SequencedMessage'
     const index = isWhole ? 0 : message.index
     if (index === 0) {
       // Leftover chunks mean that the previous message's end was lost, which requires `onlyFlowControl`.
-      this.#dropParts('PartLost', effects)
-      this.#isSkipping = false
-    } else if (index !== this.#parts.length && !this.#isSkipping) {
-      this.#parts.push(message)
-      this.#skip('PartLost', effects)
+      this.#dropChunks('PartLost', effects)
+      this.#isSkippingChunks = false
+    } else if (index !== this.#chunks.length && !this.#isSkippingChunks) {
+      this.#chunks.push(message)
+      this.#skipMessage('PartLost', effects)
     }
-    if (!this.#isSkipping) {
-      this.#parts.push(message)
-      if (this.#parts.length > this.#settings.bufferMax) this.#skip('MessageTooLarge', effects)
+    if (!this.#isSkippingChunks) {
+      this.#chunks.push(message)
+      if (this.#chunks.length > this.#settings.bufferMax)
+        this.#skipMessage('MessageTooLarge', effects)
     }
     if (!isWhole && !message.isLast) return
-    this.#waiting.push({ parts: this.#parts, last: message })
-    this.#parts = []
-    this.#isSkipping = false
+    this.#undelivered.push({ parts: this.#chunks, last: message })
+    this.#chunks = []
+    this.#isSkippingChunks = false
   }
 
   /** Drops the current message, including its future chunks. */
-  #skip(reason: ConsumerDrop, effects: ConsumerEffect<A>[]): void {
-    this.#dropParts(reason, effects)
-    this.#isSkipping = true
+  #skipMessage(reason: ConsumerDrop, effects: ConsumerEffect<A>[]): void {
+    this.#dropChunks(reason, effects)
+    this.#isSkippingChunks = true
   }
 
-  #dropParts(reason: ConsumerDrop, effects: ConsumerEffect<A>[]): ConsumerEffect<A>[] {
-    if (this.#parts.length > 0) effects.push({ type: 'Drop', parts: this.#parts, reason })
-    this.#parts = []
+  #dropChunks(reason: ConsumerDrop, effects: ConsumerEffect<A>[]): ConsumerEffect<A>[] {
+    if (this.#chunks.length > 0) effects.push({ type: 'Drop', parts: this.#chunks, reason })
+    this.#chunks = []
     return effects
   }
 
   // ---- delivering and requesting ----
 
   #deliverNext(effects: ConsumerEffect<A>[]): ConsumerEffect<A>[] {
-    while (this.#isStarted && this.#delivered === undefined) {
-      const next = this.#waiting.shift()
+    while (this.#isStarted && this.#awaitingConfirmation === undefined) {
+      const next = this.#undelivered.shift()
       if (next === undefined) break
       if (next.parts.length > 0) {
-        this.#delivered = next
+        this.#awaitingConfirmation = next
         effects.push({ type: 'Deliver', parts: next.parts })
-      } else this.#done(next, effects)
+      } else this.#markConfirmed(next, effects)
     }
     return effects
   }
 
-  #done({ last }: Complete<A>, effects: ConsumerEffect<A>[]): void {
+  #markConfirmed({ last }: Complete<A>, effects: ConsumerEffect<A>[]): void {
     // A former producer's messages need no confirmation.
-    const isOurs = last.incarnation === this.#followed?.incarnation
-    if (isOurs) this.#confirmed = Math.max(this.#confirmed, last.seqNr)
-    if (!this.#askForMore(effects) && isOurs && last.ack) this.#request(0, effects)
+    const isOurs = last.incarnation === this.#currentProducer?.incarnation
+    if (isOurs) this.#confirmedSeqNr = Math.max(this.#confirmedSeqNr, last.seqNr)
+    if (!this.#requestMoreIfDue(effects) && isOurs && last.ack) this.#sendRequest(0, effects)
   }
 
   /** Requests more messages once half of the window is used. */
-  #askForMore(effects: ConsumerEffect<A>[]): boolean {
+  #requestMoreIfDue(effects: ConsumerEffect<A>[]): boolean {
     const { flowControlWindow } = this.#settings
-    if (this.#requested - this.#base > flowControlWindow / 2) return false
-    this.#request(0, effects)
+    if (this.#requestedSeqNr - this.#windowStart > flowControlWindow / 2) return false
+    this.#sendRequest(0, effects)
     return true
   }
 
@@ -282,21 +288,21 @@ export class ConsumerWindow<A> {
    * The sequence number at which the window starts. If only an incomplete message is buffered, its chunks are excluded,
    * so that a message larger than the window can complete.
    */
-  get #base(): number {
-    return this.size === 0 ? this.#received : this.#confirmed
+  get #windowStart(): number {
+    return this.size === 0 ? this.#receivedSeqNr : this.#confirmedSeqNr
   }
 
-  #request(resendFromSeqNr: number, effects: ConsumerEffect<A>[]): void {
-    if (this.#followed === undefined) return
+  #sendRequest(resendFromSeqNr: number, effects: ConsumerEffect<A>[]): void {
+    if (this.#currentProducer === undefined) return
     const { flowControlWindow, onlyFlowControl } = this.#settings
-    this.#requested = Math.max(this.#requested, this.#base + flowControlWindow)
-    this.#saidConfirmed = this.#confirmed
+    this.#requestedSeqNr = Math.max(this.#requestedSeqNr, this.#windowStart + flowControlWindow)
+    this.#reportedConfirmedSeqNr = this.#confirmedSeqNr
     effects.push({
       type: 'Request',
-      incarnation: this.#followed.incarnation,
+      incarnation: this.#currentProducer.incarnation,
       session: this.#session,
-      confirmedSeqNr: this.#confirmed,
-      requestUpToSeqNr: this.#requested,
+      confirmedSeqNr: this.#confirmedSeqNr,
+      requestUpToSeqNr: this.#requestedSeqNr,
       resendFromSeqNr,
       onlyFlowControl,
     })
@@ -310,4 +316,4 @@ interface Complete<A> {
 }
 
 /** How many former producer incarnations are remembered: more than a delayed message can outlast. */
-const LEFT_MAX = 16
+const FORMER_PRODUCERS_MAX = 16

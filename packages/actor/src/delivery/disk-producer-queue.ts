@@ -1,7 +1,7 @@
 import { ActorError, reasonOf } from '../errors.ts'
 import type { Disk } from '../platform.ts'
 import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
-import { contentOf, type MessageCodec, requireBytes } from './message-codec.ts'
+import { extractBytes, type MessageCodec, requireBytes } from './message-codec.ts'
 import type { Entry } from './producer-window.ts'
 import { encodeRecord, QueueState, readLog, type StoredEntry } from './queue-log.ts'
 
@@ -28,9 +28,9 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   #isLoaded = false
   #hasWarnedOfCodec = false
   /** Whether a write may have left a partial record, so that the file must be rewritten. */
-  #isTailUnknown = false
-  #pending: Batch = emptyBatch()
-  #last: Promise<unknown> = Promise.resolve()
+  #mayHaveTornTail = false
+  #nextBatch: Batch = emptyBatch()
+  #lastOperation: Promise<unknown> = Promise.resolve()
 
   /** Creates a queue at the path `file`. For plain data, pass `jsonCodec()` as `codec`. */
   constructor(
@@ -46,27 +46,27 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   }
 
   load(): Promise<DurableState<A>> {
-    return this.#afterOthers(async () => {
+    return this.#runInOrder(async () => {
       const bytes = (await this.#disk.read(this.#file)) ?? new Uint8Array()
       const { state, tornBytes } = readLog(bytes, this.#file)
       this.#state = state
       this.#logBytes = bytes.length
-      this.#isTailUnknown = false
+      this.#mayHaveTornTail = false
       // Decode before repairing, so that a rejected file stays unchanged.
-      const unconfirmed = state.snapshot().sent.map((entry) => this.#decoded(entry))
-      if (tornBytes > 0) await this.#writeAnew()
+      const unconfirmed = state.snapshot().sent.map((entry) => this.#decodeEntry(entry))
+      if (tornBytes > 0) await this.#rewriteFile()
       this.#isLoaded = true
       return { currentSeqNr: state.currentSeqNr, unconfirmed }
     })
   }
 
   check(message: A): void {
-    this.#bytesOf(message)
+    this.#encodeMessage(message)
   }
 
-  #bytesOf(message: A): Uint8Array {
+  #encodeMessage(message: A): Uint8Array {
     const encoded = this.#codec.encode(message)
-    const content = contentOf(encoded)
+    const content = extractBytes(encoded)
     if (content !== undefined && !this.#hasWarnedOfCodec) {
       this.#hasWarnedOfCodec = true
       globalThis.process.emitWarning(
@@ -78,30 +78,30 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   }
 
   async storeSent(messages: readonly Entry<A>[]): Promise<void> {
-    const entries = messages.map((entry) => this.#encoded(entry))
-    await this.#store((batch) => {
+    const entries = messages.map((entry) => this.#encodeEntry(entry))
+    await this.#addToBatch((batch) => {
       for (const entry of entries) batch.sent.push(entry)
     })
   }
 
   async storeConfirmed(seqNrs: readonly number[]): Promise<void> {
-    await this.#store((batch) => {
+    await this.#addToBatch((batch) => {
       for (const seqNr of seqNrs) batch.confirmed.push(seqNr)
     })
   }
 
   /** Adds to the next batch, and resolves when it is written. */
-  #store(add: (batch: Batch) => void): Promise<void> {
-    const batch = this.#pending
+  #addToBatch(add: (batch: Batch) => void): Promise<void> {
+    const batch = this.#nextBatch
     add(batch)
-    return (batch.written ??= this.#afterOthers(() => {
-      this.#pending = emptyBatch()
+    return (batch.written ??= this.#runInOrder(() => {
+      this.#nextBatch = emptyBatch()
       return this.#write(batch)
     }))
   }
 
   async #write({ sent, confirmed }: Batch): Promise<void> {
-    const isSizeKnown = this.#isLoaded && !this.#isTailUnknown
+    const isSizeKnown = this.#isLoaded && !this.#mayHaveTornTail
     if (isSizeKnown && this.#disk.size && (await this.#disk.size(this.#file)) !== this.#logBytes) {
       throw new ActorError(
         'QUEUE_FAILED',
@@ -115,28 +115,28 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     // Memory is now ahead of the file. If this write fails, the next one rewrites the file.
     this.#state.apply(record)
     const isWaste = length > this.#compactBytes && length > 2 * this.#state.liveBytes
-    if (this.#isTailUnknown || isWaste) return this.#writeAnew()
-    this.#isTailUnknown = true
+    if (this.#mayHaveTornTail || isWaste) return this.#rewriteFile()
+    this.#mayHaveTornTail = true
     await this.#disk.append(this.#file, bytes)
-    this.#isTailUnknown = false
+    this.#mayHaveTornTail = false
     this.#logBytes = length
   }
 
-  async #writeAnew(): Promise<void> {
+  async #rewriteFile(): Promise<void> {
     const bytes = encodeRecord(this.#state.snapshot())
-    this.#isTailUnknown = true
+    this.#mayHaveTornTail = true
     await this.#disk.replace(this.#file, bytes)
-    this.#isTailUnknown = false
+    this.#mayHaveTornTail = false
     this.#logBytes = bytes.length
   }
 
-  #encoded({ seqNr, payload }: Entry<A>): StoredEntry {
+  #encodeEntry({ seqNr, payload }: Entry<A>): StoredEntry {
     if (payload.type === 'Whole') {
       try {
         return {
           seqNr,
           chunk: undefined,
-          bytes: new Uint8Array(this.#bytesOf(payload.message)),
+          bytes: new Uint8Array(this.#encodeMessage(payload.message)),
         }
       } catch (cause) {
         throw new ActorError(
@@ -150,7 +150,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     return { seqNr, chunk: { index, isLast }, bytes }
   }
 
-  #decoded({ seqNr, chunk, bytes }: StoredEntry): Entry<A> {
+  #decodeEntry({ seqNr, chunk, bytes }: StoredEntry): Entry<A> {
     if (chunk !== undefined) {
       return { seqNr, ack: false, payload: { type: 'Chunk', ...chunk, bytes } }
     }
@@ -165,9 +165,9 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     }
   }
 
-  #afterOthers<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(work)
-    this.#last = result.catch(() => undefined)
+  #runInOrder<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#lastOperation.then(work)
+    this.#lastOperation = result.catch(() => undefined)
     return result
   }
 }

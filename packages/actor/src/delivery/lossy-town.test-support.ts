@@ -1,6 +1,6 @@
 import type { ActorRef } from '../actor-ref.ts'
 import { ConsumerWindow, type ConsumerEffect } from './consumer-window.ts'
-import { type Sequenced, sequenced } from './messages.ts'
+import { type Sequenced, toSequenced } from './messages.ts'
 import {
   type Payload,
   type ProducerEffect,
@@ -96,9 +96,9 @@ export class LossyTown {
 
   /** Starts and connects the producer and consumer. */
   connect(): void {
-    this.#produce(this.producer.started())
-    this.#consume(this.consumer.started())
-    this.#produce(this.producer.registered())
+    this.#produce(this.producer.onProducerStarted())
+    this.#consume(this.consumer.onConsumerStarted())
+    this.#produce(this.producer.onConsumerRegistered())
   }
 
   /** Sets the total number of messages to produce. */
@@ -112,21 +112,21 @@ export class LossyTown {
     this.#life++
     this.#ticker++
     this.consumer = this.#newConsumer()
-    this.#consume(this.consumer.started())
-    this.#produce(this.producer.registered())
+    this.#consume(this.consumer.onConsumerStarted())
+    this.#produce(this.producer.onConsumerRegistered())
   }
 
   /** Repeats the consumer's registration, as after a timeout. */
   registerAgain(): void {
-    this.#produce(this.producer.registered())
+    this.#produce(this.producer.onConsumerRegistered())
   }
 
   /** Restarts the producer from a durable queue's state. */
   restartProducer(restored: Restored<Parcel>): void {
     this.#incarnation++
     this.producer = new ProducerWindow(producerControllerSettings(), false, restored)
-    this.#produce(this.producer.started())
-    this.#produce(this.producer.registered())
+    this.#produce(this.producer.onProducerStarted())
+    this.#produce(this.producer.onConsumerRegistered())
   }
 
   /** Runs events until `isOver`. Returns false if none is left by `untilMs`. */
@@ -165,7 +165,7 @@ export class LossyTown {
         case 'Send': {
           const message = this.#message(effect)
           this.#travel(() => {
-            this.#consume(this.consumer.received(message, this.now, false))
+            this.#consume(this.consumer.onMessage(message, this.now, false))
             this.heldMax = Math.max(this.heldMax, this.consumer.size)
           })
           break
@@ -193,7 +193,7 @@ export class LossyTown {
   }
 
   #message(effect: ProducerEffect<Parcel> & { readonly type: 'Send' }): Message {
-    return sequenced(effect, {
+    return toSequenced(effect, {
       producerId: 'p',
       incarnation: `i${this.#incarnation}`,
       producer: NOBODY,
@@ -210,7 +210,7 @@ export class LossyTown {
           this.delivered.push(numberIn(effect.parts))
           const workMs = this.#options.workMs?.(this.chance) ?? 0
           this.#at(workMs, () => {
-            if (isAlive()) this.#consume(this.consumer.confirmed(last.seqNr, this.now))
+            if (isAlive()) this.#consume(this.consumer.onConfirmed(last.seqNr, this.now))
           })
           break
         }
@@ -218,13 +218,13 @@ export class LossyTown {
           const incarnation = effect.incarnation
           this.#travel(() => {
             if (incarnation === `i${this.#incarnation}`) {
-              this.#produce(this.producer.request(effect))
+              this.#produce(this.producer.onRequest(effect))
             }
           })
           break
         }
         case 'Register':
-          this.#travel(() => this.#produce(this.producer.registered()))
+          this.#travel(() => this.#produce(this.producer.onConsumerRegistered()))
           break
         case 'TickIn': {
           const ticker = ++this.#ticker

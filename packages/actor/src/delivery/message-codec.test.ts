@@ -1,6 +1,6 @@
 import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
-import { joined, jsonCodec, payloadsOf } from './message-codec.ts'
+import { concatChunks, jsonCodec, payloadsOf } from './message-codec.ts'
 
 describe('jsonCodec', () => {
   it('round-trips plain data', () => {
@@ -86,7 +86,7 @@ describe('payloadsOf', () => {
       expect(parts.map(({ index }) => index)).toEqual(parts.map((_, i) => i))
       expect(parts.map(({ isLast }) => isLast)).toEqual(parts.map((_, i) => i === count - 1))
       expect(Math.max(...parts.map(({ bytes }) => bytes.length))).toBeLessThanOrEqual(4)
-      expect(chunking.codec.decode(joined(parts.map(({ bytes }) => bytes)))).toBe(message)
+      expect(chunking.codec.decode(concatChunks(parts.map(({ bytes }) => bytes)))).toBe(message)
     }
   })
 

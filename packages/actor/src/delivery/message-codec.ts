@@ -29,7 +29,7 @@ export function jsonCodec<A>(): MessageCodec<A> {
  * Extracts the bytes of a string, a `DataView` or a persistence codec's `{ bytes, version }`. Otherwise returns
  * undefined.
  */
-export function contentOf(encoded: unknown): Uint8Array | undefined {
+export function extractBytes(encoded: unknown): Uint8Array | undefined {
   if (typeof encoded === 'string') return new TextEncoder().encode(encoded)
   if (encoded instanceof DataView)
     return new Uint8Array(encoded.buffer, encoded.byteOffset, encoded.byteLength)
@@ -81,7 +81,7 @@ export function payloadsOf<A>(message: A, chunking: Chunking<A> | undefined): Pa
 }
 
 /** Concatenates a message's chunks. */
-export function joined(parts: readonly Uint8Array[]): Uint8Array {
+export function concatChunks(parts: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
   let at = 0
   for (const part of parts) {

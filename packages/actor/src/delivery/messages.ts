@@ -128,7 +128,7 @@ export interface Origin<in out A> {
 }
 
 /** Builds the wire message for an entry. */
-export function sequenced<A>(
+export function toSequenced<A>(
   { entry: { seqNr, ack, payload }, session, isFirst }: Send<A>,
   { producerId, incarnation, producer }: Origin<A>,
 ): Sequenced<A> {

@@ -68,12 +68,12 @@ class PointToPointDriver<A> extends ProducerDriver<
       case 'RegisterConsumer':
         this.watchInstead(message.consumer, this.#consumer)
         this.#consumer = message.consumer
-        this.perform(this.machine?.registered())
+        this.perform(this.machine?.onConsumerRegistered())
         return Behaviors.same
       case 'Request':
         // Ignore requests for an earlier incarnation, whose sequence numbers are unrelated.
         if (message.incarnation === this.#incarnation) {
-          this.perform(this.machine?.request(message))
+          this.perform(this.machine?.onRequest(message))
         }
         return Behaviors.same
       case 'ResendFirst':
@@ -84,10 +84,10 @@ class PointToPointDriver<A> extends ProducerDriver<
     }
   }
 
-  protected terminated(ref: ActorRef<never>): void {
+  protected onTerminated(ref: ActorRef<never>): void {
     if (this.#consumer?.equals(ref) !== true) return
     this.#consumer = undefined
-    this.machine?.consumerLost()
+    this.machine?.onConsumerLost()
   }
 
   protected perform(effects: readonly ProducerEffect<A>[] = []): void {
@@ -100,10 +100,10 @@ class PointToPointDriver<A> extends ProducerDriver<
           this.requestNext()
           break
         case 'Store':
-          this.queue?.storeSent(effect.entries)
+          this.queueClient?.storeSent(effect.entries)
           break
         case 'Confirmed':
-          this.#confirmed(effect)
+          this.#onConfirmed(effect)
           break
         case 'ResendFirstIn':
           this.context.timers.startSingleTimer('first', { type: 'ResendFirst' }, effect.delayMs)
@@ -114,11 +114,11 @@ class PointToPointDriver<A> extends ProducerDriver<
     }
   }
 
-  #confirmed({ fromSeqNr, toSeqNr, isEach }: ProducerEffect<A> & { type: 'Confirmed' }): void {
-    if (this.queue === undefined) this.receiptsUpTo(toSeqNr, isEach)
+  #onConfirmed({ fromSeqNr, toSeqNr, isEach }: ProducerEffect<A> & { type: 'Confirmed' }): void {
+    if (this.queueClient === undefined) this.replyConfirmedUpTo(toSeqNr, isEach)
     else {
       const count = toSeqNr - fromSeqNr + 1
-      this.queue.storeConfirmed(Array.from({ length: count }, (_, i) => fromSeqNr + i))
+      this.queueClient.storeConfirmed(Array.from({ length: count }, (_, i) => fromSeqNr + i))
     }
   }
 
@@ -130,11 +130,11 @@ class PointToPointDriver<A> extends ProducerDriver<
         `the durable queue of ${this.producerId} has gaps, so it was written by a work-pulling controller; give each controller its own queue`,
       )
     }
-    this.machine = new ProducerWindow(this.settings, this.queue !== undefined, state)
-    if (this.#consumer !== undefined) this.perform(this.machine.registered())
+    this.machine = new ProducerWindow(this.settings, this.queueClient !== undefined, state)
+    if (this.#consumer !== undefined) this.perform(this.machine.onConsumerRegistered())
   }
 
-  protected unconfirmed(): readonly Payload<A>[] {
+  protected unconfirmedPayloads(): readonly Payload<A>[] {
     return this.machine?.unconfirmed.map(({ payload }) => payload) ?? []
   }
 }

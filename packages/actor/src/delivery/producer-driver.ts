@@ -14,7 +14,7 @@ import {
   type Request,
   type RequestNext,
   type Sequenced,
-  sequenced,
+  toSequenced,
 } from './messages.ts'
 import type { Entry, Payload, Send } from './producer-window.ts'
 import { QueueClient, type QueueEvent } from './queue-client.ts'
@@ -54,12 +54,12 @@ export type DriverMessage<A> =
 /** The producer's side of a protocol's state machine. */
 interface Machine<A, Effect> {
   /** True when the producer was asked for a message and has not sent it yet. */
-  readonly isAsked: boolean
+  readonly isAwaitingMessage: boolean
   readonly currentSeqNr: number
   readonly confirmedSeqNr: number
-  started(): Effect[]
+  onProducerStarted(): Effect[]
   accept(payloads: readonly Payload<A>[], ack: boolean): Effect[]
-  stored(entries: readonly Entry<A>[]): Effect[]
+  onStored(entries: readonly Entry<A>[]): Effect[]
 }
 
 type Context<A, Own> = ActorContext<Own | DriverMessage<A> | Request | RegisterConsumer<A>>
@@ -72,7 +72,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
   protected readonly context: Context<A, Own>
   protected readonly producerId: string
   protected readonly settings: ProducerControllerSettings
-  protected readonly queue: QueueClient<A> | undefined
+  protected readonly queueClient: QueueClient<A> | undefined
   /** Undefined until the durable queue is loaded. */
   protected machine: M | undefined
   readonly #chunking: Chunking<A> | undefined
@@ -80,7 +80,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
   readonly #sendNextTo: ActorRef<A>
   readonly #askNextTo: ActorRef<MessageWithConfirmation<A>>
   /** The refs that await a confirmation, by ascending sequence number. */
-  readonly #receipts = new Map<number, ActorRef<number>>()
+  readonly #confirmationRefs = new Map<number, ActorRef<number>>()
   /** The trace in which each buffered message was accepted. */
   readonly #traces = new WeakMap<Payload<A>, unknown>()
   #producer: ActorRef<RequestNext<A>> | undefined
@@ -96,7 +96,8 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     this.settings = settings
     this.#chunking = chunking
     this.#durableQueue = durableQueue
-    if (durableQueue !== undefined) this.queue = new QueueClient(context, durableQueue, settings)
+    if (durableQueue !== undefined)
+      this.queueClient = new QueueClient(context, durableQueue, settings)
     this.#sendNextTo = context.messageAdapter<A>((message) => ({
       type: 'Accept',
       message,
@@ -112,15 +113,15 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
   protected abstract handle(message: Own): Behavior<Own | DriverMessage<A>>
   protected abstract perform(effects?: readonly Effect[]): void
   /** Handles the termination of a watched actor other than the producer. */
-  protected abstract terminated(ref: ActorRef<never>): void
-  protected abstract unconfirmed(): readonly Payload<A>[]
+  protected abstract onTerminated(ref: ActorRef<never>): void
+  protected abstract unconfirmedPayloads(): readonly Payload<A>[]
 
   start(): Behavior<Own | DriverMessage<A>> {
-    if (this.queue === undefined) this.restore({ currentSeqNr: 0, unconfirmed: [] })
-    else this.queue.load()
+    if (this.queueClient === undefined) this.restore({ currentSeqNr: 0, unconfirmed: [] })
+    else this.queueClient.load()
     return Behaviors.receive(
       (message) => this.#receive(message as DriverMessage<A>),
-      (signal) => this.#signalled(signal),
+      (signal) => this.#onSignal(signal),
     )
   }
 
@@ -129,21 +130,21 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
       case 'Start':
         this.watchInstead(message.producer, this.#producer)
         this.#producer = message.producer
-        this.perform(this.machine?.started())
+        this.perform(this.machine?.onProducerStarted())
         return Behaviors.same
       case 'Accept':
         this.#accept(message)
         return Behaviors.same
       case 'Loaded':
         this.restore(message.state)
-        if (this.#producer !== undefined) this.perform(this.machine?.started())
+        if (this.#producer !== undefined) this.perform(this.machine?.onProducerStarted())
         return Behaviors.same
       case 'Stored':
-        for (const { seqNr } of message.entries) this.receipt(seqNr)
-        this.perform(this.machine?.stored(message.entries))
+        for (const { seqNr } of message.entries) this.replyConfirmed(seqNr)
+        this.perform(this.machine?.onStored(message.entries))
         return Behaviors.same
       case 'ConfirmationsStored':
-        this.queue?.confirmationsStored()
+        this.queueClient?.confirmationsStored()
         return Behaviors.same
       case 'QueueFailed':
         throw message.cause
@@ -152,17 +153,17 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     }
   }
 
-  #signalled(signal: Signal): Behavior<unknown> {
+  #onSignal(signal: Signal): Behavior<unknown> {
     switch (signal.type) {
       case 'Terminated':
       case 'ChildFailed':
         if (this.#producer?.equals(signal.ref) === true) return Behaviors.stopped
-        this.terminated(signal.ref)
+        this.onTerminated(signal.ref)
         return Behaviors.same
       case 'PreRestart':
       case 'PostStop':
-        if (this.queue === undefined) this.#dropUnconfirmed()
-        else this.queue.end()
+        if (this.queueClient === undefined) this.#dropUnconfirmed()
+        else this.queueClient.end()
         return Behaviors.same
       case 'MessageAdaptionFailure':
         return Behaviors.unhandled
@@ -193,7 +194,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
   /** Accepts a producer's message, or drops it if it is unrequested or cannot be encoded. */
   #accept({ message, replyTo }: Accept<A>): void {
     const { machine } = this
-    if (machine?.isAsked !== true) return this.#drop(message, 'NotRequested')
+    if (machine?.isAwaitingMessage !== true) return this.#drop(message, 'NotRequested')
     const payloads = this.#payloadsOf(message, replyTo)
     // The dropped message used up the producer's `RequestNext`, so send another.
     if (payloads === undefined) this.requestNext()
@@ -201,8 +202,11 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     if (payloads === undefined) return
     if (carried !== undefined) for (const payload of payloads) this.#traces.set(payload, carried)
     // With a durable queue, storing triggers the receipt, so no consumer acknowledgment is needed.
-    const effects = machine.accept(payloads, replyTo !== undefined && this.queue === undefined)
-    if (replyTo !== undefined) this.#receipts.set(machine.currentSeqNr, replyTo)
+    const effects = machine.accept(
+      payloads,
+      replyTo !== undefined && this.queueClient === undefined,
+    )
+    if (replyTo !== undefined) this.#confirmationRefs.set(machine.currentSeqNr, replyTo)
     this.perform(effects)
   }
 
@@ -213,7 +217,11 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     incarnation: string,
   ): void {
     const { self, system } = this.context
-    const message = sequenced(effect, { producerId: this.producerId, incarnation, producer: self })
+    const message = toSequenced(effect, {
+      producerId: this.producerId,
+      incarnation,
+      producer: self,
+    })
     withCarried(system, this.#traces.get(effect.entry.payload), () => to?.tell(message))
   }
 
@@ -221,7 +229,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     const { bufferMax } = this.settings
     let payloads: readonly Payload<A>[]
     try {
-      payloads = ValueAudit.get(this.context.system).json('queue', () => {
+      payloads = ValueAudit.get(this.context.system).checkJsonDuring('queue', () => {
         const parts = payloadsOf(message, this.#chunking)
         if (parts.length === 1) this.#durableQueue?.check?.(message)
         return parts
@@ -247,28 +255,28 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     return undefined
   }
 
-  protected receipt(seqNr: number): void {
-    this.#receipts.get(seqNr)?.tell(seqNr)
-    this.#receipts.delete(seqNr)
+  protected replyConfirmed(seqNr: number): void {
+    this.#confirmationRefs.get(seqNr)?.tell(seqNr)
+    this.#confirmationRefs.delete(seqNr)
   }
 
   /** Sends the receipts up to `toSeqNr`. Unless `isEach`, sends only that of `toSeqNr`, and discards earlier ones. */
-  protected receiptsUpTo(toSeqNr: number, isEach: boolean): void {
-    for (const seqNr of this.#receipts.keys()) {
+  protected replyConfirmedUpTo(toSeqNr: number, isEach: boolean): void {
+    for (const seqNr of this.#confirmationRefs.keys()) {
       if (seqNr > toSeqNr) break
-      if (isEach || seqNr === toSeqNr) this.receipt(seqNr)
-      else this.forget(seqNr)
+      if (isEach || seqNr === toSeqNr) this.replyConfirmed(seqNr)
+      else this.discardConfirmationRef(seqNr)
     }
   }
 
   /** Discards the receipt of a message whose outcome is unknown. Its sender gets no reply. */
-  protected forget(seqNr: number): void {
-    this.#receipts.delete(seqNr)
+  protected discardConfirmationRef(seqNr: number): void {
+    this.#confirmationRefs.delete(seqNr)
   }
 
   /** Reports a stopping controller's unconfirmed messages as dead letters. */
   #dropUnconfirmed(): void {
-    for (const payload of this.unconfirmed()) {
+    for (const payload of this.unconfirmedPayloads()) {
       if (payload.type === 'Whole') this.#drop(payload.message, 'Unconfirmed')
       else if (payload.isLast) this.#drop(payload.bytes, 'Unconfirmed')
     }

@@ -26,8 +26,8 @@ function demand(session: number, confirmedSeqNr: number, more: Partial<Demand> =
 
 function connected(isDurable = false): ProducerWindow<Parcel> {
   const window = new ProducerWindow<Parcel>(settings, isDurable)
-  window.started()
-  window.registered()
+  window.onProducerStarted()
+  window.onConsumerRegistered()
   return window
 }
 
@@ -35,8 +35,8 @@ describe('ProducerWindow', () => {
   it('requests the first message only after the producer has started and a consumer has registered, in either order', () => {
     const [a, b] = [new ProducerWindow<Parcel>(settings), new ProducerWindow<Parcel>(settings)]
 
-    expect([a.started(), b.registered()]).toEqual([[], []])
-    expect([a.registered(), b.started()]).toEqual([
+    expect([a.onProducerStarted(), b.onConsumerRegistered()]).toEqual([[], []])
+    expect([a.onConsumerRegistered(), b.onProducerStarted()]).toEqual([
       [{ type: 'RequestNext' }],
       [{ type: 'RequestNext' }],
     ])
@@ -45,20 +45,20 @@ describe('ProducerWindow', () => {
   it('sends and requests no messages between the loss of its consumer and the next registration, despite remaining demand', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
-    window.request(demand(1, 0))
+    window.onRequest(demand(1, 0))
 
-    window.consumerLost()
+    window.onConsumerLost()
 
     expect(window.accept(partsOf(2, 1), false)).toEqual([])
-    expect(sent(window.registered())).toEqual(['[1]'])
+    expect(sent(window.onConsumerRegistered())).toEqual(['[1]'])
   })
 
   it('ignores a request from a consumer that is already lost', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
-    window.consumerLost()
+    window.onConsumerLost()
 
-    expect(window.request(demand(1, 1))).toEqual([])
+    expect(window.onRequest(demand(1, 1))).toEqual([])
     expect(window.unconfirmed.length).toBe(1)
   })
 
@@ -66,11 +66,11 @@ describe('ProducerWindow', () => {
     const window = connected(true)
     const [store] = window.accept(partsOf(1, 1), false)
     const stored = store?.type === 'Store' ? store.entries : []
-    expect(sent(window.stored(stored))).toEqual(['[1]'])
-    window.request(demand(1, 1))
+    expect(sent(window.onStored(stored))).toEqual(['[1]'])
+    window.onRequest(demand(1, 1))
     window.accept(partsOf(2, 1), false)
 
-    expect(window.registered()).toEqual([])
+    expect(window.onConsumerRegistered()).toEqual([])
     // The time of the first session's first message is over only now.
     expect(window.resendFirst()).toEqual([])
   })
@@ -78,11 +78,11 @@ describe('ProducerWindow', () => {
   it('can resend the first message to a new consumer, even if the previous consumer used onlyFlowControl', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
-    window.request(demand(1, 0, { onlyFlowControl: true }))
+    window.onRequest(demand(1, 0, { onlyFlowControl: true }))
     window.accept(partsOf(2, 1), false)
     expect(window.unconfirmed).toEqual([])
 
-    window.registered()
+    window.onConsumerRegistered()
     expect(sent(window.accept(partsOf(3, 1), false))).toEqual(['[3]'])
 
     expect(sent(window.resendFirst())).toEqual(['[3]'])
@@ -92,11 +92,11 @@ describe('ProducerWindow', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
     const flow = { onlyFlowControl: true, requestUpToSeqNr: 3 }
-    window.request(demand(1, 0, flow))
+    window.onRequest(demand(1, 0, flow))
     window.accept(partsOf(2, 1), false)
     expect(window.accept(partsOf(3, 1), false).map(({ type }) => type)).toEqual(['Send'])
 
-    const effects = window.request(demand(1, 1, { ...flow, resendFromSeqNr: 2 }))
+    const effects = window.onRequest(demand(1, 1, { ...flow, resendFromSeqNr: 2 }))
 
     expect(effects.map(({ type }) => type)).toContain('RequestNext')
     expect(sent(effects)).toEqual([])
@@ -104,7 +104,11 @@ describe('ProducerWindow', () => {
 
   it('runs only one resend timer for the first message, even after repeated registrations', () => {
     const window = connected()
-    const timers = [window.accept(partsOf(1, 1), false), window.registered(), window.registered()]
+    const timers = [
+      window.accept(partsOf(1, 1), false),
+      window.onConsumerRegistered(),
+      window.onConsumerRegistered(),
+    ]
       .flat()
       .filter(({ type }) => type === 'ResendFirstIn')
 
@@ -124,7 +128,7 @@ describe('ProducerWindow', () => {
     })
 
     expect([window.confirmedSeqNr, window.currentSeqNr]).toEqual([3, 5])
-    expect(sent(window.registered())).toEqual(['[4]'])
-    expect(sent(window.request(demand(1, 3)))).toEqual([5])
+    expect(sent(window.onConsumerRegistered())).toEqual(['[4]'])
+    expect(sent(window.onRequest(demand(1, 3)))).toEqual([5])
   })
 })

@@ -31,7 +31,7 @@ export type ProducerEffect<A> =
   | Send<A>
   /** Request one message from the producer. */
   | { readonly type: 'RequestNext' }
-  /** Store the entries durably, and then call `stored`. */
+  /** Store the entries durably, and then call `onStored`. */
   | { readonly type: 'Store'; readonly entries: readonly Entry<A>[] }
   /**
    * The consumer has confirmed this range. Unless `isEach`, only `toSeqNr` certainly arrived, and earlier messages may
@@ -76,47 +76,47 @@ export interface Restored<A> {
  * `isFirst`, until the consumer's `Request` shows that it is alive and knows its position. Requests from older sessions
  * are ignored.
  *
- * Invariants: `#entries` holds `#heldFrom` to `#last`, without gaps; `#confirmed` <= `#sent` <= `#last`; sequence
+ * Invariants: `#entries` holds `#firstBufferedSeqNr` to `#lastSeqNr`, without gaps; `#confirmedSeqNr` <= `#sentSeqNr` <= `#lastSeqNr`; sequence
  * numbers are never reused.
  */
 export class ProducerWindow<A> {
   readonly #settings: ProducerWindowSettings
   readonly #isDurable: boolean
-  readonly #unstored = new Set<number>()
+  readonly #unstoredSeqNrs = new Set<number>()
   #entries: Entry<A>[] = []
-  #heldFrom = 1
-  #last = 0
-  #confirmed = 0
+  #firstBufferedSeqNr = 1
+  #lastSeqNr = 0
+  #confirmedSeqNr = 0
   #session = 0
   #isConnected = false
   /** Whether the consumer has sent a `Request` in this session. */
-  #isHeard = false
+  #hasReceivedRequest = false
   #isResendingFirst = false
   #onlyFlowControl = false
   /** The last sequence number sent in this session. A resend request rewinds it. */
-  #sent = 0
-  #requested = 0
+  #sentSeqNr = 0
+  #requestedSeqNr = 0
   #isStarted = false
-  #isAsked = false
+  #isAwaitingMessage = false
 
-  /** If `isDurable`, messages are sent only after `stored`. */
+  /** If `isDurable`, messages are sent only after `onStored`. */
   constructor(settings: ProducerWindowSettings, isDurable = false, restored?: Restored<A>) {
     this.#settings = settings
     this.#isDurable = isDurable
     if (restored === undefined) return
     this.#entries = [...restored.unconfirmed]
-    this.#last = restored.currentSeqNr
-    this.#confirmed = restored.currentSeqNr - restored.unconfirmed.length
-    this.#heldFrom = this.#confirmed + 1
-    this.#sent = this.#confirmed
+    this.#lastSeqNr = restored.currentSeqNr
+    this.#confirmedSeqNr = restored.currentSeqNr - restored.unconfirmed.length
+    this.#firstBufferedSeqNr = this.#confirmedSeqNr + 1
+    this.#sentSeqNr = this.#confirmedSeqNr
   }
 
   get currentSeqNr(): number {
-    return this.#last
+    return this.#lastSeqNr
   }
 
   get confirmedSeqNr(): number {
-    return this.#confirmed
+    return this.#confirmedSeqNr
   }
 
   /** The unconfirmed and unsent entries, oldest first. */
@@ -125,125 +125,128 @@ export class ProducerWindow<A> {
   }
 
   /** Handles the producer's start or restart. */
-  started(): ProducerEffect<A>[] {
+  onProducerStarted(): ProducerEffect<A>[] {
     this.#isStarted = true
-    this.#isAsked = false
-    return this.#demand([])
+    this.#isAwaitingMessage = false
+    return this.#requestNextIfDue([])
   }
 
   /** Begins a session for a new or returning consumer. */
-  registered(): ProducerEffect<A>[] {
+  onConsumerRegistered(): ProducerEffect<A>[] {
     this.#session++
     this.#isConnected = true
-    this.#isHeard = false
+    this.#hasReceivedRequest = false
     this.#onlyFlowControl = false
-    this.#sent = this.#heldFrom - 1
+    this.#sentSeqNr = this.#firstBufferedSeqNr - 1
     // Messages discarded under `onlyFlowControl` cannot be resent, so count them as confirmed.
-    this.#confirmed = this.#sent
-    this.#requested = this.#heldFrom
-    return this.#demand(this.#pump([]))
+    this.#confirmedSeqNr = this.#sentSeqNr
+    this.#requestedSeqNr = this.#firstBufferedSeqNr
+    return this.#requestNextIfDue(this.#sendRequested([]))
   }
 
   /** Ends the session of a terminated consumer. Messages wait for the next consumer. */
-  consumerLost(): void {
+  onConsumerLost(): void {
     this.#session++
     this.#isConnected = false
   }
 
   /** Whether a `RequestNext` to the producer is outstanding. */
-  get isAsked(): boolean {
-    return this.#isAsked
+  get isAwaitingMessage(): boolean {
+    return this.#isAwaitingMessage
   }
 
   /** Accepts the requested message, whole or in chunks. `ack` means that the producer awaits its confirmation. */
   accept(payloads: readonly Payload<A>[], ack: boolean): ProducerEffect<A>[] {
-    assert(this.#isAsked, 'the message was sent without demand')
-    this.#isAsked = false
+    assert(this.#isAwaitingMessage, 'the message was sent without demand')
+    this.#isAwaitingMessage = false
     const entries = payloads.map((payload, i): Entry<A> => ({
-      seqNr: this.#last + 1 + i,
+      seqNr: this.#lastSeqNr + 1 + i,
       payload,
       ack: ack && i === payloads.length - 1,
     }))
     for (const entry of entries) this.#entries.push(entry)
-    this.#last += entries.length
-    if (!this.#isDurable) return this.#demand(this.#pump([]))
-    for (const { seqNr } of entries) this.#unstored.add(seqNr)
-    return this.#demand([{ type: 'Store', entries }])
+    this.#lastSeqNr += entries.length
+    if (!this.#isDurable) return this.#requestNextIfDue(this.#sendRequested([]))
+    for (const { seqNr } of entries) this.#unstoredSeqNrs.add(seqNr)
+    return this.#requestNextIfDue([{ type: 'Store', entries }])
   }
 
   /** Marks entries as durable, so they can be sent. */
-  stored(entries: readonly Entry<A>[]): ProducerEffect<A>[] {
-    for (const { seqNr } of entries) this.#unstored.delete(seqNr)
-    return this.#pump([])
+  onStored(entries: readonly Entry<A>[]): ProducerEffect<A>[] {
+    for (const { seqNr } of entries) this.#unstoredSeqNrs.delete(seqNr)
+    return this.#sendRequested([])
   }
 
   /** Applies a consumer's confirmations, demand and resend request. Ignores stale or invalid requests. */
-  request(demand: Demand): ProducerEffect<A>[] {
+  onRequest(demand: Demand): ProducerEffect<A>[] {
     const { session, confirmedSeqNr, requestUpToSeqNr, resendFromSeqNr } = demand
     if (session !== this.#session || !this.#isConnected) return []
-    if (!areNumbers(confirmedSeqNr, requestUpToSeqNr, resendFromSeqNr)) return []
-    if (confirmedSeqNr > this.#last) return []
-    this.#isHeard = true
+    if (!areNonNegativeIntegers(confirmedSeqNr, requestUpToSeqNr, resendFromSeqNr)) return []
+    if (confirmedSeqNr > this.#lastSeqNr) return []
+    this.#hasReceivedRequest = true
     this.#onlyFlowControl = demand.onlyFlowControl === true
     const effects: ProducerEffect<A>[] = []
     this.#confirm(confirmedSeqNr, effects)
     if (resendFromSeqNr > 0) this.#resendFrom(resendFromSeqNr, requestUpToSeqNr)
-    const most = this.#sent + this.#settings.bufferMax
-    this.#requested = Math.max(this.#requested, Math.min(requestUpToSeqNr, most))
-    return this.#demand(this.#pump(effects))
+    const most = this.#sentSeqNr + this.#settings.bufferMax
+    this.#requestedSeqNr = Math.max(this.#requestedSeqNr, Math.min(requestUpToSeqNr, most))
+    return this.#requestNextIfDue(this.#sendRequested(effects))
   }
 
   /** Handles the `ResendFirstIn` timer. */
   resendFirst(): ProducerEffect<A>[] {
     this.#isResendingFirst = false
     const first = this.#entries[0]
-    if (this.#isHeard || !this.#isConnected || first === undefined) return []
-    if (first.seqNr > this.#sent) return []
+    if (this.#hasReceivedRequest || !this.#isConnected || first === undefined) return []
+    if (first.seqNr > this.#sentSeqNr) return []
     return this.#sendFirst(first, [])
   }
 
   #confirm(seqNr: number, effects: ProducerEffect<A>[]): void {
-    if (seqNr <= this.#confirmed) return
+    if (seqNr <= this.#confirmedSeqNr) return
     effects.push({
       type: 'Confirmed',
-      fromSeqNr: this.#confirmed + 1,
+      fromSeqNr: this.#confirmedSeqNr + 1,
       toSeqNr: seqNr,
       isEach: !this.#onlyFlowControl,
     })
-    this.#confirmed = seqNr
-    this.#sent = Math.max(this.#sent, seqNr)
-    this.#letGo(seqNr)
+    this.#confirmedSeqNr = seqNr
+    this.#sentSeqNr = Math.max(this.#sentSeqNr, seqNr)
+    this.#discardUpTo(seqNr)
   }
 
-  #letGo(upTo: number): void {
-    if (upTo < this.#heldFrom) return
-    this.#entries.splice(0, upTo - this.#heldFrom + 1)
-    this.#heldFrom = upTo + 1
+  #discardUpTo(upTo: number): void {
+    if (upTo < this.#firstBufferedSeqNr) return
+    this.#entries.splice(0, upTo - this.#firstBufferedSeqNr + 1)
+    this.#firstBufferedSeqNr = upTo + 1
   }
 
   #resendFrom(from: number, requestUpTo: number): void {
     if (this.#onlyFlowControl) {
       // Lost messages are never resent, so they must not keep occupying the window.
-      this.#requested = Math.max(this.#requested, this.#sent + Math.max(0, requestUpTo - from + 1))
-    } else if (from <= this.#sent) this.#sent = Math.max(this.#confirmed, from - 1)
+      this.#requestedSeqNr = Math.max(
+        this.#requestedSeqNr,
+        this.#sentSeqNr + Math.max(0, requestUpTo - from + 1),
+      )
+    } else if (from <= this.#sentSeqNr) this.#sentSeqNr = Math.max(this.#confirmedSeqNr, from - 1)
   }
 
   /** Sends unsent entries, as far as demand allows. */
-  #pump(effects: ProducerEffect<A>[]): ProducerEffect<A>[] {
+  #sendRequested(effects: ProducerEffect<A>[]): ProducerEffect<A>[] {
     if (!this.#isConnected) return effects
-    while (this.#sent < this.#last && this.#sent < this.#requested) {
-      const entry = this.#entries[this.#sent + 1 - this.#heldFrom]
-      if (entry === undefined || this.#unstored.has(entry.seqNr)) break
-      this.#sent++
-      if (this.#isHeard) effects.push(this.#send(entry, false))
+    while (this.#sentSeqNr < this.#lastSeqNr && this.#sentSeqNr < this.#requestedSeqNr) {
+      const entry = this.#entries[this.#sentSeqNr + 1 - this.#firstBufferedSeqNr]
+      if (entry === undefined || this.#unstoredSeqNrs.has(entry.seqNr)) break
+      this.#sentSeqNr++
+      if (this.#hasReceivedRequest) effects.push(this.#sendEffect(entry, false))
       else this.#sendFirst(entry, effects)
     }
-    if (this.#onlyFlowControl) this.#letGo(this.#sent)
+    if (this.#onlyFlowControl) this.#discardUpTo(this.#sentSeqNr)
     return effects
   }
 
   #sendFirst(entry: Entry<A>, effects: ProducerEffect<A>[]): ProducerEffect<A>[] {
-    effects.push(this.#send(entry, true))
+    effects.push(this.#sendEffect(entry, true))
     if (!this.#isResendingFirst) {
       this.#isResendingFirst = true
       effects.push({ type: 'ResendFirstIn', delayMs: this.#settings.resendFirstMs })
@@ -251,20 +254,20 @@ export class ProducerWindow<A> {
     return effects
   }
 
-  #send(entry: Entry<A>, isFirst: boolean): ProducerEffect<A> {
+  #sendEffect(entry: Entry<A>, isFirst: boolean): ProducerEffect<A> {
     return { type: 'Send', entry, session: this.#session, isFirst }
   }
 
-  #demand(effects: ProducerEffect<A>[]): ProducerEffect<A>[] {
-    const isWanted = this.#isConnected && this.#last < this.#requested
-    if (this.#isStarted && !this.#isAsked && isWanted) {
-      this.#isAsked = true
+  #requestNextIfDue(effects: ProducerEffect<A>[]): ProducerEffect<A>[] {
+    const isWanted = this.#isConnected && this.#lastSeqNr < this.#requestedSeqNr
+    if (this.#isStarted && !this.#isAwaitingMessage && isWanted) {
+      this.#isAwaitingMessage = true
       effects.push({ type: 'RequestNext' })
     }
     return effects
   }
 }
 
-function areNumbers(...values: readonly number[]): boolean {
+function areNonNegativeIntegers(...values: readonly number[]): boolean {
   return values.every((value) => Number.isSafeInteger(value) && value >= 0)
 }

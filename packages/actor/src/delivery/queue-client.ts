@@ -21,9 +21,9 @@ export class QueueClient<A> {
   readonly #context: ActorContext<QueueEvent<A>>
   readonly #queue: DurableProducerQueue<A>
   readonly #settings: QueueSettings
-  #unstored: number[] = []
+  #unstoredConfirmations: number[] = []
   #isStoring = false
-  #isOver = false
+  #isStopped = false
 
   constructor(
     context: ActorContext<QueueEvent<A>>,
@@ -36,14 +36,14 @@ export class QueueClient<A> {
   }
 
   load(): void {
-    this.#ask(
+    this.#callAndPipe(
       () => this.#queue.load(),
       (state) => ({ type: 'Loaded', state }),
     )
   }
 
   storeSent(entries: readonly Entry<A>[]): void {
-    this.#ask(
+    this.#callAndPipe(
       () => this.#queue.storeSent(entries),
       () => ({ type: 'Stored', entries }),
     )
@@ -51,12 +51,12 @@ export class QueueClient<A> {
 
   /** Stores confirmations one batch at a time, so that a failure cannot leave gaps. */
   storeConfirmed(seqNrs: readonly number[]): void {
-    for (const seqNr of seqNrs) this.#unstored.push(seqNr)
-    if (this.#isStoring || this.#unstored.length === 0) return
+    for (const seqNr of seqNrs) this.#unstoredConfirmations.push(seqNr)
+    if (this.#isStoring || this.#unstoredConfirmations.length === 0) return
     this.#isStoring = true
-    const now = this.#unstored
-    this.#unstored = []
-    this.#ask(
+    const now = this.#unstoredConfirmations
+    this.#unstoredConfirmations = []
+    this.#callAndPipe(
       () => this.#queue.storeConfirmed(now),
       () => ({ type: 'ConfirmationsStored' }),
     )
@@ -69,10 +69,10 @@ export class QueueClient<A> {
 
   /** Ends retries when the controller stops, because its successor may take over the queue. */
   end(): void {
-    this.#isOver = true
+    this.#isStopped = true
   }
 
-  #ask<T>(work: () => Promise<T>, onDone: (value: T) => QueueEvent<A>): void {
+  #callAndPipe<T>(work: () => Promise<T>, onDone: (value: T) => QueueEvent<A>): void {
     this.#context.pipeToSelf(this.#retry(work), onDone, (cause) => ({ type: 'QueueFailed', cause }))
   }
 
@@ -85,17 +85,17 @@ export class QueueClient<A> {
     const { queueTimeoutMs: timeoutMs, queueAttempts: attempts } = this.#settings
     let cause: unknown
     for (let attempt = 1; attempt <= attempts; attempt++) {
-      if (this.#isOver) return NEVER
+      if (this.#isStopped) return NEVER
       const startedAt = platform.clock.monotonicMs()
       try {
-        return await within(platform, timeoutMs, work)
+        return await withTimeout(platform, timeoutMs, work)
       } catch (error) {
         // An `ActorError` marks a permanent failure, which a retry cannot fix.
         if (error instanceof ActorError) throw error
         cause = error
       }
       const restMs = startedAt + timeoutMs - platform.clock.monotonicMs()
-      if (restMs > 0 && attempt < attempts) await pause(platform, restMs)
+      if (restMs > 0 && attempt < attempts) await sleep(platform, restMs)
     }
     throw new ActorError(
       'QUEUE_FAILED',
@@ -105,7 +105,7 @@ export class QueueClient<A> {
   }
 }
 
-async function within<T>(
+async function withTimeout<T>(
   platform: Platform,
   timeoutMs: number,
   work: () => Promise<T>,
@@ -122,7 +122,7 @@ async function within<T>(
   }
 }
 
-function pause(platform: Platform, delayMs: number): Promise<void> {
+function sleep(platform: Platform, delayMs: number): Promise<void> {
   return new Promise((resolve) => platform.timers.start(timerTask(resolve), delayMs))
 }
 

@@ -117,9 +117,9 @@ export function readLog(bytes: Uint8Array, file: string): ReadLog {
           `${file} has format ${mark}, newer than TPQ1 of this release, and was left unchanged; run a newer release`,
         )
       }
-      if (!isTornAppend(bytes, at)) throw damaged(file, at)
+      if (!isTornAppend(bytes, at)) throw damagedFileError(file, at)
       for (let later = at + 1; later < bytes.length; later++) {
-        if (recordAt(bytes, later) !== undefined) throw damaged(file, at)
+        if (recordAt(bytes, later) !== undefined) throw damagedFileError(file, at)
       }
       return { state, tornBytes: bytes.length - at }
     }
@@ -192,7 +192,7 @@ function decodeBody(bytes: Uint8Array, view: DataView, start: number): LogRecord
   return { isSnapshot, currentSeqNr, sent, confirmed }
 }
 
-function damaged(file: string, at: number): ActorError {
+function damagedFileError(file: string, at: number): ActorError {
   return new ActorError(
     'QUEUE_DAMAGED',
     `${file} is damaged at byte ${at} and was left unchanged; restore it from a backup, or truncate it to ${at} bytes and lose the records after that`,

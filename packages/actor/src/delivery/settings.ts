@@ -57,10 +57,10 @@ export function producerControllerSettings(
   overrides: Partial<ProducerControllerSettings> = {},
 ): ProducerControllerSettings {
   const settings = { ...defaultProducerControllerSettings, ...overrides }
-  atLeast('resendFirstMs', settings.resendFirstMs, 1)
-  whole('bufferMax', settings.bufferMax)
-  atLeast('queueTimeoutMs', settings.queueTimeoutMs, 1)
-  whole('queueAttempts', settings.queueAttempts)
+  checkAtLeast('resendFirstMs', settings.resendFirstMs, 1)
+  checkPositiveInteger('bufferMax', settings.bufferMax)
+  checkAtLeast('queueTimeoutMs', settings.queueTimeoutMs, 1)
+  checkPositiveInteger('queueAttempts', settings.queueAttempts)
   return settings
 }
 
@@ -69,23 +69,23 @@ export function consumerControllerSettings(
   overrides: Partial<ConsumerControllerSettings> = {},
 ): ConsumerControllerSettings {
   const settings = { ...defaultConsumerControllerSettings, ...overrides }
-  whole('flowControlWindow', settings.flowControlWindow)
-  whole('bufferMax', settings.bufferMax)
-  atLeast('resendIntervalMinMs', settings.resendIntervalMinMs, 1)
-  atLeast('resendIntervalMaxMs', settings.resendIntervalMaxMs, settings.resendIntervalMinMs)
-  atLeast('bufferMax', settings.bufferMax, settings.flowControlWindow)
+  checkPositiveInteger('flowControlWindow', settings.flowControlWindow)
+  checkPositiveInteger('bufferMax', settings.bufferMax)
+  checkAtLeast('resendIntervalMinMs', settings.resendIntervalMinMs, 1)
+  checkAtLeast('resendIntervalMaxMs', settings.resendIntervalMaxMs, settings.resendIntervalMinMs)
+  checkAtLeast('bufferMax', settings.bufferMax, settings.flowControlWindow)
   return settings
 }
 
-function whole(name: string, value: number): void {
-  if (!Number.isSafeInteger(value)) refuse(name, 'a whole number', value)
-  atLeast(name, value, 1)
+function checkPositiveInteger(name: string, value: number): void {
+  if (!Number.isSafeInteger(value)) throwInvalidSetting(name, 'a whole number', value)
+  checkAtLeast(name, value, 1)
 }
 
-function atLeast(name: string, value: number, min: number): void {
-  if (!(value >= min && value < Infinity)) refuse(name, `a number >= ${min}`, value)
+function checkAtLeast(name: string, value: number, min: number): void {
+  if (!(value >= min && value < Infinity)) throwInvalidSetting(name, `a number >= ${min}`, value)
 }
 
-function refuse(name: string, expected: string, value: number): never {
+function throwInvalidSetting(name: string, expected: string, value: number): never {
   throw new ActorError('INVALID_SETTING', `${name} must be ${expected}, got ${value}`)
 }

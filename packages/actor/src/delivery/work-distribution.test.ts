@@ -18,7 +18,7 @@ class Town {
 
   constructor(works = new WorkDistribution<Parcel>(producerControllerSettings())) {
     this.works = works
-    this.perform(works.started())
+    this.perform(works.onProducerStarted())
   }
 
   perform(effects: readonly Effect[]): void {
@@ -52,7 +52,7 @@ class Town {
   /** The worker has confirmed so many, and would take `more` beyond. */
   says(worker: string, confirmedSeqNr: number, more: number): void {
     this.perform(
-      this.works.request(worker, {
+      this.works.onRequest(worker, {
         session: this.#sessions.get(worker) ?? 1,
         confirmedSeqNr,
         requestUpToSeqNr: confirmedSeqNr + more,
@@ -73,9 +73,9 @@ describe('WorkDistribution', () => {
     const town = new Town()
     expect(town.requests).toBe(0)
 
-    town.perform(town.works.workerAdded('a'))
+    town.perform(town.works.onWorkerAdded('a'))
     expect(town.requests).toBe(1)
-    town.perform(town.works.workerAdded('b'))
+    town.perform(town.works.onWorkerAdded('b'))
     expect(town.requests).toBe(1)
     town.produce()
 
@@ -84,7 +84,7 @@ describe('WorkDistribution', () => {
 
   it('distributes work among workers according to their demand', () => {
     const town = new Town()
-    for (const worker of ['a', 'b', 'c']) town.perform(town.works.workerAdded(worker))
+    for (const worker of ['a', 'b', 'c']) town.perform(town.works.onWorkerAdded(worker))
     town.produce()
     for (const worker of ['a', 'b', 'c']) town.says(worker, 0, worker === 'b' ? 1 : 3)
 
@@ -95,7 +95,7 @@ describe('WorkDistribution', () => {
 
   it('reassigns the unconfirmed work of a lost worker in order, ahead of new work', () => {
     const town = new Town()
-    town.perform(town.works.workerAdded('a'))
+    town.perform(town.works.onWorkerAdded('a'))
     town.produce()
     town.says('a', 0, 4)
     town.produce()
@@ -103,9 +103,9 @@ describe('WorkDistribution', () => {
     expect(town.to('a').map(({ n }) => n)).toEqual([1, 2, 3, 4])
     const asked = town.requests
 
-    town.perform(town.works.workerLost('a'))
-    expect(town.works.waiting).toBe(3)
-    town.perform(town.works.workerAdded('b'))
+    town.perform(town.works.onWorkerLost('a'))
+    expect(town.works.unassignedCount).toBe(3)
+    town.perform(town.works.onWorkerAdded('b'))
     town.says('b', 0, 10)
     expect(town.requests).toBe(asked + 1)
     town.produce()
@@ -122,7 +122,7 @@ describe('WorkDistribution', () => {
   it('reassigns the work of several lost workers in its original order', () => {
     const town = new Town()
     for (const worker of ['a', 'b']) {
-      town.perform(town.works.workerAdded(worker))
+      town.perform(town.works.onWorkerAdded(worker))
       town.produce()
     }
     town.says('a', 0, 2)
@@ -134,9 +134,9 @@ describe('WorkDistribution', () => {
       [2, 4],
     ])
 
-    town.perform(town.works.workerLost('b'))
-    town.perform(town.works.workerLost('a'))
-    town.perform(town.works.workerAdded('c'))
+    town.perform(town.works.onWorkerLost('b'))
+    town.perform(town.works.onWorkerLost('a'))
+    town.perform(town.works.onWorkerAdded('c'))
     town.says('c', 0, 4)
 
     expect(town.to('c').map(({ n }) => n)).toEqual([1, 2, 3, 4])
@@ -144,36 +144,36 @@ describe('WorkDistribution', () => {
 
   it('ignores a confirmation from a worker that is already lost', () => {
     const town = new Town()
-    town.perform(town.works.workerAdded('a'))
+    town.perform(town.works.onWorkerAdded('a'))
     town.produce()
-    town.perform(town.works.workerLost('a'))
+    town.perform(town.works.onWorkerLost('a'))
 
     town.says('a', 1, 10)
 
     expect(town.done).toEqual([])
-    expect(town.works.waiting).toBe(1)
+    expect(town.works.unassignedCount).toBe(1)
   })
 
   it('sends work to a worker only after the durable queue has stored it', () => {
     const works = new WorkDistribution<Parcel>(producerControllerSettings(), true)
     const town = new Town(works)
-    town.perform(works.workerAdded('a'))
+    town.perform(works.onWorkerAdded('a'))
     town.produce()
     expect(town.stored).toEqual([1])
     expect(town.to('a')).toEqual([])
 
-    town.perform(works.stored([{ seqNr: 1, ack: false, payload: partsOf(1, 1)[0] as never }]))
+    town.perform(works.onStored([{ seqNr: 1, ack: false, payload: partsOf(1, 1)[0] as never }]))
 
     expect(town.to('a').map(({ n }) => n)).toEqual([1])
   })
 
   it('sets isCertain only for the last work item when an onlyFlowControl worker confirms several items at once', () => {
     const town = new Town()
-    town.perform(town.works.workerAdded('a'))
+    town.perform(town.works.onWorkerAdded('a'))
     town.produce()
     town.says('a', 0, 5)
     town.produce()
-    const effects = town.works.request('a', {
+    const effects = town.works.onRequest('a', {
       session: 1,
       confirmedSeqNr: 3,
       requestUpToSeqNr: 8,
@@ -201,7 +201,7 @@ describe('WorkDistribution', () => {
       [4, 2],
       [5, 1],
     ])
-    expect([works.confirmedSeqNr, works.waiting]).toEqual([2, 2])
+    expect([works.confirmedSeqNr, works.unassignedCount]).toEqual([2, 2])
   })
 
   it(
@@ -219,10 +219,10 @@ describe('WorkDistribution', () => {
           if (!alive.has(worker)) {
             if (town.sent.has(worker)) continue
             alive.add(worker)
-            town.perform(town.works.workerAdded(worker))
+            town.perform(town.works.onWorkerAdded(worker))
           } else if (chance.isTrue(0.2) && !isLast) {
             alive.delete(worker)
-            town.perform(town.works.workerLost(worker))
+            town.perform(town.works.onWorkerLost(worker))
           } else {
             const reached = confirmed.get(worker) ?? 0
             const held = town.to(worker).length - reached
@@ -233,8 +233,8 @@ describe('WorkDistribution', () => {
         }
 
         // All that is left goes to one that takes everything.
-        for (const worker of alive) town.perform(town.works.workerLost(worker))
-        town.perform(town.works.workerAdded('last'))
+        for (const worker of alive) town.perform(town.works.onWorkerLost(worker))
+        town.perform(town.works.onWorkerAdded('last'))
         town.says('last', 0, 1_000)
         town.says('last', town.to('last').length, 1_000)
 

@@ -38,115 +38,121 @@ export class WorkDistribution<A> {
   readonly #isDurable: boolean
   readonly #workers = new Map<string, Worker<A>>()
   /** The workers with demand for another job, longest waiting first. */
-  readonly #ready: string[] = []
-  readonly #unstored = new Set<number>()
+  readonly #readyWorkers: string[] = []
+  readonly #unstoredSeqNrs = new Set<number>()
   /** All unconfirmed jobs, queued or assigned, oldest first. */
-  readonly #undone = new Map<number, Work<A>>()
+  readonly #unconfirmedJobs = new Map<number, Work<A>>()
   /** The unassigned jobs, oldest first. */
-  #queue: Work<A>[]
-  #last: number
+  #unassignedJobs: Work<A>[]
+  #lastSeqNr: number
   #isStarted = false
-  #isAsked = false
+  #isAwaitingMessage = false
 
-  /** If `isDurable`, jobs are assigned only after `stored`. */
+  /** If `isDurable`, jobs are assigned only after `onStored`. */
   constructor(settings: ProducerWindowSettings, isDurable = false, restored?: Restored<A>) {
     this.#settings = settings
     this.#isDurable = isDurable
-    this.#last = restored?.currentSeqNr ?? 0
-    this.#queue = worksOf(restored?.unconfirmed ?? [])
-    for (const work of this.#queue) this.#undone.set(work.seqNr, work)
+    this.#lastSeqNr = restored?.currentSeqNr ?? 0
+    this.#unassignedJobs = groupIntoJobs(restored?.unconfirmed ?? [])
+    for (const work of this.#unassignedJobs) this.#unconfirmedJobs.set(work.seqNr, work)
   }
 
   get currentSeqNr(): number {
-    return this.#last
+    return this.#lastSeqNr
   }
 
   /** The sequence number up to which all jobs are confirmed. */
   get confirmedSeqNr(): number {
-    for (const { seqNr, payloads } of this.#undone.values()) return seqNr - payloads.length
-    return this.#last
+    for (const { seqNr, payloads } of this.#unconfirmedJobs.values()) return seqNr - payloads.length
+    return this.#lastSeqNr
   }
 
   /** The number of unassigned jobs. */
-  get waiting(): number {
-    return this.#queue.length
+  get unassignedCount(): number {
+    return this.#unassignedJobs.length
   }
 
   /** The unconfirmed jobs, oldest first. */
   get unconfirmed(): readonly Work<A>[] {
-    return [...this.#undone.values()]
+    return [...this.#unconfirmedJobs.values()]
   }
 
   /** Handles the producer's start or restart. */
-  started(): WorkEffect<A>[] {
+  onProducerStarted(): WorkEffect<A>[] {
     this.#isStarted = true
-    this.#isAsked = false
+    this.#isAwaitingMessage = false
     return this.#distribute([])
   }
 
   /** Adds a worker. Its name must never be reused. */
-  workerAdded(worker: string): WorkEffect<A>[] {
+  onWorkerAdded(worker: string): WorkEffect<A>[] {
     const window = new ProducerWindow<A>(this.#settings)
-    this.#workers.set(worker, { window, inHand: [] })
-    window.started()
-    return this.#perform(worker, window.registered())
+    this.#workers.set(worker, { window, assigned: [] })
+    window.onProducerStarted()
+    return this.#applyWindowEffects(worker, window.onConsumerRegistered())
   }
 
   /** Begins a new session for a worker that has registered again. */
-  workerRegistered(worker: string): WorkEffect<A>[] {
-    return this.#perform(worker, this.#workers.get(worker)?.window.registered())
+  onWorkerRegistered(worker: string): WorkEffect<A>[] {
+    return this.#applyWindowEffects(
+      worker,
+      this.#workers.get(worker)?.window.onConsumerRegistered(),
+    )
   }
 
-  workerLost(worker: string): WorkEffect<A>[] {
+  onWorkerLost(worker: string): WorkEffect<A>[] {
     const lost = this.#workers.get(worker)
     if (lost === undefined) return []
     this.#workers.delete(worker)
-    const at = this.#ready.indexOf(worker)
-    if (at >= 0) this.#ready.splice(at, 1)
-    this.#queue = inOrder([...this.#queue, ...lost.inHand.map(({ work }) => work)])
+    const at = this.#readyWorkers.indexOf(worker)
+    if (at >= 0) this.#readyWorkers.splice(at, 1)
+    this.#unassignedJobs = sortBySeqNr([
+      ...this.#unassignedJobs,
+      ...lost.assigned.map(({ work }) => work),
+    ])
     return this.#distribute([])
   }
 
   /** Whether a `RequestNext` to the producer is outstanding. */
-  get isAsked(): boolean {
-    return this.#isAsked
+  get isAwaitingMessage(): boolean {
+    return this.#isAwaitingMessage
   }
 
   /** Accepts the requested message, whole or in chunks. */
   accept(payloads: readonly Payload<A>[]): WorkEffect<A>[] {
-    assert(this.#isAsked, 'the message was sent without demand')
-    this.#isAsked = false
-    const before = this.#last
-    this.#last += payloads.length
-    const work = { seqNr: this.#last, payloads }
-    this.#queue.push(work)
-    this.#undone.set(work.seqNr, work)
+    assert(this.#isAwaitingMessage, 'the message was sent without demand')
+    this.#isAwaitingMessage = false
+    const before = this.#lastSeqNr
+    this.#lastSeqNr += payloads.length
+    const work = { seqNr: this.#lastSeqNr, payloads }
+    this.#unassignedJobs.push(work)
+    this.#unconfirmedJobs.set(work.seqNr, work)
     if (!this.#isDurable) return this.#distribute([])
-    this.#unstored.add(this.#last)
+    this.#unstoredSeqNrs.add(this.#lastSeqNr)
     const entries = payloads.map((payload, i) => ({ seqNr: before + 1 + i, payload, ack: false }))
     return this.#distribute([{ type: 'Store', entries }])
   }
 
   /** Marks entries as durable, so they can be assigned. */
-  stored(entries: readonly Entry<A>[]): WorkEffect<A>[] {
-    for (const { seqNr } of entries) this.#unstored.delete(seqNr)
+  onStored(entries: readonly Entry<A>[]): WorkEffect<A>[] {
+    for (const { seqNr } of entries) this.#unstoredSeqNrs.delete(seqNr)
     return this.#distribute([])
   }
 
-  request(worker: string, demand: Demand): WorkEffect<A>[] {
-    return this.#perform(worker, this.#workers.get(worker)?.window.request(demand))
+  onRequest(worker: string, demand: Demand): WorkEffect<A>[] {
+    return this.#applyWindowEffects(worker, this.#workers.get(worker)?.window.onRequest(demand))
   }
 
   /** Handles the `ResendFirstIn` timer. */
   resendFirst(worker: string): WorkEffect<A>[] {
-    return this.#perform(worker, this.#workers.get(worker)?.window.resendFirst())
+    return this.#applyWindowEffects(worker, this.#workers.get(worker)?.window.resendFirst())
   }
 
-  #perform(worker: string, effects: readonly ProducerEffect<A>[] = []): WorkEffect<A>[] {
-    return this.#distribute(this.#translate(worker, effects, []))
+  #applyWindowEffects(worker: string, effects: readonly ProducerEffect<A>[] = []): WorkEffect<A>[] {
+    return this.#distribute(this.#translateEffects(worker, effects, []))
   }
 
-  #translate(
+  #translateEffects(
     worker: string,
     effects: readonly ProducerEffect<A>[],
     into: WorkEffect<A>[],
@@ -158,10 +164,10 @@ export class WorkDistribution<A> {
           into.push({ ...effect, worker })
           break
         case 'RequestNext':
-          this.#ready.push(worker)
+          this.#readyWorkers.push(worker)
           break
         case 'Confirmed':
-          this.#confirmed(worker, effect, into)
+          this.#onConfirmed(worker, effect, into)
           break
         case 'Store':
           // Never emitted, because workers' windows are not durable.
@@ -173,34 +179,38 @@ export class WorkDistribution<A> {
     return into
   }
 
-  #confirmed(
+  #onConfirmed(
     worker: string,
     { toSeqNr, isEach }: ProducerEffect<A> & { readonly type: 'Confirmed' },
     into: WorkEffect<A>[],
   ): void {
-    const inHand = this.#workers.get(worker)?.inHand ?? []
-    const count = inHand.findIndex(({ seqNr }) => seqNr > toSeqNr)
-    for (const { work, seqNr } of inHand.splice(0, count < 0 ? inHand.length : count)) {
-      this.#undone.delete(work.seqNr)
+    const assigned = this.#workers.get(worker)?.assigned ?? []
+    const count = assigned.findIndex(({ seqNr }) => seqNr > toSeqNr)
+    for (const { work, seqNr } of assigned.splice(0, count < 0 ? assigned.length : count)) {
+      this.#unconfirmedJobs.delete(work.seqNr)
       into.push({ type: 'Done', work, isCertain: isEach || seqNr === toSeqNr })
     }
   }
 
   #distribute(effects: WorkEffect<A>[]): WorkEffect<A>[] {
     for (;;) {
-      const [work] = this.#queue
-      const [name] = this.#ready
+      const [work] = this.#unassignedJobs
+      const [name] = this.#readyWorkers
       const worker = name === undefined ? undefined : this.#workers.get(name)
       if (work === undefined || name === undefined || worker === undefined) break
-      if (this.#unstored.has(work.seqNr)) break
-      this.#queue.shift()
-      this.#ready.shift()
+      if (this.#unstoredSeqNrs.has(work.seqNr)) break
+      this.#unassignedJobs.shift()
+      this.#readyWorkers.shift()
       const sent = worker.window.accept(work.payloads, true)
-      worker.inHand.push({ work, seqNr: worker.window.currentSeqNr })
-      this.#translate(name, sent, effects)
+      worker.assigned.push({ work, seqNr: worker.window.currentSeqNr })
+      this.#translateEffects(name, sent, effects)
     }
-    if (this.#isStarted && !this.#isAsked && this.#ready.length > this.#queue.length) {
-      this.#isAsked = true
+    if (
+      this.#isStarted &&
+      !this.#isAwaitingMessage &&
+      this.#readyWorkers.length > this.#unassignedJobs.length
+    ) {
+      this.#isAwaitingMessage = true
       effects.push({ type: 'RequestNext' })
     }
     return effects
@@ -210,15 +220,15 @@ export class WorkDistribution<A> {
 interface Worker<A> {
   readonly window: ProducerWindow<A>
   /** The worker's unconfirmed jobs in assignment order, with their sequence numbers in its stream. */
-  readonly inHand: { readonly work: Work<A>; readonly seqNr: number }[]
+  readonly assigned: { readonly work: Work<A>; readonly seqNr: number }[]
 }
 
-function inOrder<A>(works: readonly Work<A>[]): Work<A>[] {
+function sortBySeqNr<A>(works: readonly Work<A>[]): Work<A>[] {
   return works.toSorted((a, b) => a.seqNr - b.seqNr)
 }
 
 /** Groups restored entries into one job per message. */
-function worksOf<A>(entries: readonly Entry<A>[]): Work<A>[] {
+function groupIntoJobs<A>(entries: readonly Entry<A>[]): Work<A>[] {
   const works: Work<A>[] = []
   let payloads: Payload<A>[] = []
   for (const { seqNr, payload } of entries) {

@@ -119,15 +119,15 @@ class WorkPullingDriver<A> extends ProducerDriver<
   protected handle(message: Message<A>): Behavior<Message<A> | DriverMessage<A>> {
     switch (message.type) {
       case 'Workers':
-        this.#listed(message.workers)
+        this.#onWorkersListed(message.workers)
         return Behaviors.same
       case 'RegisterConsumer': {
         const incarnation = this.#incarnations.get(internal(message.consumer).identity)
-        if (incarnation !== undefined) this.perform(this.machine?.workerRegistered(incarnation))
+        if (incarnation !== undefined) this.perform(this.machine?.onWorkerRegistered(incarnation))
         return Behaviors.same
       }
       case 'Request':
-        this.perform(this.machine?.request(message.incarnation, message))
+        this.perform(this.machine?.onRequest(message.incarnation, message))
         return Behaviors.same
       case 'ResendFirst':
         this.perform(this.machine?.resendFirst(message.worker))
@@ -142,12 +142,12 @@ class WorkPullingDriver<A> extends ProducerDriver<
 
   // ---- workers ----
 
-  #listed(refs: readonly WorkerRef<A>[]): void {
+  #onWorkersListed(refs: readonly WorkerRef<A>[]): void {
     const listed = new Set(refs.map((ref) => internal(ref).identity))
     for (const ref of this.#workers.values()) {
       if (listed.has(internal(ref).identity)) continue
       this.context.unwatch(ref)
-      this.terminated(ref)
+      this.onTerminated(ref)
     }
     for (const ref of refs) {
       const { identity } = internal(ref)
@@ -156,18 +156,18 @@ class WorkPullingDriver<A> extends ProducerDriver<
       this.#incarnations.set(identity, incarnation)
       this.#workers.set(incarnation, ref)
       this.context.watch(ref)
-      this.perform(this.machine?.workerAdded(incarnation))
+      this.perform(this.machine?.onWorkerAdded(incarnation))
     }
   }
 
   /** Removes a worker, and reassigns its unconfirmed jobs. */
-  protected terminated(ref: ActorRef<never>): void {
+  protected onTerminated(ref: ActorRef<never>): void {
     const incarnation = this.#incarnations.get(internal(ref).identity)
     if (incarnation === undefined) return
     this.#workers.delete(incarnation)
     this.#incarnations.delete(internal(ref).identity)
     this.context.timers.cancel(`first ${incarnation}`)
-    this.perform(this.machine?.workerLost(incarnation))
+    this.perform(this.machine?.onWorkerLost(incarnation))
   }
 
   // ---- jobs ----
@@ -183,10 +183,10 @@ class WorkPullingDriver<A> extends ProducerDriver<
           this.requestNext()
           break
         case 'Store':
-          this.queue?.storeSent(effect.entries)
+          this.queueClient?.storeSent(effect.entries)
           break
         case 'Done':
-          this.#done(effect)
+          this.#onJobDone(effect)
           break
         case 'ResendFirstIn': {
           const { worker, delayMs } = effect
@@ -199,30 +199,30 @@ class WorkPullingDriver<A> extends ProducerDriver<
     }
   }
 
-  #done({ work, isCertain }: WorkEffect<A> & { type: 'Done' }): void {
+  #onJobDone({ work, isCertain }: WorkEffect<A> & { type: 'Done' }): void {
     const { seqNr, payloads } = work
-    if (this.queue !== undefined) {
-      this.queue.storeConfirmed(payloads.map((_, i) => seqNr - payloads.length + 1 + i))
-    } else if (isCertain) this.receipt(seqNr)
-    else this.forget(seqNr)
+    if (this.queueClient !== undefined) {
+      this.queueClient.storeConfirmed(payloads.map((_, i) => seqNr - payloads.length + 1 + i))
+    } else if (isCertain) this.replyConfirmed(seqNr)
+    else this.discardConfirmationRef(seqNr)
   }
 
   protected restore(state: DurableState<A>): void {
-    const works = new WorkDistribution(this.settings, this.queue !== undefined, state)
+    const works = new WorkDistribution(this.settings, this.queueClient !== undefined, state)
     this.machine = works
-    for (const incarnation of this.#workers.keys()) this.perform(works.workerAdded(incarnation))
+    for (const incarnation of this.#workers.keys()) this.perform(works.onWorkerAdded(incarnation))
   }
 
   #stats(): WorkerStats {
     return {
       type: 'WorkerStats',
       workers: this.#workers.size,
-      waiting: this.machine?.waiting ?? 0,
+      waiting: this.machine?.unassignedCount ?? 0,
       unconfirmed: this.machine?.unconfirmed.length ?? 0,
     }
   }
 
-  protected unconfirmed(): readonly Payload<A>[] {
+  protected unconfirmedPayloads(): readonly Payload<A>[] {
     return this.machine?.unconfirmed.flatMap(({ payloads }) => payloads) ?? []
   }
 }

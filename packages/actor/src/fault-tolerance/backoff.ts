@@ -18,12 +18,12 @@ export function backoffMs(
 
 /** Throws a RangeError for invalid backoff settings. */
 export function checkBackoff({ minMs, maxMs, randomFactor = 0 }: Backoff): void {
-  checkLeast('minMs', minMs, 1)
-  checkLeast('maxMs', maxMs, minMs)
-  checkLeast('randomFactor', randomFactor, 0)
+  checkAtLeast('minMs', minMs, 1)
+  checkAtLeast('maxMs', maxMs, minMs)
+  checkAtLeast('randomFactor', randomFactor, 0)
 }
 
 /** Throws a RangeError unless `value` is a number >= `least`. */
-export function checkLeast(name: string, value: number, least: number): void {
+export function checkAtLeast(name: string, value: number, least: number): void {
   if (!(value >= least)) throw outOfRange(`${name} must be at least ${least}, got ${value}`)
 }

@@ -12,12 +12,12 @@ const limits = {
 /** A breaker that has opened at `now`. */
 function opened(now = 0, changes: Partial<typeof limits> = {}): BreakerMachine {
   const machine = new BreakerMachine({ ...limits, ...changes })
-  for (let i = 0; i < limits.maxFailures; i++) machine.failed(machine.current, now, 0)
+  for (let i = 0; i < limits.maxFailures; i++) machine.onFailure(machine.currentPermit, now, 0)
   return machine
 }
 
 function permitOf(machine: BreakerMachine, now: number): number {
-  const permit = machine.begin(now)
+  const permit = machine.acquirePermit(now)
   if (permit === undefined) throw new Error('refused')
   return permit
 }
@@ -25,22 +25,22 @@ function permitOf(machine: BreakerMachine, now: number): number {
 describe('BreakerMachine', () => {
   it('permits calls until maxFailures consecutive failures, and then opens', () => {
     const machine = new BreakerMachine(limits)
-    machine.failed(permitOf(machine, 0), 0, 0)
-    machine.failed(permitOf(machine, 0), 0, 0)
+    machine.onFailure(permitOf(machine, 0), 0, 0)
+    machine.onFailure(permitOf(machine, 0), 0, 0)
     expect(machine.stateAt(0)).toBe('Closed')
-    machine.failed(permitOf(machine, 0), 0, 0)
+    machine.onFailure(permitOf(machine, 0), 0, 0)
 
     expect(machine.stateAt(0)).toBe('Open')
-    expect(machine.begin(0)).toBeUndefined()
+    expect(machine.acquirePermit(0)).toBeUndefined()
     expect(machine.failures).toBe(3)
   })
 
   it('resets the failure count after a success', () => {
     const machine = new BreakerMachine(limits)
     for (let i = 0; i < 10; i++) {
-      machine.failed(machine.current, 0, 0)
-      machine.failed(machine.current, 0, 0)
-      machine.succeeded(machine.current)
+      machine.onFailure(machine.currentPermit, 0, 0)
+      machine.onFailure(machine.currentPermit, 0, 0)
+      machine.onSuccess(machine.currentPermit)
     }
 
     expect(machine.stateAt(0)).toBe('Closed')
@@ -51,7 +51,7 @@ describe('BreakerMachine', () => {
 
     expect(machine.remainingMs(600)).toBe(900)
     expect(machine.stateAt(1_499)).toBe('Open')
-    expect(machine.begin(1_499)).toBeUndefined()
+    expect(machine.acquirePermit(1_499)).toBeUndefined()
     expect(machine.stateAt(1_500)).toBe('HalfOpen')
     expect(machine.remainingMs(1_500)).toBe(0)
   })
@@ -59,20 +59,20 @@ describe('BreakerMachine', () => {
   it('permits a single trial call while half-open, and closes when the trial succeeds', () => {
     const machine = opened()
     const trial = permitOf(machine, 1_000)
-    expect(machine.begin(1_000)).toBeUndefined()
-    expect(machine.begin(9_000)).toBeUndefined()
+    expect(machine.acquirePermit(1_000)).toBeUndefined()
+    expect(machine.acquirePermit(9_000)).toBeUndefined()
 
-    machine.succeeded(trial)
+    machine.onSuccess(trial)
 
     expect(machine.stateAt(1_000)).toBe('Closed')
-    expect(machine.begin(1_000)).toBeDefined()
+    expect(machine.acquirePermit(1_000)).toBeDefined()
     expect(machine.failures).toBe(0)
   })
 
   it('opens again when the trial call fails', () => {
     const machine = opened()
 
-    machine.failed(permitOf(machine, 1_000), 1_200, 0)
+    machine.onFailure(permitOf(machine, 1_000), 1_200, 0)
 
     expect(machine.stateAt(2_199)).toBe('Open')
     expect(machine.stateAt(2_200)).toBe('HalfOpen')
@@ -84,21 +84,21 @@ describe('BreakerMachine', () => {
     let now = 0
     for (let i = 0; i < 4; i++) {
       now += machine.remainingMs(now)
-      machine.failed(permitOf(machine, now), now, 0)
+      machine.onFailure(permitOf(machine, now), now, 0)
       pauses.push(machine.remainingMs(now))
     }
     expect(pauses).toEqual([1_000, 2_000, 4_000, 5_000, 5_000])
 
     now += 5_000
-    machine.succeeded(permitOf(machine, now))
-    for (let i = 0; i < 3; i++) machine.failed(permitOf(machine, now), now, 0)
+    machine.onSuccess(permitOf(machine, now))
+    for (let i = 0; i < 3; i++) machine.onFailure(permitOf(machine, now), now, 0)
     expect(machine.remainingMs(now)).toBe(1_000)
   })
 
   it('adds jitter to the reset timeout according to randomFactor', () => {
     const machine = new BreakerMachine({ ...limits, maxFailures: 1, randomFactor: 0.5 })
 
-    machine.failed(machine.current, 0, 0.5)
+    machine.onFailure(machine.currentPermit, 0, 0.5)
 
     expect(machine.remainingMs(0)).toBe(1_250)
   })
@@ -106,18 +106,18 @@ describe('BreakerMachine', () => {
   it('ignores the outcome of a call that began before the last state change', () => {
     const machine = new BreakerMachine(limits)
     const early = [permitOf(machine, 0), permitOf(machine, 0)]
-    for (let i = 0; i < 3; i++) machine.failed(machine.current, 0, 0)
+    for (let i = 0; i < 3; i++) machine.onFailure(machine.currentPermit, 0, 0)
 
     // Neither does an old success close what is open or half open, nor an old failure open it again.
-    for (const permit of early) machine.succeeded(permit)
+    for (const permit of early) machine.onSuccess(permit)
     expect(machine.stateAt(0)).toBe('Open')
     const trial = permitOf(machine, 1_000)
-    for (const permit of early) machine.succeeded(permit)
-    expect(machine.begin(1_000)).toBeUndefined()
-    for (const permit of early) machine.failed(permit, 1_000, 0)
+    for (const permit of early) machine.onSuccess(permit)
+    expect(machine.acquirePermit(1_000)).toBeUndefined()
+    for (const permit of early) machine.onFailure(permit, 1_000, 0)
     expect(machine.stateAt(1_000)).toBe('HalfOpen')
-    machine.succeeded(trial)
-    for (let i = 0; i < 3; i++) machine.failed(trial, 1_000, 0)
+    machine.onSuccess(trial)
+    for (let i = 0; i < 3; i++) machine.onFailure(trial, 1_000, 0)
     expect(machine.stateAt(1_000)).toBe('Closed')
   })
 
@@ -130,14 +130,14 @@ describe('BreakerMachine', () => {
     for (let now = 0; now < 200_000; now += next(400)) {
       const before = machine.stateAt(now)
       if (next(2) === 0) {
-        const permit = machine.begin(now)
+        const permit = machine.acquirePermit(now)
         if (permit === undefined) expect(before).not.toBe('Closed')
         else permits.push(permit)
         if (before !== 'Closed' && permit !== undefined) passed++
       } else if (permits.length > 0) {
         const [permit = 0] = permits.splice(next(permits.length), 1)
-        if (next(4) === 0) machine.succeeded(permit)
-        else machine.failed(permit, now, 0)
+        if (next(4) === 0) machine.onSuccess(permit)
+        else machine.onFailure(permit, now, 0)
       }
       const after = machine.stateAt(now)
       if (after !== 'HalfOpen' || before === 'Open') passed = 0

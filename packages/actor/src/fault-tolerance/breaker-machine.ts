@@ -25,11 +25,11 @@ export class BreakerMachine {
   readonly #limits: BreakerLimits
   #state: BreakerState = 'Closed'
   /** Counts state changes, and serves as the current permit. */
-  #epoch = 0
+  #stateChangeCount = 0
   #failures = 0
   /** The trial of a half open breaker is under way. */
-  #isTrying = false
-  #openings = 0
+  #isTrialRunning = false
+  #timesOpened = 0
   #openUntil = 0
 
   constructor(limits: BreakerLimits) {
@@ -47,8 +47,8 @@ export class BreakerMachine {
   }
 
   /** How often the breaker has opened since it was last closed. */
-  get openings(): number {
-    return this.#openings
+  get timesOpened(): number {
+    return this.#timesOpened
   }
 
   /** Returns how many milliseconds the breaker stays open, or 0. */
@@ -57,47 +57,47 @@ export class BreakerMachine {
   }
 
   /** Returns a permit for one call, or undefined to reject it. */
-  begin(now: number): number | undefined {
-    this.advance(now)
-    if (this.#state === 'Open' || this.#isTrying) return undefined
-    this.#isTrying = this.#state === 'HalfOpen'
-    return this.#epoch
+  acquirePermit(now: number): number | undefined {
+    this.halfOpenIfDue(now)
+    if (this.#state === 'Open' || this.#isTrialRunning) return undefined
+    this.#isTrialRunning = this.#state === 'HalfOpen'
+    return this.#stateChangeCount
   }
 
   /** Enters `HalfOpen` if the reset timeout has passed. Returns whether the state changed. */
-  advance(now: number): boolean {
+  halfOpenIfDue(now: number): boolean {
     if (this.#state !== 'Open' || now < this.#openUntil) return false
     this.#become('HalfOpen')
     return true
   }
 
-  /** The permit for callers that report an outcome without calling `begin`. */
-  get current(): number {
-    return this.#epoch
+  /** The permit for callers that report an outcome without calling `acquirePermit`. */
+  get currentPermit(): number {
+    return this.#stateChangeCount
   }
 
-  succeeded(permit: number): void {
-    if (permit !== this.#epoch || this.#state === 'Open') return
+  onSuccess(permit: number): void {
+    if (permit !== this.#stateChangeCount || this.#state === 'Open') return
     this.#failures = 0
     if (this.#state === 'Closed') return
-    this.#openings = 0
+    this.#timesOpened = 0
     this.#become('Closed')
   }
 
   /** Records a failure. `chance` is random, in [0, 1). */
-  failed(permit: number, now: number, chance: number): void {
-    if (permit !== this.#epoch || this.#state === 'Open') return
+  onFailure(permit: number, now: number, chance: number): void {
+    if (permit !== this.#stateChangeCount || this.#state === 'Open') return
     this.#failures++
     if (this.#state === 'Closed' && this.#failures < this.#limits.maxFailures) return
     const { resetTimeoutMs, backoffFactor, maxResetTimeoutMs, randomFactor } = this.#limits
-    const grown = resetTimeoutMs * backoffFactor ** this.#openings++
+    const grown = resetTimeoutMs * backoffFactor ** this.#timesOpened++
     this.#openUntil = now + Math.min(grown, maxResetTimeoutMs) * (1 + randomFactor * chance)
     this.#become('Open')
   }
 
   #become(state: BreakerState): void {
     this.#state = state
-    this.#isTrying = false
-    this.#epoch++
+    this.#isTrialRunning = false
+    this.#stateChangeCount++
   }
 }

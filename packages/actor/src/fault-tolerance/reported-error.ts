@@ -14,11 +14,11 @@ export function markReported(error: unknown, what: Reported): void {
 }
 
 /** Returns the `markReported` value of `error` or its cause. */
-export function reportedOf(error: unknown): Reported | undefined {
+export function reportedMarkOf(error: unknown): Reported | undefined {
   if (!(error instanceof Error)) return undefined
-  return markOf(error) ?? markOf(error.cause)
+  return ownReportedMark(error) ?? ownReportedMark(error.cause)
 }
 
-function markOf(error: unknown): Reported | undefined {
+function ownReportedMark(error: unknown): Reported | undefined {
   return error instanceof Error ? (Reflect.get(error, reported) as Reported | undefined) : undefined
 }

@@ -3,7 +3,7 @@ import { SupervisorStrategy } from '../supervision.ts'
 import { RestartDecision } from './restart-decision.ts'
 
 const at = (decision: RestartDecision, now: number, random = 0) =>
-  decision.failed(now, random, false)
+  decision.decide(now, random, false)
 
 describe('RestartDecision', () => {
   it('resumes or stops a failed actor according to the strategy', () => {
@@ -19,7 +19,7 @@ describe('RestartDecision', () => {
 
   it('stops an actor that fails during startup if the strategy is `resume`, or `restart` without a limit', () => {
     for (const strategy of [SupervisorStrategy.resume, SupervisorStrategy.restart()]) {
-      expect(new RestartDecision(strategy).failed(0, 0, true)).toEqual({
+      expect(new RestartDecision(strategy).decide(0, 0, true)).toEqual({
         type: 'Stop',
         logLevel: 'error',
       })
@@ -32,9 +32,9 @@ describe('RestartDecision', () => {
       SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 1_000 }),
     )
 
-    expect(limited.failed(0, 0, true).type).toBe('Restart')
-    expect(limited.failed(0, 0, true).type).toBe('Stop')
-    expect(delayed.failed(0, 0, true)).toEqual({
+    expect(limited.decide(0, 0, true).type).toBe('Restart')
+    expect(limited.decide(0, 0, true).type).toBe('Stop')
+    expect(delayed.decide(0, 0, true)).toEqual({
       type: 'Restart',
       logLevel: 'error',
       delayMs: 100,

@@ -27,12 +27,12 @@ export class RestartDecision {
   }
 
   /** Whether the runtime has added the strategy, as it does for an `actor()`. */
-  get isDefault(): boolean {
+  get isDefaultStrategy(): boolean {
     return 'isDefault' in this.#strategy
   }
 
   /** Whether the strategy restarts with backoff and without limit. */
-  get isPatient(): boolean {
+  get hasUnlimitedBackoff(): boolean {
     return this.#strategy.type === 'Backoff' && this.#strategy.limit === undefined
   }
 
@@ -50,7 +50,7 @@ export class RestartDecision {
   }
 
   /** Resets the restart count, because the actor has handled a message since its restart. */
-  recovered(): void {
+  resetRestartCount(): void {
     this.#restarts = 0
   }
 
@@ -59,7 +59,7 @@ export class RestartDecision {
    * restarts would be a busy loop. The first 100 in a row have no pause, because a test's clock may be stopped. In an
    * outage only ten have none, because the store's circuit breaker then needs time to pass anyway.
    */
-  loadFailed(now: number, isOutage: boolean): number {
+  delayAfterFailedLoad(now: number, isOutage: boolean): number {
     if (now - this.#loadFailedAt > 1_000) this.#failedLoads = 0
     this.#loadFailedAt = now
     return this.#strategy.type === 'Restart' &&
@@ -70,17 +70,17 @@ export class RestartDecision {
   }
 
   /** Resets the count of failed loads, because the actor has started since the last one. */
-  started(): void {
+  resetFailedLoads(): void {
     this.#failedLoads = 0
   }
 
   /** Returns whether the user chose this outcome: false for the default strategy, or one that has given up. */
-  isChosen({ type }: Decision): boolean {
-    return !this.isDefault && (type !== 'Stop' || this.alwaysStops)
+  isChosenByUser({ type }: Decision): boolean {
+    return !this.isDefaultStrategy && (type !== 'Stop' || this.alwaysStops)
   }
 
   /** Returns whether `strategy` has the same settings as this instance's. */
-  isFor(strategy: SupervisorStrategy): boolean {
+  hasSameStrategy(strategy: SupervisorStrategy): boolean {
     return JSON.stringify(this.#strategy) === JSON.stringify(strategy)
   }
 
@@ -88,7 +88,7 @@ export class RestartDecision {
    * Decides on a failure. If the actor was still `starting`, it cannot resume, and unlimited immediate restarts would
    * loop forever, so both strategies stop it. Limited and delayed restarts still apply.
    */
-  failed(now: number, random: number, starting: boolean): Decision {
+  decide(now: number, random: number, starting: boolean): Decision {
     const strategy = this.#strategy
     const { logLevel } = this
     const stop: Decision = { type: 'Stop', logLevel }

@@ -25,48 +25,50 @@ export type Pause = 'None' | 'Shortest' | 'Longer'
  */
 export class RestartPace {
   /** The latest async handler. */
-  awaited: Handling | undefined
-  readonly #setupObjects = new WeakSet<object>()
-  readonly #setupPrimitives = new Set<unknown>()
+  lastAsyncHandler: Handling | undefined
+  readonly #setupObjectMessages = new WeakSet<object>()
+  readonly #setupPrimitiveMessages = new Set<unknown>()
   #startedAt = -Infinity
   /** Undefined during a pause, and before the first failure. */
-  #streak: { restarts: number; queuedMax: number; growths: number } | undefined
+  #failureStreak: { restarts: number; queuedMax: number; growths: number } | undefined
   /** The number of waiting messages at the end of the last pause. */
-  #resumedWith = 0
+  #queuedAfterLastPause = 0
 
   /** Records a message of the actor's own `setup`, and returns it. */
-  sentBySetup(message: unknown): unknown {
-    if (Object(message) === message) this.#setupObjects.add(message as object)
-    else this.#setupPrimitives.add(message)
+  recordSetupMessage(message: unknown): unknown {
+    if (Object(message) === message) this.#setupObjectMessages.add(message as object)
+    else this.#setupPrimitiveMessages.add(message)
     return message
   }
 
   isFromSetup(message: unknown): boolean {
-    return this.#setupObjects.has(message as object) || this.#setupPrimitives.has(message)
+    return (
+      this.#setupObjectMessages.has(message as object) || this.#setupPrimitiveMessages.has(message)
+    )
   }
 
   /** Records a restart, before its `setup` runs. */
-  restarted(queued: number): void {
-    this.#setupPrimitives.clear()
-    if (this.#streak === undefined) this.#resumedWith = queued
+  onRestart(queued: number): void {
+    this.#setupPrimitiveMessages.clear()
+    if (this.#failureStreak === undefined) this.#queuedAfterLastPause = queued
   }
 
   /** Records the end of a `setup`. The time that an instance needs to start does not count as its age. */
-  started(now: number): void {
+  onSetupFinished(now: number): void {
     this.#startedAt = now
   }
 
   /** Records a failure. `queued` and `stashed` count the messages in the mailbox and in the stash. */
-  failed(failedOn: FailedOn, beganAt: number, queued: number, stashed: number): Pause {
-    if (this.#streak === undefined || beganAt - this.#startedAt >= SETTLED_MS[failedOn])
-      this.#streak = { restarts: 0, queuedMax: 0, growths: 0 }
-    const streak = this.#streak
+  pauseAfterFailure(failedOn: FailedOn, beganAt: number, queued: number, stashed: number): Pause {
+    if (this.#failureStreak === undefined || beganAt - this.#startedAt >= SETTLED_MS[failedOn])
+      this.#failureStreak = { restarts: 0, queuedMax: 0, growths: 0 }
+    const streak = this.#failureStreak
     if (queued > streak.queuedMax) streak.growths++
     streak.queuedMax = Math.max(streak.queuedMax, queued)
     const isExplained = failedOn !== 'Own' && streak.restarts++ < streak.queuedMax + SPARE[failedOn]
     if (isExplained && streak.growths <= GROWTHS_MAX) return 'None'
-    this.#streak = undefined
-    return queued + stashed < this.#resumedWith ? 'Shortest' : 'Longer'
+    this.#failureStreak = undefined
+    return queued + stashed < this.#queuedAfterLastPause ? 'Shortest' : 'Longer'
   }
 }
 

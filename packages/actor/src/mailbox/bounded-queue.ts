@@ -1,4 +1,4 @@
-import { isUserMessage, OwnResult } from './runtime-entry.ts'
+import { isUserMessage, PipedResult } from './runtime-entry.ts'
 import type { SpawnOptions } from '../behavior.ts'
 import type { MailboxQueue } from './ring.ts'
 
@@ -11,7 +11,7 @@ import type { MailboxQueue } from './ring.ts'
 export class BoundedQueue implements MailboxQueue {
   readonly #queue: MailboxQueue
   #capacity: number
-  readonly #overflow: SpawnOptions['overflow']
+  readonly #overflowStrategy: SpawnOptions['overflow']
   readonly #drop: (entry: unknown) => void
 
   constructor(
@@ -22,7 +22,7 @@ export class BoundedQueue implements MailboxQueue {
   ) {
     this.#queue = queue
     this.#capacity = capacity
-    this.#overflow = overflow
+    this.#overflowStrategy = overflow
     this.#drop = drop
   }
 
@@ -30,14 +30,14 @@ export class BoundedQueue implements MailboxQueue {
     return this.#queue.size
   }
 
-  get places(): number {
-    return this.#queue.places
+  get slotCount(): number {
+    return this.#queue.slotCount
   }
 
   push(entry: unknown): void {
     if (
       this.size < this.#capacity ||
-      entry instanceof OwnResult ||
+      entry instanceof PipedResult ||
       !isUserMessage(entry) ||
       this.#makeRoom()
     )
@@ -57,14 +57,14 @@ export class BoundedQueue implements MailboxQueue {
   }
 
   #makeRoom(): boolean {
-    if (this.#overflow !== 'DropOldest') return false
+    if (this.#overflowStrategy !== 'DropOldest') return false
     const kept: unknown[] = []
     let oldest = this.#queue.take()
-    for (; oldest instanceof OwnResult; oldest = this.#queue.take()) kept.push(oldest)
+    for (; oldest instanceof PipedResult; oldest = this.#queue.take()) kept.push(oldest)
     // Runtime entries are never dropped or reordered.
     if (!isUserMessage(oldest)) kept.push(oldest)
     while (kept.length > 0) this.#queue.pushFront(kept.pop())
-    // If only `OwnResult` entries are queued, the new message is accepted, and is the next to be dropped.
+    // If only `PipedResult` entries are queued, the new message is accepted, and is the next to be dropped.
     if (oldest !== undefined && isUserMessage(oldest)) this.#drop(oldest)
     return isUserMessage(oldest)
   }
@@ -81,8 +81,8 @@ export class BoundedQueue implements MailboxQueue {
     return this.#queue.peek()
   }
 
-  newest(age: number): unknown {
-    return this.#queue.newest?.(age)
+  peekFromBack(age: number): unknown {
+    return this.#queue.peekFromBack?.(age)
   }
 
   shrink(): void {

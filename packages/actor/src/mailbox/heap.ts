@@ -2,7 +2,7 @@
 export class Heap<T> {
   readonly #nodes: Node<T>[] = []
   readonly #onMove: ((item: T, index: number) => void) | undefined
-  #count = 0
+  #insertionCount = 0
 
   /** `onMove` reports each new index of an item, for `removeAt`; -1 once the item is removed. */
   constructor(onMove?: (item: T, index: number) => void) {
@@ -22,9 +22,9 @@ export class Heap<T> {
   }
 
   /** `order` decides between equal keys. Pass it for all items or for none. */
-  push(item: T, key: number, order: number = this.#count++): void {
+  push(item: T, key: number, order: number = this.#insertionCount++): void {
     const node = { item, key, order }
-    this.#put(this.#rise(this.size, node), node)
+    this.#setNode(this.#siftUp(this.size, node), node)
   }
 
   removeAt(index: number): T | undefined {
@@ -32,36 +32,36 @@ export class Heap<T> {
     if (removed === undefined) return undefined
     const last = this.#nodes.pop() as Node<T>
     // The last node fills the hole, and moves up or down from there.
-    if (last !== removed) this.#put(this.#sink(this.#rise(index, last), last), last)
+    if (last !== removed) this.#setNode(this.#siftDown(this.#siftUp(index, last), last), last)
     this.#onMove?.(removed.item, -1)
     return removed.item
   }
 
   /** Moves the hole at `at` up until `node` fits, and returns its index. */
-  #rise(at: number, node: Node<T>): number {
+  #siftUp(at: number, node: Node<T>): number {
     while (at > 0) {
       const parent = (at - 1) >> 1
       if (!comesBefore(node, this.#nodes[parent] as Node<T>)) break
-      this.#put(at, this.#nodes[parent] as Node<T>)
+      this.#setNode(at, this.#nodes[parent] as Node<T>)
       at = parent
     }
     return at
   }
 
   /** Moves the hole down until `node` fits, and returns its index. */
-  #sink(at: number, node: Node<T>): number {
+  #siftDown(at: number, node: Node<T>): number {
     const nodes = this.#nodes
     for (let child = 2 * at + 1; child < nodes.length; child = 2 * at + 1) {
       const right = nodes[child + 1]
       if (right !== undefined && comesBefore(right, nodes[child] as Node<T>)) child++
       if (!comesBefore(nodes[child] as Node<T>, node)) break
-      this.#put(at, nodes[child] as Node<T>)
+      this.#setNode(at, nodes[child] as Node<T>)
       at = child
     }
     return at
   }
 
-  #put(index: number, node: Node<T>): void {
+  #setNode(index: number, node: Node<T>): void {
     this.#nodes[index] = node
     this.#onMove?.(node.item, index)
   }

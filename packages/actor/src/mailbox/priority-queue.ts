@@ -6,7 +6,7 @@ export class PriorityQueue implements MailboxQueue {
   readonly #priorityOf: (entry: unknown) => number
   readonly #heap = new Heap<unknown>()
   /** The stack of entries from `pushFront`. */
-  readonly #front: unknown[] = []
+  readonly #pushedToFront: unknown[] = []
 
   /** `priorityOf`: lower numbers come out first. */
   constructor(priorityOf: (entry: unknown) => number) {
@@ -14,10 +14,10 @@ export class PriorityQueue implements MailboxQueue {
   }
 
   get size(): number {
-    return this.#heap.size + this.#front.length
+    return this.#heap.size + this.#pushedToFront.length
   }
 
-  get places(): number {
+  get slotCount(): number {
     return this.size
   }
 
@@ -26,16 +26,16 @@ export class PriorityQueue implements MailboxQueue {
   }
 
   pushFront(entry: unknown): void {
-    this.#front.push(entry)
+    this.#pushedToFront.push(entry)
   }
 
   take(): unknown {
-    if (this.#front.length > 0) return this.#front.pop()
+    if (this.#pushedToFront.length > 0) return this.#pushedToFront.pop()
     return this.#heap.removeAt(0)
   }
 
   peek(): unknown {
-    return this.#front.length > 0 ? this.#front.at(-1) : this.#heap.first
+    return this.#pushedToFront.length > 0 ? this.#pushedToFront.at(-1) : this.#heap.first
   }
 
   /** Does nothing, because arrays release unused memory automatically. */

@@ -44,10 +44,10 @@ describe('Ring', () => {
 
   it('doubles its capacity when the last free slot is filled', () => {
     const ring = new Ring()
-    expect(ring.places).toBe(8)
+    expect(ring.slotCount).toBe(8)
     for (let i = 0; i < 7; i++) ring.push(i)
-    expect(ring.places).toBe(8)
+    expect(ring.slotCount).toBe(8)
     ring.push(7)
-    expect(ring.places).toBe(16)
+    expect(ring.slotCount).toBe(16)
   })
 })

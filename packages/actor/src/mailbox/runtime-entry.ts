@@ -8,7 +8,7 @@ export type RuntimeEntryType =
   | 'Timer'
   | 'Terminated'
   | 'Adapted'
-  | 'Silence'
+  | 'ReceiveTimeout'
   | 'Observed'
   | 'Signal'
   | 'Last'
@@ -41,7 +41,7 @@ export class RuntimeEntry {
 }
 
 /** The outcome of a `pipeToSelf` or `context.ask`. A full mailbox takes it, because the actor waits for it. */
-export class OwnResult extends RuntimeEntry {}
+export class PipedResult extends RuntimeEntry {}
 
 /** Returns the message that a processed mailbox entry delivered. */
 export function deliveredMessageOf(taken: unknown): unknown {
@@ -58,7 +58,7 @@ export function messageOf(entry: unknown): unknown {
   return entry instanceof RuntimeEntry ? entry.value : entry
 }
 
-export function countObserved(entries: readonly unknown[]): number {
+export function countObservedEntries(entries: readonly unknown[]): number {
   let count = 0
   for (const entry of entries) {
     if (entry instanceof RuntimeEntry && entry.type === 'Observed') count++

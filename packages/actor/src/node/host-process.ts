@@ -18,7 +18,7 @@ import type { ActorSystem } from '../actor-system.ts'
 export function terminateOnSignals(system: ActorSystem): () => void {
   const { clock } = system.platform
   let firstAt: number | undefined
-  const told = (signal: NodeJS.Signals): void => {
+  const onSignal = (signal: NodeJS.Signals): void => {
     const now = clock.monotonicMs()
     if (firstAt === undefined) {
       firstAt = now
@@ -28,7 +28,7 @@ export function terminateOnSignals(system: ActorSystem): () => void {
         system.log.info({ signal, tookMs: Math.round(clock.monotonicMs() - now) }, 'shut down'),
       )
     }
-    if (signal === 'SIGINT' && now - firstAt > IMPATIENT_AFTER_MS) process.exit(INTERRUPTED)
+    if (signal === 'SIGINT' && now - firstAt > FORCE_EXIT_AFTER_MS) process.exit(INTERRUPTED)
     void system.terminate(signal).catch(() => {})
   }
   const uncaught = (error: Error & { readonly code?: unknown }): void => {
@@ -55,29 +55,29 @@ export function terminateOnSignals(system: ActorSystem): () => void {
     if (isUndone) return
     // This timer must not keep the process alive.
     lingering = setTimeout(() => {
-      system.log.error({ open: openResources(), isKilled: isFailure }, LINGERS)
+      system.log.error({ open: countOpenHandles(), isKilled: isFailure }, LINGERS)
       if (isFailure) process.exit()
     }, LINGER_MS).unref()
   })
-  for (const signal of SIGNALS) process.on(signal, told)
-  for (const output of outputs) output.on('error', ignoreClosed)
+  for (const signal of SIGNALS) process.on(signal, onSignal)
+  for (const output of outputs) output.on('error', ignoreClosedOutput)
   return () => {
     isUndone = true
     clearTimeout(lingering)
-    for (const signal of SIGNALS) process.off(signal, told)
+    for (const signal of SIGNALS) process.off(signal, onSignal)
     process.off('uncaughtException', uncaught)
-    for (const output of outputs) output.off('error', ignoreClosed)
+    for (const output of outputs) output.off('error', ignoreClosedOutput)
   }
 }
 
 /** Counts the handles that keep the process alive, by type: `{ TCPServerWrap: 1 }`. */
-function openResources(): Readonly<Record<string, number>> {
+function countOpenHandles(): Readonly<Record<string, number>> {
   const counts: Record<string, number> = {}
   for (const name of process.getActiveResourcesInfo()) counts[name] = (counts[name] ?? 0) + 1
   return counts
 }
 
-function ignoreClosed(error: NodeJS.ErrnoException): void {
+function ignoreClosedOutput(error: NodeJS.ErrnoException): void {
   if (error.code !== 'EIO' && error.code !== 'EPIPE') throw error
 }
 
@@ -91,7 +91,7 @@ const ENDED_BY_SHUTDOWN: ReadonlySet<unknown> = new Set([
   'SYSTEM_TERMINATED',
   'TARGET_TERMINATED',
 ])
-const IMPATIENT_AFTER_MS = 1_000
+const FORCE_EXIT_AFTER_MS = 1_000
 const LINGER_MS = 5_000
 const LINGERS = 'actor system terminated but the process is still running; close the open handles'
 /** The conventional exit code after Ctrl-C. */

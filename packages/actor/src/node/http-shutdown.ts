@@ -91,12 +91,12 @@ export function closeWithSystem(
   }
   const { coordinatedShutdown } = system
   const open = new Set<HttpResponse>()
-  const upgraded = upgradedSockets(server)
+  const upgraded = trackUpgradedSockets(server)
   let isGoing = false
   let closed: Promise<void> | undefined
   server.prependListener('request', (_request, response) => {
     open.add(response)
-    if (isGoing) isLast(response)
+    if (isGoing) closeAfterResponse(response)
     response.once('close', () => {
       open.delete(response)
       if (closed !== undefined) server.closeIdleConnections()
@@ -105,7 +105,7 @@ export function closeWithSystem(
   coordinatedShutdown.phaseTimeoutMin('service-unbind', drainMs + MARGIN_MS)
   coordinatedShutdown.addTask('service-unbind', 'take no more requests', async ({ reason }) => {
     isGoing = true
-    for (const response of open) isLast(response)
+    for (const response of open) closeAfterResponse(response)
     // Ctrl-C comes from a developer's terminal, with no load balancer to wait for.
     const isAtOnce = reason === 'SIGINT' || coordinatedShutdown.isFailure
     if (server.listening && drainMs > 0 && !isAtOnce) {
@@ -117,7 +117,7 @@ export function closeWithSystem(
     }
   })
   coordinatedShutdown.addTask('service-requests-done', 'answer requests', async ({ timeoutMs }) => {
-    const cutOff = startTimer(system, timeoutMs * PATIENCE, () => {
+    const cutOff = startTimer(system, timeoutMs * TIMEOUT_SHARE, () => {
       const fields = { requests: open.size, upgraded: upgraded.size }
       system.log.warn(
         fields,
@@ -135,7 +135,7 @@ export function closeWithSystem(
  * Tracks upgraded sockets and their protocols, because the server waits for them but cannot close them. Listens only if
  * other upgrade listeners exist: without any, Node.js treats an upgrade as an ordinary request.
  */
-function upgradedSockets(server: HttpServer): ReadonlyMap<UpgradedSocket, string | undefined> {
+function trackUpgradedSockets(server: HttpServer): ReadonlyMap<UpgradedSocket, string | undefined> {
   const sockets = new Map<UpgradedSocket, string | undefined>()
   let isListening = false
   const listen = (): void => {
@@ -154,7 +154,7 @@ function upgradedSockets(server: HttpServer): ReadonlyMap<UpgradedSocket, string
 }
 
 /** Closes the connection after this response. */
-function isLast(response: HttpResponse): void {
+function closeAfterResponse(response: HttpResponse): void {
   if (!response.headersSent) response.setHeader('connection', 'close')
 }
 
@@ -172,4 +172,4 @@ const DRAIN_MS = 5_000
 /** The time allowed beyond `drainMs` for closing the port. */
 const MARGIN_MS = 1_000
 /** The fraction of the phase's timeout that pending requests may use. */
-const PATIENCE = 0.9
+const TIMEOUT_SHARE = 0.9

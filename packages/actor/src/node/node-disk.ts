@@ -6,14 +6,14 @@ import type { Disk } from '../platform.ts'
 export class NodeDisk implements Disk {
   readonly #folder: string
   /** The latest operation. Operations run in sequence, so writes to one file cannot interleave. */
-  #last: Promise<unknown> = Promise.resolve()
+  #lastOperation: Promise<unknown> = Promise.resolve()
 
   constructor(folder: string) {
     this.#folder = folder
   }
 
   read(file: string): Promise<Uint8Array | undefined> {
-    return this.#afterOthers(async () => {
+    return this.#runInOrder(async () => {
       try {
         return new Uint8Array(await readFile(join(this.#folder, file)))
       } catch (error) {
@@ -24,36 +24,36 @@ export class NodeDisk implements Disk {
   }
 
   replace(file: string, content: Uint8Array): Promise<void> {
-    return this.#afterOthers(async () => {
+    return this.#runInOrder(async () => {
       const path = join(this.#folder, file)
       await mkdir(dirname(path), { recursive: true })
-      await writeThrough(`${path}.new`, 'w', content)
+      await writeAndSync(`${path}.new`, 'w', content)
       await rename(`${path}.new`, path)
       await syncFolder(dirname(path))
     })
   }
 
   append(file: string, content: Uint8Array): Promise<void> {
-    return this.#afterOthers(async () => {
+    return this.#runInOrder(async () => {
       const path = join(this.#folder, file)
       await mkdir(dirname(path), { recursive: true })
       const isNew = (await sizeOf(path)) === 0
-      await writeThrough(path, 'a', content)
+      await writeAndSync(path, 'a', content)
       if (isNew) await syncFolder(dirname(path))
     })
   }
 
   size(file: string): Promise<number> {
-    return this.#afterOthers(() => sizeOf(join(this.#folder, file)))
+    return this.#runInOrder(() => sizeOf(join(this.#folder, file)))
   }
 
   remove(file: string): Promise<void> {
-    return this.#afterOthers(() => rm(join(this.#folder, file), { force: true }))
+    return this.#runInOrder(() => rm(join(this.#folder, file), { force: true }))
   }
 
-  #afterOthers<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(work, work)
-    this.#last = result.catch(() => undefined)
+  #runInOrder<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#lastOperation.then(work, work)
+    this.#lastOperation = result.catch(() => undefined)
     return result
   }
 }
@@ -67,7 +67,7 @@ async function sizeOf(path: string): Promise<number> {
   }
 }
 
-async function writeThrough(path: string, mode: 'a' | 'w', content: Uint8Array): Promise<void> {
+async function writeAndSync(path: string, mode: 'a' | 'w', content: Uint8Array): Promise<void> {
   const file = await open(path, mode)
   try {
     await file.writeFile(content)

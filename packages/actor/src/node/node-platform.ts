@@ -41,7 +41,7 @@ class NodeExecutor implements Executor {
    * Keeps one `Immediate` alive. Otherwise each major garbage collection would discard its hidden class, and deoptimize
    * the dispatcher.
    */
-  readonly specimen: unknown = globalThis.setImmediate(() => {})
+  readonly retainedImmediate: unknown = globalThis.setImmediate(() => {})
 
   soon(turn: () => void): void {
     void detached(() => resolved.then(turn))

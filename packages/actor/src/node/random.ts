@@ -9,25 +9,25 @@ export type Bytes = (count: number) => Uint8Array
  * stronger source, are suitable for secrets.
  */
 export class Xoshiro128 implements Random {
-  readonly #bytes: Bytes
-  readonly #id: () => string
-  #a: number
-  #b: number
-  #c: number
-  #d: number
+  readonly #secureBytes: Bytes
+  readonly #generateId: () => string
+  #state0: number
+  #state1: number
+  #state2: number
+  #state3: number
 
   constructor(seed: Uint32Array, bytes: Bytes) {
-    this.#bytes = bytes
-    this.#id = customRandom(urlAlphabet, 21, bytes)
+    this.#secureBytes = bytes
+    this.#generateId = customRandom(urlAlphabet, 21, bytes)
     // All zeros is the one state xoshiro never leaves.
-    this.#a = (seed[0] ?? 0) | 1
-    this.#b = seed[1] ?? 0
-    this.#c = seed[2] ?? 0
-    this.#d = seed[3] ?? 0
+    this.#state0 = (seed[0] ?? 0) | 1
+    this.#state1 = seed[1] ?? 0
+    this.#state2 = seed[2] ?? 0
+    this.#state3 = seed[3] ?? 0
   }
 
   next(): number {
-    return this.#draw() / 2 ** 32
+    return this.#nextUint32() / 2 ** 32
   }
 
   below(bound: number): number {
@@ -35,29 +35,29 @@ export class Xoshiro128 implements Random {
   }
 
   bytes(count: number): Uint8Array {
-    return this.#bytes(count)
+    return this.#secureBytes(count)
   }
 
   id(): string {
-    return this.#id()
+    return this.#generateId()
   }
 
   fork(_purpose: string): Random {
     const seed = new Uint32Array(4)
-    const bytes = this.#bytes(16)
+    const bytes = this.#secureBytes(16)
     for (let i = 0; i < 16; i++) seed[i >> 2] = ((seed[i >> 2] ?? 0) << 8) | (bytes[i] ?? 0)
-    return new Xoshiro128(seed, this.#bytes)
+    return new Xoshiro128(seed, this.#secureBytes)
   }
 
-  #draw(): number {
-    const result = Math.imul(rotateLeft(Math.imul(this.#b, 5), 7), 9) >>> 0
-    const shifted = this.#b << 9
-    this.#c ^= this.#a
-    this.#d ^= this.#b
-    this.#b ^= this.#c
-    this.#a ^= this.#d
-    this.#c ^= shifted
-    this.#d = rotateLeft(this.#d, 11)
+  #nextUint32(): number {
+    const result = Math.imul(rotateLeft(Math.imul(this.#state1, 5), 7), 9) >>> 0
+    const shifted = this.#state1 << 9
+    this.#state2 ^= this.#state0
+    this.#state3 ^= this.#state1
+    this.#state1 ^= this.#state2
+    this.#state0 ^= this.#state3
+    this.#state2 ^= shifted
+    this.#state3 = rotateLeft(this.#state3, 11)
     return result
   }
 }

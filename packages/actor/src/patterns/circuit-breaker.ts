@@ -1,5 +1,5 @@
 import type { ActorSystem } from '../actor-system.ts'
-import { ActorError, onRejection } from '../errors.ts'
+import { ActorError, catchIfPromise } from '../errors.ts'
 import { type EventKind, eventKind } from '../event-stream.ts'
 import { type BreakerLimits, BreakerMachine } from '../fault-tolerance/breaker-machine.ts'
 import { timerTask, type TimerTask } from '../platform.ts'
@@ -78,7 +78,7 @@ export class CircuitBreaker {
   readonly #machine: BreakerMachine
   readonly #callTimeoutMs: number
   readonly #isFailure: (error: unknown) => boolean
-  readonly #isRepeat: (error: unknown) => boolean
+  readonly #isDuplicateFailure: (error: unknown) => boolean
   readonly #counts = { succeeded: 0, failed: 0, timedOut: 0, refused: 0, opened: 0 }
 
   /** Creates a closed breaker. Throws INVALID_SETTING if a setting is out of range. */
@@ -88,7 +88,7 @@ export class CircuitBreaker {
     this.#machine = new BreakerMachine(limitsOf(name, settings))
     this.#callTimeoutMs = settings.callTimeoutMs
     this.#isFailure = settings.isFailure ?? (() => true)
-    this.#isRepeat = settings.isRepeat ?? (() => false)
+    this.#isDuplicateFailure = settings.isRepeat ?? (() => false)
   }
 
   /** The current state, which applies to the next call. */
@@ -112,31 +112,31 @@ export class CircuitBreaker {
    * and any later outcome is ignored.
    */
   call<T>(work: (call: CircuitCall) => Promise<T> | T): Promise<T> {
-    this.#advance()
-    const permit = this.#machine.begin(this.#now())
+    this.#halfOpenIfDue()
+    const permit = this.#machine.acquirePermit(this.#now())
     if (permit === undefined) {
       this.#counts.refused++
-      return Promise.reject(this.#circuitOpen())
+      return Promise.reject(this.#circuitOpenError())
     }
     return this.#run(permit, work)
   }
 
   /** Counts a success that `call` did not see, like a reply that came as a message. */
   succeed(): void {
-    this.#advance()
+    this.#halfOpenIfDue()
     this.#counts.succeeded++
-    this.#settle(this.#machine.current, true)
+    this.#recordOutcome(this.#machine.currentPermit, true)
   }
 
   /** Counts a failure that `call` did not see. */
   fail(): void {
-    this.#advance()
+    this.#halfOpenIfDue()
     this.#counts.failed++
-    this.#settle(this.#machine.current, false)
+    this.#recordOutcome(this.#machine.currentPermit, false)
   }
 
-  #advance(): void {
-    if (!this.#machine.advance(this.#now())) return
+  #halfOpenIfDue(): void {
+    if (!this.#machine.halfOpenIfDue(this.#now())) return
     this.#report({ type: 'CircuitHalfOpened', name: this.name })
   }
 
@@ -145,7 +145,7 @@ export class CircuitBreaker {
     return new Promise((resolve, reject) => {
       // Create the signal lazily, because it costs more than the rest of the call.
       let controller: AbortController | undefined
-      const call = new LazyCall(() => {
+      const call = new CallWithLazySignal(() => {
         controller ??= new AbortController()
         if (lateError !== undefined) controller.abort(lateError)
         return controller.signal
@@ -161,8 +161,8 @@ export class CircuitBreaker {
       const timeout: TimerTask = timerTask(() => {
         if (!end()) return
         this.#counts.timedOut++
-        this.#settle(permit, false)
-        lateError = this.#callTimedOut()
+        this.#recordOutcome(permit, false)
+        lateError = this.#callTimedOutError()
         controller?.abort(lateError)
         reject(lateError)
       })
@@ -170,15 +170,16 @@ export class CircuitBreaker {
       const onValue = (value: T): void => {
         if (!end()) return
         this.#counts.succeeded++
-        this.#settle(permit, true)
+        this.#recordOutcome(permit, true)
         resolve(value)
       }
       const onError = (error: unknown): void => {
         if (!end()) return
-        const isFailure = this.#judge(error)
+        const isFailure = this.#countsAsFailure(error)
         if (isFailure) this.#counts.failed++
         else this.#counts.succeeded++
-        if (!this.#isRepeat(error) || this.state !== 'Closed') this.#settle(permit, !isFailure)
+        if (!this.#isDuplicateFailure(error) || this.state !== 'Closed')
+          this.#recordOutcome(permit, !isFailure)
         reject(error)
       }
       try {
@@ -190,20 +191,20 @@ export class CircuitBreaker {
   }
 
   /** Applies `isFailure`. If that throws, the error counts as a failure. */
-  #judge(error: unknown): boolean {
+  #countsAsFailure(error: unknown): boolean {
     try {
-      return onRejection(this.#isFailure(error), () => {})
+      return catchIfPromise(this.#isFailure(error), () => {})
     } catch {
       return true
     }
   }
 
-  #settle(permit: number, isSuccess: boolean): void {
+  #recordOutcome(permit: number, isSuccess: boolean): void {
     const machine = this.#machine
-    const before = machine.current
-    if (isSuccess) machine.succeeded(permit)
-    else machine.failed(permit, this.#now(), this.#system.platform.random.next())
-    if (machine.current === before) return
+    const before = machine.currentPermit
+    if (isSuccess) machine.onSuccess(permit)
+    else machine.onFailure(permit, this.#now(), this.#system.platform.random.next())
+    if (machine.currentPermit === before) return
     const { name } = this
     if (isSuccess) {
       this.#report({ type: 'CircuitClosed', name })
@@ -219,7 +220,7 @@ export class CircuitBreaker {
     const { type, name: circuit } = event
     if (type === 'CircuitOpened') {
       // Warn on the first opening only, not after each failed trial.
-      const level = this.#machine.openings === 1 ? 'warn' : 'debug'
+      const level = this.#machine.timesOpened === 1 ? 'warn' : 'debug'
       log[level]({ circuit, failures: event.failures, resetMs: event.resetMs }, 'circuit opened')
     } else if (type === 'CircuitClosed') log.info({ circuit }, 'circuit closed')
     else log.debug({ circuit }, 'circuit half open')
@@ -230,7 +231,7 @@ export class CircuitBreaker {
     return this.#system.platform.clock.monotonicMs()
   }
 
-  #circuitOpen(): ActorError {
+  #circuitOpenError(): ActorError {
     const { remainingMs } = this
     const until =
       remainingMs > 0
@@ -242,7 +243,7 @@ export class CircuitBreaker {
     )
   }
 
-  #callTimedOut(): ActorError {
+  #callTimedOutError(): ActorError {
     return new ActorError(
       'CIRCUIT_CALL_TIMED_OUT',
       `a call through the circuit ${this.name} took longer than ${this.#callTimeoutMs} ms`,
@@ -254,10 +255,10 @@ export class CircuitBreaker {
  * Exposes `signal` as a lazy own property, so that it survives spreading. The getter is shared, because one per
  * instance doubles a call's cost.
  */
-class LazyCall implements CircuitCall {
-  static readonly #property: PropertyDescriptor = {
+class CallWithLazySignal implements CircuitCall {
+  static readonly #signalDescriptor: PropertyDescriptor = {
     enumerable: true,
-    get(this: LazyCall) {
+    get(this: CallWithLazySignal) {
       return this.#signal()
     },
   }
@@ -266,7 +267,7 @@ class LazyCall implements CircuitCall {
 
   constructor(signal: () => AbortSignal) {
     this.#signal = signal
-    Object.defineProperty(this, 'signal', LazyCall.#property)
+    Object.defineProperty(this, 'signal', CallWithLazySignal.#signalDescriptor)
   }
 }
 
@@ -288,8 +289,8 @@ function limitsOf(name: string, settings: CircuitBreakerSettings): BreakerLimits
   const isWhole = Number.isSafeInteger(maxFailures) && maxFailures >= 1
   check('maxFailures', isWhole, 'a whole number >= 1', maxFailures)
   const { callTimeoutMs } = settings
-  check('callTimeoutMs', isTime(callTimeoutMs), '> 0 ms', callTimeoutMs)
-  check('resetTimeoutMs', isTime(resetTimeoutMs), '> 0 ms', resetTimeoutMs)
+  check('callTimeoutMs', isPositiveDuration(callTimeoutMs), '> 0 ms', callTimeoutMs)
+  check('resetTimeoutMs', isPositiveDuration(resetTimeoutMs), '> 0 ms', resetTimeoutMs)
   check('backoffFactor', backoffFactor >= 1, '>= 1', backoffFactor)
   const isLonger = maxResetTimeoutMs >= resetTimeoutMs
   check('maxResetTimeoutMs', isLonger, '>= resetTimeoutMs', maxResetTimeoutMs)
@@ -297,7 +298,7 @@ function limitsOf(name: string, settings: CircuitBreakerSettings): BreakerLimits
   return { maxFailures, resetTimeoutMs, backoffFactor, maxResetTimeoutMs, randomFactor }
 }
 
-function isTime(ms: number): boolean {
+function isPositiveDuration(ms: number): boolean {
   return ms > 0 && Number.isFinite(ms)
 }
 

@@ -15,22 +15,22 @@ it.each([
   'PublicationFilter passes each publication to a subscriber only once: %s',
   (_, reported, passed) => {
     const filter = new PublicationFilter()
-    expect(reported.filter((number) => filter.passes('ann', number))).toEqual(passed)
-    expect(filter.passes('bob', 1)).toBe(true)
+    expect(reported.filter((number) => filter.acceptIfNew('ann', number))).toEqual(passed)
+    expect(filter.acceptIfNew('bob', 1)).toBe(true)
   },
 )
 
 it("PublicationFilter evicts an idle subscriber's entry at the second sweep, but still drops duplicates for that subscriber", () => {
   const filter = new PublicationFilter()
-  filter.passes('ann', 1)
-  filter.sweep()
-  filter.passes('bob', 2)
+  filter.acceptIfNew('ann', 1)
+  filter.forgetIdleSubscribers()
+  filter.acceptIfNew('bob', 2)
   expect(filter.size).toBe(2)
-  filter.sweep()
+  filter.forgetIdleSubscribers()
   expect(filter.size).toBe(1)
-  expect([filter.passes('ann', 1), filter.passes('bob', 2), filter.passes('ann', 2)]).toEqual([
-    false,
-    false,
-    true,
-  ])
+  expect([
+    filter.acceptIfNew('ann', 1),
+    filter.acceptIfNew('bob', 2),
+    filter.acceptIfNew('ann', 2),
+  ]).toEqual([false, false, true])
 })

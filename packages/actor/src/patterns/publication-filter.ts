@@ -10,21 +10,22 @@ interface Progress {
  * reports in order, but one with a new subscription can be ahead of the others. It performs no I/O.
  */
 export class PublicationFilter {
-  readonly #progress = new Map<string, Progress>()
+  readonly #progressBySubscriber = new Map<string, Progress>()
   /** Publications up to this number are forgotten, and do not pass. */
-  #floor = 0
-  #highest = 0
-  #nextFloor = 0
+  #forgottenUpTo = 0
+  #highestNumber = 0
+  #highestAtLastSweep = 0
 
   get size(): number {
-    return this.#progress.size
+    return this.#progressBySubscriber.size
   }
 
-  passes(subscriber: string, number: number): boolean {
-    if (number <= this.#floor) return false
-    this.#highest = Math.max(this.#highest, number)
-    let had = this.#progress.get(subscriber)
-    if (had === undefined) this.#progress.set(subscriber, (had = { last: 0, gapFrom: 0, gapTo: 0 }))
+  acceptIfNew(subscriber: string, number: number): boolean {
+    if (number <= this.#forgottenUpTo) return false
+    this.#highestNumber = Math.max(this.#highestNumber, number)
+    let had = this.#progressBySubscriber.get(subscriber)
+    if (had === undefined)
+      this.#progressBySubscriber.set(subscriber, (had = { last: 0, gapFrom: 0, gapTo: 0 }))
     if (number > had.last) {
       if (number > had.last + 1) [had.gapFrom, had.gapTo] = [had.last + 1, number]
       had.last = number
@@ -34,10 +35,10 @@ export class PublicationFilter {
   }
 
   /** Forgets the subscribers that have had nothing since the previous sweep. */
-  sweep(): void {
-    this.#floor = this.#nextFloor
-    this.#nextFloor = this.#highest
-    for (const [name, { last }] of this.#progress)
-      if (last <= this.#floor) this.#progress.delete(name)
+  forgetIdleSubscribers(): void {
+    this.#forgottenUpTo = this.#highestAtLastSweep
+    this.#highestAtLastSweep = this.#highestNumber
+    for (const [name, { last }] of this.#progressBySubscriber)
+      if (last <= this.#forgottenUpTo) this.#progressBySubscriber.delete(name)
   }
 }

@@ -2,7 +2,7 @@ import { addAbortListener, removeAbortListener } from '../abort-listeners.ts'
 import type { Askable } from '../actor-context.ts'
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { ActorSystem } from '../actor-system.ts'
-import { ActorError, onRejection } from '../errors.ts'
+import { ActorError, catchIfPromise } from '../errors.ts'
 import { backoffMs, checkBackoff } from '../fault-tolerance/backoff.ts'
 import { timerTask } from '../platform.ts'
 import { overloadErrors, PromiseRef } from '../refs/promise-ref.ts'
@@ -52,18 +52,18 @@ export async function retry<T>(
   const { attempts, shouldRetry = () => true, signal } = options
   const core = system as SystemCore
   signal?.throwIfAborted()
-  return repeat(attempts, work, async (error, attempt) => {
+  return retryWhile(attempts, work, async (error, attempt) => {
     signal?.throwIfAborted()
-    if (!onRejection(shouldRetry(error), () => {})) return false
+    if (!catchIfPromise(shouldRetry(error), () => {})) return false
     const delayMs = backoffMs(options, attempt - 1, system.platform.random.next())
-    await pause(core, delayMs, signal)
+    await sleep(core, delayMs, signal)
     signal?.throwIfAborted()
     return !core.isTerminated
   })
 }
 
 /** Waits until the time is up, `signal` is aborted, or the system ends. */
-export async function pause(
+export async function sleep(
   system: SystemCore,
   delayMs: number,
   signal?: AbortSignal,
@@ -75,7 +75,7 @@ export async function pause(
       system.platform.timers.cancel(timer)
       resolve()
     }
-    const timer: SystemTimer = { ...timerTask(resolve), system, systemEnded: end }
+    const timer: SystemTimer = { ...timerTask(resolve), system, onSystemTerminated: end }
     addAbortListener(signal, end)
     system.platform.timers.start(timer, delayMs)
   })
@@ -131,7 +131,7 @@ export function askAgain<const T, Reply = never>(
   let last: readonly unknown[] | undefined
   return askInAttempts(target, create, options, (message, replyTo) => {
     const before = last
-    last = primitivesOf(message, replyTo)
+    last = primitiveFieldsOf(message, replyTo)
     return (
       last?.length === before?.length &&
       last?.every((each, i) => Object.is(each, before?.[i])) === true
@@ -143,7 +143,7 @@ export function askAgain<const T, Reply = never>(
  * Returns the names and values of the fields other than `replyTo`, or undefined if the message could hold mutable or
  * hidden data.
  */
-function primitivesOf(message: unknown, replyTo: unknown): readonly unknown[] | undefined {
+function primitiveFieldsOf(message: unknown, replyTo: unknown): readonly unknown[] | undefined {
   if (message === replyTo) return []
   if (!(message instanceof Object) || message.constructor !== Object) return undefined
   const fields: unknown[] = []
@@ -188,30 +188,30 @@ export function askInAttempts<T, Reply>(
       const isSameAsk = ++messages <= attempted && last?.equals(replyTo.target) === true
       last = replyTo.target
       number = isRepeat(message, replyTo) && isSameAsk ? number + 1 : 1
-      if (number === 1) request = `${system.uid}${++system.requests}`
-      replyTo.belongsTo(request, number, retryTimeouts)
+      if (number === 1) request = `${system.uid}${++system.requestCounter}`
+      replyTo.markAsAttempt(request, number, retryTimeouts)
       return message
     }, options)
   }
-  const goesOn = async (error: unknown): Promise<boolean> => {
-    if (!isPassing(error)) return false
+  const shouldContinue = async (error: unknown): Promise<boolean> => {
+    if (!isTransient(error)) return false
     if (!retryTimeouts && (error.code === 'ASK_TIMED_OUT' || overloadErrors.has(error)))
       return false
-    mayHaveRun ||= isUncertain(error)
+    mayHaveRun ||= mayHaveBeenHandled(error)
     if (system === undefined) return true
     const ageMs = system.platform.clock.monotonicMs() - beganMs
     const leftMs = Math.max(intervalMs - ageMs, retryTimeouts ? 0 : REROUTE_MS)
     if (leftMs <= 0) return true
-    const paused = pause(system, leftMs, signal)
+    const paused = sleep(system, leftMs, signal)
     await ((target as RunsTime)[RUN_TIME]?.(paused) ?? paused)
     return true
   }
-  return repeat(attempts, ask, goesOn).catch((error: unknown) => {
+  return retryWhile(attempts, ask, shouldContinue).catch((error: unknown) => {
     if (mayHaveRun && error instanceof ActorError && DROPPED.has(error.code)) {
       const text = `asked ${attempted} times, and an earlier attempt may have been handled. The last one: ${error.message}`
       throw new ActorError('OUTCOME_UNKNOWN', text, { cause: error })
     }
-    if (attempted === 1 || !isPassing(error)) throw error
+    if (attempted === 1 || !isTransient(error)) throw error
     throw new ActorError(error.code, `asked ${attempted} times: ${error.message}`, { cause: error })
   })
 }
@@ -224,11 +224,11 @@ interface RunsTime {
 }
 
 /** Returns whether the error is transient, so that another attempt may succeed. */
-function isPassing(error: unknown): error is ActorError {
-  return error instanceof ActorError && PASSING.has(error.code)
+function isTransient(error: unknown): error is ActorError {
+  return error instanceof ActorError && TRANSIENT.has(error.code)
 }
 
-function isUncertain({ code }: ActorError): boolean {
+function mayHaveBeenHandled({ code }: ActorError): boolean {
   return code === 'ASK_TIMED_OUT' || code === 'OUTCOME_UNKNOWN'
 }
 
@@ -242,7 +242,7 @@ const DROPPED: ReadonlySet<string> = new Set([
   'NO_ROUTEES',
   'TARGET_TERMINATED',
 ])
-const PASSING: ReadonlySet<string> = new Set([
+const TRANSIENT: ReadonlySet<string> = new Set([
   'ASK_TIMED_OUT',
   'NOT_DELIVERED',
   'NO_ROUTEES',
@@ -253,10 +253,10 @@ const PASSING: ReadonlySet<string> = new Set([
  * Calls `work` until it succeeds, at most `attempts` times. Before each retry, awaits `goesOn`, and stops if it is
  * false. Rejects with the last attempt's error.
  */
-export async function repeat<T>(
+export async function retryWhile<T>(
   attempts: number,
   work: (attempt: number) => Promise<T>,
-  goesOn: (error: unknown, attempt: number) => boolean | Promise<boolean>,
+  shouldContinue: (error: unknown, attempt: number) => boolean | Promise<boolean>,
 ): Promise<T> {
   if (!Number.isSafeInteger(attempts) || attempts < 1) {
     throw new ActorError(
@@ -268,7 +268,7 @@ export async function repeat<T>(
     try {
       return await work(attempt)
     } catch (error) {
-      if (attempt === attempts || !(await goesOn(error, attempt))) throw error
+      if (attempt === attempts || !(await shouldContinue(error, attempt))) throw error
     }
   }
 }

@@ -53,7 +53,7 @@ export const SpawnProtocol: {
     Behaviors.receive((message, context) => {
       switch (message.type) {
         case 'Spawn':
-          start(message, context)
+          spawnAndReply(message, context)
           return Behaviors.same
         default:
           return message.type satisfies never
@@ -75,11 +75,11 @@ export const SpawnProtocol: {
 }
 
 /** Spawns the requested actor. Catches errors, so that a bad request cannot stop the guardian and its system. */
-function start(message: SpawnCommand, context: ActorContext<SpawnCommand>): void {
+function spawnAndReply(message: SpawnCommand, context: ActorContext<SpawnCommand>): void {
   const { behavior, name, options, replyTo } = message
   let child: ActorRef<never>
   try {
-    child = context.spawn(behavior, name && freeName(name, context), options)
+    child = context.spawn(behavior, name && unusedChildName(name, context), options)
   } catch (error) {
     context.system.deadLetters.drop(message, context.self, 'SpawnRefused')
     context.log.warn({ name, reason: reasonOf(error) }, 'spawn refused')
@@ -89,7 +89,7 @@ function start(message: SpawnCommand, context: ActorContext<SpawnCommand>): void
 }
 
 /** Returns `name`, with a numeric suffix if a running or stopping child already has it. */
-function freeName(name: string, context: ActorContext<never>): string {
+function unusedChildName(name: string, context: ActorContext<never>): string {
   if (context.child(name) === undefined) return name
   for (let count = 1; ; count++) {
     const candidate = `${name}-${count}`

@@ -95,32 +95,32 @@ class TopicInstance<M> {
   readonly #context: ActorContext<InstanceCommand<M>>
   readonly #key: ServiceKey<MessagePublished<M>>
   readonly #receptionist: Receptionist
-  readonly #listings: ActorRef<Listing<MessagePublished<M>>>
+  readonly #listingAdapter: ActorRef<Listing<MessagePublished<M>>>
   /** The unsharded subscribers, by ref identity. */
   readonly #subscribers = new Map<unknown, ActorRef<M>>()
   /** The subscribers that are sharded actors, by path. */
-  readonly #sharded = new Map<string, ActorRef<M>>()
-  readonly #filter = new PublicationFilter()
+  readonly #shardedSubscribers = new Map<string, ActorRef<M>>()
+  readonly #duplicateFilter = new PublicationFilter()
   readonly #restarts: number
-  #published = 0
+  #publishedCount = 0
   /** All known instances with subscribers. */
   #instances: readonly ActorRef<MessagePublished<M>>[] = []
-  #others: readonly ActorRef<MessagePublished<M>>[] = []
+  #otherInstances: readonly ActorRef<MessagePublished<M>>[] = []
 
   constructor(context: ActorContext<InstanceCommand<M>>, key: ServiceKey<MessagePublished<M>>) {
     this.#context = context
     this.#key = key
-    topicSubscribers.set(context.self, () => this.#count)
+    topicSubscribers.set(context.self, () => this.#subscriberCount)
     this.#restarts = internal(context.self).restartCount ?? 0
     this.#receptionist = Receptionist.get(context.system)
-    this.#listings = context.messageAdapter((listing) => ({
+    this.#listingAdapter = context.messageAdapter((listing) => ({
       type: 'InstancesChanged',
       instances: listing.serviceInstances,
     }))
   }
 
   start(): Behavior<InstanceCommand<M>> {
-    this.#receptionist.subscribe(this.#key, this.#listings)
+    this.#receptionist.subscribe(this.#key, this.#listingAdapter)
     const { self, system } = this.#context
     const stash = this.#context.stash(STASHED_MAX)
     const ready = this.#behavior((message) => this.#publish(message.message))
@@ -152,8 +152,8 @@ class TopicInstance<M> {
               this.#tellOnce(message.subscribers, message.message, message.number)
             return Behaviors.same
           case 'Sweep':
-            this.#filter.sweep()
-            this.#sweepLater()
+            this.#duplicateFilter.forgetIdleSubscribers()
+            this.#scheduleSweep()
             return Behaviors.same
           case 'Subscribe':
             this.#subscribe(message.subscriber)
@@ -163,12 +163,14 @@ class TopicInstance<M> {
             return Behaviors.same
           case 'InstancesChanged':
             this.#instances = message.instances
-            this.#others = message.instances.filter((each) => !each.equals(this.#context.self))
+            this.#otherInstances = message.instances.filter(
+              (each) => !each.equals(this.#context.self),
+            )
             return listed()
           case 'GetTopicStats':
             message.replyTo.tell({
               type: 'TopicStats',
-              localSubscribers: this.#count,
+              localSubscribers: this.#subscriberCount,
               topicInstances: this.#instances.length,
             })
             return Behaviors.same
@@ -177,32 +179,32 @@ class TopicInstance<M> {
         }
       },
       (signal) => {
-        if (signal.type === 'PreRestart') this.#forgetAll()
+        if (signal.type === 'PreRestart') this.#unsubscribeAll()
         if (signal.type !== 'Terminated') return Behaviors.unhandled
-        this.#forget(signal.ref)
+        this.#removeSubscriber(signal.ref)
         return Behaviors.same
       },
     )
   }
 
-  get #count(): number {
-    return this.#subscribers.size + this.#sharded.size
+  get #subscriberCount(): number {
+    return this.#subscribers.size + this.#shardedSubscribers.size
   }
 
   #publish(message: M): void {
-    const origin: Origin<M> = [this.#context.self, this.#restarts, ++this.#published]
+    const origin: Origin<M> = [this.#context.self, this.#restarts, ++this.#publishedCount]
     const published: MessagePublished<M> = { type: 'MessagePublished', message, origin }
-    if (this.#count > 0 || this.#others.length === 0) this.#deliver(published)
-    for (const other of this.#others) other.tell(published)
+    if (this.#subscriberCount > 0 || this.#otherInstances.length === 0) this.#deliver(published)
+    for (const other of this.#otherInstances) other.tell(published)
   }
 
   #deliver({ message, origin }: MessagePublished<M>): void {
     const { self, system } = this.#context
     // Publishing without subscribers is normal, so it is not logged.
-    if (this.#count === 0) system.deadLetters.suppress(message, self, 'NoSubscribers')
+    if (this.#subscriberCount === 0) system.deadLetters.suppress(message, self, 'NoSubscribers')
     for (const subscriber of this.#subscribers.values()) subscriber.tell(message)
-    if (this.#sharded.size === 0) return
-    const sharded = [...this.#sharded.values()]
+    if (this.#shardedSubscribers.size === 0) return
+    const sharded = [...this.#shardedSubscribers.values()]
     if (origin === undefined) return sharded.forEach((subscriber) => subscriber.tell(message))
     const [publisher, restarts, number] = origin
     if (publisher.equals(self)) return this.#tellOnce(sharded, message, number)
@@ -213,23 +215,24 @@ class TopicInstance<M> {
   }
 
   #tellOnce(subscribers: readonly ActorRef<M>[], message: M, number: number): void {
-    for (const each of subscribers) if (this.#filter.passes(each.path, number)) each.tell(message)
-    this.#sweepLater()
+    for (const each of subscribers)
+      if (this.#duplicateFilter.acceptIfNew(each.path, number)) each.tell(message)
+    this.#scheduleSweep()
   }
 
-  #sweepLater(): void {
+  #scheduleSweep(): void {
     const { timers } = this.#context
-    if (this.#filter.size > 0 && !timers.isTimerActive('sweep'))
+    if (this.#duplicateFilter.size > 0 && !timers.isTimerActive('sweep'))
       timers.startSingleTimer('sweep', { type: 'Sweep' }, SWEEP_MS)
   }
 
   #subscribe(subscriber: ActorRef<M>): void {
-    if (isSharded(subscriber)) this.#sharded.set(subscriber.path, subscriber)
+    if (isSharded(subscriber)) this.#shardedSubscribers.set(subscriber.path, subscriber)
     else {
       this.#context.watch(subscriber)
       this.#subscribers.set(internal(subscriber).identity, subscriber)
     }
-    if (this.#count === 1) this.#receptionist.register(this.#key, this.#context.self)
+    if (this.#subscriberCount === 1) this.#receptionist.register(this.#key, this.#context.self)
     for (const old of predecessorsOf(subscriber, this.#subscribers.values())) this.#unsubscribe(old)
   }
 
@@ -241,27 +244,28 @@ class TopicInstance<M> {
     const { subscriber, isForwarded } = message
     this.#unsubscribe(subscriber)
     if (isForwarded || !isSharded(subscriber)) return
-    for (const other of this.#others as readonly ActorRef<unknown>[])
+    for (const other of this.#otherInstances as readonly ActorRef<unknown>[])
       other.tell({ type: 'Unsubscribe', subscriber, isForwarded: true })
   }
 
   #unsubscribe(subscriber: ActorRef<never>): void {
     this.#context.unwatch(subscriber)
-    this.#forget(subscriber)
+    this.#removeSubscriber(subscriber)
   }
 
-  #forget(subscriber: ActorRef<never>): void {
+  #removeSubscriber(subscriber: ActorRef<never>): void {
     const wasThere =
       this.#subscribers.delete(internal(subscriber).identity) ||
-      this.#sharded.delete(subscriber.path)
-    if (wasThere && this.#count === 0) this.#receptionist.deregister(this.#key, this.#context.self)
+      this.#shardedSubscribers.delete(subscriber.path)
+    if (wasThere && this.#subscriberCount === 0)
+      this.#receptionist.deregister(this.#key, this.#context.self)
   }
 
   /** Ends all subscriptions before a restart, which begins without subscribers and with a new listing adapter. */
-  #forgetAll(): void {
-    for (const each of [...this.#subscribers.values(), ...this.#sharded.values()])
+  #unsubscribeAll(): void {
+    for (const each of [...this.#subscribers.values(), ...this.#shardedSubscribers.values()])
       this.#unsubscribe(each)
-    this.#receptionist.unsubscribe(this.#key, this.#listings)
+    this.#receptionist.unsubscribe(this.#key, this.#listingAdapter)
   }
 }
 

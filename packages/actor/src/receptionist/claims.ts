@@ -1,7 +1,7 @@
 import type { ActorRef } from '../actor-ref.ts'
 import type { ActorSystem } from '../actor-system.ts'
 import { Behaviors } from '../behaviors.ts'
-import { type Claim, ClaimTable } from './claim-table.ts'
+import { type Claim, SubscriptionClaims } from './subscription-claims.ts'
 import { type Listing, ReceptionistCommand, ServiceKey } from './messages.ts'
 
 /**
@@ -17,11 +17,11 @@ const CLAIMERS = ServiceKey.create<Claims>('troupe/claims')
 const CLAIMS_PER_MESSAGE = 100
 
 /** Starts the actor that exchanges claims with the other nodes that have made any. */
-export function startClaims(
+export function startClaimExchange(
   system: ActorSystem,
   receptionist: ActorRef<ReceptionistCommand>,
 ): Claimer {
-  const table = new ClaimTable(system.uid)
+  const table = new SubscriptionClaims(system.uid)
   const unsent: Claim[] = []
   /** The other nodes' claim actors. Undefined until the first listing. */
   let peers: readonly ActorRef<Claims>[] | undefined
@@ -34,14 +34,14 @@ export function startClaims(
   const behavior = Behaviors.receive<Claims | Listing<Claims> | { readonly type: 'Send' }>(
     (message, { self }) => {
       if (message.type === 'Claims')
-        for (const claim of message.claims) table.claimedBy(message.node, claim)
+        for (const claim of message.claims) table.onRemoteClaim(message.node, claim)
       else if (message.type === 'Listing') {
         const before = peers ?? []
         peers = message.serviceInstances.filter((each) => !each.equals(self))
         // A node that is new, or was unreachable, has missed the earlier claims.
         send(
           peers.filter((each) => !before.some((known) => known.equals(each))),
-          table.held,
+          table.ownClaims,
         )
       }
       if (peers !== undefined) send(peers, unsent.splice(0))

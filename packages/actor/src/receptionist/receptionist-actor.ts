@@ -33,7 +33,7 @@ export interface LocalServices {
  */
 export function receptionistActor(claim: Claimer): Behavior<ReceptionistCommand | LinkCommand> {
   const behavior = Behaviors.setup<ReceptionistCommand | LinkCommand>((context) => {
-    const driver = new Driver(context, claim)
+    const driver = new ReceptionistDriver(context, claim)
     return Behaviors.receive(
       (message) => {
         driver.receive(message)
@@ -41,7 +41,7 @@ export function receptionistActor(claim: Claimer): Behavior<ReceptionistCommand 
       },
       (signal) => {
         if (signal.type !== 'Terminated') return Behaviors.unhandled
-        driver.terminated(signal.ref)
+        driver.onTerminated(signal.ref)
         return Behaviors.same
       },
     )
@@ -50,15 +50,15 @@ export function receptionistActor(claim: Claimer): Behavior<ReceptionistCommand 
 }
 
 /** Applies commands to the registry, and sends the resulting replies and listings. */
-class Driver {
+class ReceptionistDriver {
   readonly #context: ActorContext<ReceptionistCommand | LinkCommand>
   readonly #registry = new ServiceRegistry()
-  readonly #claim: Claimer
-  #observer: ActorRef<LocalServices> | undefined
+  readonly #claimSubscription: Claimer
+  #clusterObserver: ActorRef<LocalServices> | undefined
 
   constructor(context: ActorContext<ReceptionistCommand | LinkCommand>, claim: Claimer) {
     this.#context = context
-    this.#claim = claim
+    this.#claimSubscription = claim
   }
 
   receive(message: ReceptionistCommand | LinkCommand): void {
@@ -69,7 +69,7 @@ class Driver {
         return
       case 'Deregister': {
         const { key, service, replyTo } = message
-        if (registry.deregister(key.name, service)) this.#localChange(key.name)
+        if (registry.deregister(key.name, service)) this.#onLocalServicesChanged(key.name)
         this.#unwatchUnused(service)
         tell(replyTo, { type: 'Deregistered', key, service })
         return
@@ -84,22 +84,22 @@ class Driver {
         this.#unsubscribe(message.key.name, message.subscriber)
         return
       case 'Link':
-        this.#link(message.observer)
+        this.#linkToCluster(message.observer)
         return
       case 'RemoteServices':
-        this.#publish(message.name, registry.replaceRemote(message.name, message.instances))
+        this.#publishListing(message.name, registry.replaceRemote(message.name, message.instances))
         return
       default:
         return message satisfies never
     }
   }
 
-  terminated(ref: ActorRef<never>): void {
-    for (const name of this.#registry.remove(ref)) this.#localChange(name)
-    if (this.#observer?.equals(ref) !== true) return
-    this.#observer = undefined
+  onTerminated(ref: ActorRef<never>): void {
+    for (const name of this.#registry.remove(ref)) this.#onLocalServicesChanged(name)
+    if (this.#clusterObserver?.equals(ref) !== true) return
+    this.#clusterObserver = undefined
     for (const name of this.#registry.names()) {
-      this.#publish(name, this.#registry.replaceRemote(name, []))
+      this.#publishListing(name, this.#registry.replaceRemote(name, []))
     }
   }
 
@@ -109,7 +109,9 @@ class Driver {
       this.#unsubscribe(name, old)
     const isNew = registry.subscribe(name, subscriber)
     if (isSharded(subscriber)) {
-      this.#claim(`service ${name}`, subscriber, () => registry.unsubscribe(name, subscriber))
+      this.#claimSubscription(`service ${name}`, subscriber, () =>
+        registry.unsubscribe(name, subscriber),
+      )
       // A listing starts the sharded actor, which subscribes again. Replying with another listing could loop forever.
       if (!isNew) return
     } else this.#context.watch(subscriber)
@@ -118,7 +120,7 @@ class Driver {
 
   #unsubscribe(name: string, subscriber: ActorRef<never>): void {
     this.#registry.unsubscribe(name, subscriber)
-    if (isSharded(subscriber)) this.#claim(`service ${name}`, subscriber)
+    if (isSharded(subscriber)) this.#claimSubscription(`service ${name}`, subscriber)
     else this.#unwatchUnused(subscriber)
   }
 
@@ -141,35 +143,35 @@ class Driver {
       if (this.#registry.deregister(key.name, old)) this.#unwatchUnused(old)
     }
     tell(replyTo, { type: 'Registered', key, service })
-    if (isNew) this.#localChange(key.name)
+    if (isNew) this.#onLocalServicesChanged(key.name)
   }
 
-  #link(observer: ActorRef<LocalServices>): void {
-    const replaced = this.#observer
-    this.#observer = observer
+  #linkToCluster(observer: ActorRef<LocalServices>): void {
+    const replaced = this.#clusterObserver
+    this.#clusterObserver = observer
     if (replaced !== undefined && !replaced.equals(observer)) this.#unwatchUnused(replaced)
     this.#context.watch(observer)
     for (const name of this.#registry.names()) this.#tellObserver(name)
   }
 
-  #localChange(name: string): void {
+  #onLocalServicesChanged(name: string): void {
     this.#tellObserver(name)
-    this.#publish(name, 'Instances')
+    this.#publishListing(name, 'Instances')
   }
 
   #tellObserver(name: string): void {
     const instances = this.#registry.localInstances(name)
-    this.#observer?.tell({ type: 'LocalServices', name, instances })
+    this.#clusterObserver?.tell({ type: 'LocalServices', name, instances })
   }
 
-  #publish(name: string, change: Change): void {
+  #publishListing(name: string, change: Change): void {
     if (change === 'Nothing') return
     const listing = this.#registry.listing(name, change === 'Instances')
     for (const subscriber of this.#registry.subscribers(name)) tell(subscriber, listing)
   }
 
   #unwatchUnused(ref: ActorRef<never>): void {
-    if (this.#observer?.equals(ref) === true || this.#registry.isUsed(ref)) return
+    if (this.#clusterObserver?.equals(ref) === true || this.#registry.isUsed(ref)) return
     this.#context.unwatch(ref)
   }
 }

@@ -15,7 +15,7 @@ export type AttemptTerms = readonly [
   isAnswered: boolean,
 ]
 
-/** The reply ref of an ask, on any node. Its `tell` calls `attempt.replied`. */
+/** The reply ref of an ask, on any node. Its `tell` calls `attempt.onReply`. */
 export interface ReplyRef extends ActorRef<unknown> {
   attempt: Attempt | undefined
   readonly isTerminated: boolean
@@ -28,12 +28,12 @@ export type SkipReason = 'Expired' | 'AlreadyAnswered'
 export class Attempt {
   /** `Gone` means that the message left the node, was dropped, or was broadcast. */
   state: 'Waiting' | 'Begun' | 'Skipped' | 'Gone' = 'Waiting'
-  isAnswered: boolean
+  hasReply: boolean
   /** The highest number of a waiting retry that this attempt's reply also satisfies. Set when handling begins. */
-  servesUpTo = 0
+  repliesForRetriesUpTo = 0
   /** The waiting retries of the same request. These fields are the set's only strong references. */
-  repeats: Set<Attempt> | undefined = undefined
-  readonly request: string
+  waitingRetries: Set<Attempt> | undefined = undefined
+  readonly requestId: string
   readonly number: number
   readonly expiresAt: number
   readonly replyTo: ReplyRef
@@ -42,14 +42,14 @@ export class Attempt {
   constructor(owner: Attempts, replyTo: ReplyRef, terms: AttemptTerms, expiresAt: number) {
     this.#owner = owner
     this.replyTo = replyTo
-    this.request = terms[0]
+    this.requestId = terms[0]
     this.number = terms[1]
-    this.isAnswered = terms[3]
+    this.hasReply = terms[3]
     this.expiresAt = expiresAt
   }
 
-  replied(reply: unknown): void {
-    if (!(reply instanceof Undelivered)) this.#owner.replied(this, reply)
+  onReply(reply: unknown): void {
+    if (!(reply instanceof Undelivered)) this.#owner.onReply(this, reply)
   }
 }
 
@@ -67,20 +67,20 @@ export class Attempts {
    * The number of waiting attempts. At 0, messages need no lookup. A silently lost attempt stays counted, which costs
    * only that lookup.
    */
-  waiting = 0
-  expired = 0
-  skippedRepeats = 0
+  waitingCount = 0
+  expiredCount = 0
+  skippedRetryCount = 0
   /** Routers and proxies, which forward a request without marking it as begun. */
-  readonly relays: WeakSet<object> = new WeakSet()
+  readonly forwardingActors: WeakSet<object> = new WeakSet()
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #byMessage = new WeakMap<object, Attempt>()
   /**
    * The waiting retries, by request id. First attempts are included only behind a router, so a healthy node has few
    * entries.
    */
-  readonly #repeats = new Map<string, WeakRef<Set<Attempt>>>()
-  readonly #lost = new FinalizationRegistry<string>((request) => {
-    if (this.#repeatsOf(request) === undefined) this.#repeats.delete(request)
+  readonly #retriesByRequest = new Map<string, WeakRef<Set<Attempt>>>()
+  readonly #finalizer = new FinalizationRegistry<string>((request) => {
+    if (this.#retriesOf(request) === undefined) this.#retriesByRequest.delete(request)
   })
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
@@ -88,86 +88,86 @@ export class Attempts {
   }
 
   /** The number of requests with waiting retries. */
-  get repeated(): number {
-    return this.#repeats.size
+  get retriedRequestCount(): number {
+    return this.#retriesByRequest.size
   }
 
   /** Starts tracking a new or received message. Ignores it if its reply ref is nested below the top level. */
   add(message: unknown, replyTo: ReplyRef, terms: AttemptTerms): void {
-    if (!isRequestOf(message, replyTo)) return
+    if (!hasReplyRef(message, replyTo)) return
     const leftMs = terms[2]
     const expiresAt = leftMs === Infinity ? leftMs : this.#clock.monotonicMs() + leftMs
     const attempt = (replyTo.attempt = new Attempt(this, replyTo, terms, expiresAt))
     this.forget(message)
     this.#byMessage.set(message, attempt)
-    this.waiting++
-    if (attempt.number > 1) this.#list(attempt)
+    this.waitingCount++
+    if (attempt.number > 1) this.#addToRetries(attempt)
   }
 
-  #list(attempt: Attempt): void {
-    let repeats = this.#repeatsOf(attempt.request)
-    if (repeats === undefined) {
-      this.#repeats.set(attempt.request, new WeakRef((repeats = new Set())))
-      this.#lost.register(repeats, attempt.request, repeats)
+  #addToRetries(attempt: Attempt): void {
+    let retries = this.#retriesOf(attempt.requestId)
+    if (retries === undefined) {
+      this.#retriesByRequest.set(attempt.requestId, new WeakRef((retries = new Set())))
+      this.#finalizer.register(retries, attempt.requestId, retries)
     }
-    attempt.repeats = repeats.add(attempt)
+    attempt.waitingRetries = retries.add(attempt)
   }
 
   /** Returns the attempt for `message`, if it is still waiting. */
-  of(message: unknown): Attempt | undefined {
-    if (this.waiting === 0) return undefined
+  waitingAttemptOf(message: unknown): Attempt | undefined {
+    if (this.waitingCount === 0) return undefined
     const attempt = this.#byMessage.get(message as object)
     return attempt?.state === 'Waiting' ? attempt : undefined
   }
 
   /** Sends a message that may be an attempt. */
   tell<M>(target: ActorRef<M>, message: M): void {
-    const ref = this.of(message) && internal(target)
+    const ref = this.waitingAttemptOf(message) && internal(target)
     if (ref?.tellAttempt === undefined) target.tell(message)
     else ref.tellAttempt(message)
   }
 
   /** Sends a router's message. If another routee replies to a retry first, that reply also satisfies this message. */
-  route<M>(routee: ActorRef<M>, message: M): void {
-    const attempt = this.of(message)
+  tellRoutee<M>(routee: ActorRef<M>, message: M): void {
+    const attempt = this.waitingAttemptOf(message)
     if (attempt === undefined) return routee.tell(message)
-    if (attempt.number === 1 && attempt.request !== '' && internal(routee).isLocal)
-      this.#list(attempt)
+    if (attempt.number === 1 && attempt.requestId !== '' && internal(routee).isLocal)
+      this.#addToRetries(attempt)
     this.tell(routee, message)
   }
 
   /** Tracks `copy`, which is delivered in place of `message`, as the same attempt. */
-  copied(message: unknown, copy: unknown): void {
-    const attempt = this.of(message)
-    if (attempt !== undefined && isRequestOf(copy, attempt.replyTo))
+  trackCopy(message: unknown, copy: unknown): void {
+    const attempt = this.waitingAttemptOf(message)
+    if (attempt !== undefined && hasReplyRef(copy, attempt.replyTo))
       this.#byMessage.set(copy, attempt)
   }
 
   /** Stops tracking `message` on this node. */
   forget(message: unknown): void {
-    const attempt = this.of(message)
-    if (attempt !== undefined) this.#end(attempt, 'Gone')
+    const attempt = this.waitingAttemptOf(message)
+    if (attempt !== undefined) this.#endWaiting(attempt, 'Gone')
   }
 
   /** Treats a retry that a test has intercepted as not yet arrived, so no reply satisfies it. It can still expire. */
-  held(message: unknown): void {
-    const attempt = this.of(message)
-    if (attempt !== undefined) this.#unlist(attempt)
+  onIntercepted(message: unknown): void {
+    const attempt = this.waitingAttemptOf(message)
+    if (attempt !== undefined) this.#removeFromRetries(attempt)
   }
 
   termsOf(attempt: Attempt): AttemptTerms {
-    return [attempt.request, attempt.number, this.#leftMs(attempt), attempt.isAnswered]
+    return [attempt.requestId, attempt.number, this.#remainingMs(attempt), attempt.hasReply]
   }
 
   /** Ends a dequeued attempt if it must not run, and returns the reason. */
-  skip(attempt: Attempt): SkipReason | undefined {
-    if (!attempt.isAnswered && this.#leftMs(attempt) >= 0) return undefined
-    this.#end(attempt, 'Skipped')
-    if (attempt.isAnswered) {
-      this.skippedRepeats++
+  skipIfObsolete(attempt: Attempt): SkipReason | undefined {
+    if (!attempt.hasReply && this.#remainingMs(attempt) >= 0) return undefined
+    this.#endWaiting(attempt, 'Skipped')
+    if (attempt.hasReply) {
+      this.skippedRetryCount++
       return 'AlreadyAnswered'
     }
-    this.expired++
+    this.expiredCount++
     attempt.replyTo.tell(new Undelivered('', 'Expired'))
     return 'Expired'
   }
@@ -176,60 +176,62 @@ export class Attempts {
    * Marks an attempt as begun. Unless the actor has a backlog, retries that arrive from now on still run, because this
    * attempt may be failing slowly.
    */
-  begin(attempt: Attempt, hasBacklog: boolean): void {
-    this.#end(attempt, 'Begun')
-    if (hasBacklog) attempt.servesUpTo = Infinity
+  markBegun(attempt: Attempt, hasBacklog: boolean): void {
+    this.#endWaiting(attempt, 'Begun')
+    if (hasBacklog) attempt.repliesForRetriesUpTo = Infinity
     else
-      for (const { number } of this.#repeatsOf(attempt.request) ?? NONE)
-        attempt.servesUpTo = Math.max(attempt.servesUpTo, number)
+      for (const { number } of this.#retriesOf(attempt.requestId) ?? NONE)
+        attempt.repliesForRetriesUpTo = Math.max(attempt.repliesForRetriesUpTo, number)
   }
 
   /**
    * Passes a reply to the request's waiting retries immediately, because they would time out before reaching the actor.
    */
-  replied(attempt: Attempt, reply: unknown): void {
-    const { request, servesUpTo } = attempt
+  onReply(attempt: Attempt, reply: unknown): void {
+    const { requestId, repliesForRetriesUpTo } = attempt
     attempt.replyTo.attempt = undefined
     // The runtime replied instead of a behavior, as it does for `EntityRef.start`.
-    if (attempt.state === 'Waiting' && !attempt.isAnswered) this.#end(attempt, 'Gone')
-    const repeats = this.#repeatsOf(request)
-    if (repeats === undefined || isFailure(reply)) return
+    if (attempt.state === 'Waiting' && !attempt.hasReply) this.#endWaiting(attempt, 'Gone')
+    const retries = this.#retriesOf(requestId)
+    if (retries === undefined || isFailure(reply)) return
     let newest = attempt
-    for (const repeat of repeats) {
-      if (repeat.isAnswered || repeat.number > servesUpTo) continue
-      repeat.isAnswered = true
+    for (const repeat of retries) {
+      if (repeat.hasReply || repeat.number > repliesForRetriesUpTo) continue
+      repeat.hasReply = true
       if (repeat.number > newest.number) newest = repeat
     }
     // A caller waits only for its newest attempt.
     if (newest !== attempt && !newest.replyTo.isTerminated) newest.replyTo.tell(reply)
   }
 
-  #end(attempt: Attempt, state: Attempt['state']): void {
+  #endWaiting(attempt: Attempt, state: Attempt['state']): void {
     attempt.state = state
-    this.waiting--
-    this.#unlist(attempt)
+    this.waitingCount--
+    this.#removeFromRetries(attempt)
   }
 
-  #unlist(attempt: Attempt): void {
-    const { repeats } = attempt
-    attempt.repeats = undefined
-    repeats?.delete(attempt)
-    if (repeats?.size !== 0) return
-    this.#repeats.delete(attempt.request)
-    this.#lost.unregister(repeats)
+  #removeFromRetries(attempt: Attempt): void {
+    const { waitingRetries: retries } = attempt
+    attempt.waitingRetries = undefined
+    retries?.delete(attempt)
+    if (retries?.size !== 0) return
+    this.#retriesByRequest.delete(attempt.requestId)
+    this.#finalizer.unregister(retries)
   }
 
-  #leftMs({ expiresAt }: Attempt): number {
+  #remainingMs({ expiresAt }: Attempt): number {
     return expiresAt === Infinity ? expiresAt : expiresAt - this.#clock.monotonicMs()
   }
 
-  #repeatsOf(request: string): Set<Attempt> | undefined {
-    return this.#repeats.size === 0 ? undefined : this.#repeats.get(request)?.deref()
+  #retriesOf(request: string): Set<Attempt> | undefined {
+    return this.#retriesByRequest.size === 0
+      ? undefined
+      : this.#retriesByRequest.get(request)?.deref()
   }
 }
 
 /** Whether `message` is the reply ref, or has it as a top-level field. */
-function isRequestOf(message: unknown, replyTo: ReplyRef): message is object {
+function hasReplyRef(message: unknown, replyTo: ReplyRef): message is object {
   if (typeof message !== 'object' || message === null) return false
   if (message === replyTo || ('replyTo' in message && message.replyTo === replyTo)) return true
   return Object.values(Object.getOwnPropertyDescriptors(message)).some(

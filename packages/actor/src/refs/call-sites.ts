@@ -6,16 +6,16 @@ import type { Clock } from '../platform.ts'
  */
 export class CallSites {
   /** Captures left; below zero, it counts the asks since the last one. */
-  #left = CAPTURES_PER_SECOND
+  #capturesLeft = CAPTURES_PER_SECOND
   #refilledAt = -Infinity
 
   capture(clock: Clock): Error | undefined {
-    if (this.#left-- > 0) return new Error()
-    if ((this.#left + 1) % ASKS_PER_CLOCK_READ !== 0) return undefined
+    if (this.#capturesLeft-- > 0) return new Error()
+    if ((this.#capturesLeft + 1) % ASKS_PER_CLOCK_READ !== 0) return undefined
     const now = clock.monotonicMs()
     if (now - this.#refilledAt < 1_000) return undefined
     this.#refilledAt = now
-    this.#left = CAPTURES_PER_SECOND - 1
+    this.#capturesLeft = CAPTURES_PER_SECOND - 1
     return new Error()
   }
 }

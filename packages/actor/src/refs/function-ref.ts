@@ -11,27 +11,28 @@ export class FunctionRef extends TempRef implements LocalRef {
   readonly #name: string
   readonly #adapt: (value: unknown) => unknown
   #watchers: Map<unknown, InternalRef> | undefined
-  #published = false
+  #isPublished = false
 
   constructor(owner: ActorCell, name: string, adapt: (value: unknown) => unknown) {
     super()
     this.#owner = owner
     this.#name = name
     this.#adapt = adapt
-    owner.dispatcher.tap?.tracer?.created(this)
+    owner.dispatcher.tap?.tracer?.onRefCreated(this)
   }
 
   get restartCount(): number {
     return this.#owner.restartCount
   }
 
-  get watchedSiblings(): Iterable<InternalRef> {
+  get siblingAdapters(): Iterable<InternalRef> {
     return this.#owner.extras?.adapters ?? []
   }
 
   tell(message: unknown): void {
     const { tap } = this.#owner.dispatcher
-    const checked = tap === null || this.isTerminated ? message : tap.checked(this, message)
+    const checked =
+      tap === null || this.isTerminated ? message : tap.applyMessageCheck(this, message)
     if (checked !== undefined || message === undefined) this.tellUnchecked(checked)
   }
 
@@ -39,7 +40,7 @@ export class FunctionRef extends TempRef implements LocalRef {
     const owner = this.#owner
     if (owner.isTerminated) owner.system.deadLetters.drop(message, this, 'ActorStopped')
     else if (owner.dispatcher.tap?.tracer?.holds(this, message) !== true) {
-      const carried = owner.dispatcher.tap?.toldAdapter(this, message)
+      const carried = owner.dispatcher.tap?.contextForAdapter(this, message)
       owner.tellSpecial(new RuntimeEntry('Adapted', this.#adapt, message, carried))
     }
   }
@@ -49,24 +50,25 @@ export class FunctionRef extends TempRef implements LocalRef {
     if (watcher === undefined) return
     if (message.type === 'Unwatch') {
       this.#watchers?.delete(watcher.identity)
-      if (!this.#published && this.#watchers?.size === 0) this.#owner.extras?.adapters?.delete(this)
+      if (!this.#isPublished && this.#watchers?.size === 0)
+        this.#owner.extras?.adapters?.delete(this)
     } else if (message.type === 'Watch') {
       if (this.isTerminated) watcher.tellSystem(new SystemMessage('DeathNotice', this))
       else {
         ;(this.#watchers ??= new Map()).set(watcher.identity, watcher)
-        this.#register()
+        this.#registerWithOwner()
       }
     }
   }
 
   /** Registers a watched or published adapter for cleanup when its owner stops. Other adapters need none. */
-  #register(): void {
+  #registerWithOwner(): void {
     ;(this.#owner.extra().adapters ??= new Set()).add(this)
   }
 
   /** Unpublishes the adapter and notifies its watchers, after the owner has stopped. */
   terminate(): void {
-    if (this.#published) this.#owner.system.unpublish(this.#tempName)
+    if (this.#isPublished) this.#owner.system.unpublish(this.#tempName)
     for (const watcher of this.#watchers?.values() ?? []) {
       watcher.tellSystem(new SystemMessage('DeathNotice', this))
     }
@@ -74,14 +76,14 @@ export class FunctionRef extends TempRef implements LocalRef {
   }
 
   publish(): void {
-    if (this.#published || this.isTerminated) return
-    this.#published = true
-    this.#register()
+    if (this.#isPublished || this.isTerminated) return
+    this.#isPublished = true
+    this.#registerWithOwner()
     this.#owner.system.publish(this.#tempName, this)
   }
 
   get isPublished(): boolean {
-    return this.#published
+    return this.#isPublished
   }
 
   get #tempName(): string {

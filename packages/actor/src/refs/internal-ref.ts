@@ -10,13 +10,13 @@ export interface InternalRef extends ActorRef<unknown> {
   /** True once the actor is known to have stopped; never true before. */
   readonly isTerminated: boolean
   /** True for an ask's reply ref, local or remote. */
-  readonly isQuestion?: boolean
+  readonly isReplyRef?: boolean
   /** How often a local actor, or the owner of a local adapter, has restarted. */
   readonly restartCount?: number
   /** The type of the message that caused a local actor's last restart. Unset after a backoff without a limit. */
   readonly failedOn?: string | undefined
   /** The watched or published adapters with the same owner. Set only on local adapters. */
-  readonly watchedSiblings?: Iterable<InternalRef>
+  readonly siblingAdapters?: Iterable<InternalRef>
   /** Can delay messages from this actor. Its termination signal passes the same gate, so cannot overtake them. */
   readonly gate?: Gate | undefined
   /** Sends a system message, which overtakes user messages. */
@@ -71,7 +71,7 @@ export type SystemMessageType =
   | 'DeathNotice'
   /** The child `ref` has stopped; `detail` is a Failure or undefined. */
   | 'ChildTerminated'
-  /** An async handler resolved with `detail`. `wait` identifies the suspension. */
+  /** An async handler resolved with `detail`. `suspensionId` identifies the suspension. */
   | 'Settled'
   /** An async handler rejected or timed out, with the error `detail`. */
   | 'SettledWithError'
@@ -85,14 +85,14 @@ export class SystemMessage {
   readonly type: SystemMessageType
   readonly ref: InternalRef | undefined
   readonly detail: unknown
-  readonly wait: number
+  readonly suspensionId: number
   next: SystemMessage | null = null
 
   constructor(type: SystemMessageType, ref?: InternalRef, detail?: unknown, wait = 0) {
     this.type = type
     this.ref = ref
     this.detail = detail
-    this.wait = wait
+    this.suspensionId = wait
   }
 }
 
@@ -111,7 +111,7 @@ export class Failure {
 }
 
 /** Reverses a list of system messages, which is built newest first. */
-export function oldestFirst(newest: SystemMessage): SystemMessage {
+export function reverseSystemMessages(newest: SystemMessage): SystemMessage {
   let oldest = newest
   let rest = newest.next
   newest.next = null

@@ -4,9 +4,9 @@ import type { ActorCell } from '../cell/actor-cell.ts'
 import { typeOf } from '../dead-letters.ts'
 import { ActorError, type ActorErrorCode, outOfRange } from '../errors.ts'
 import type { TimerTask } from '../platform.ts'
-import type { Question } from '../system/dispatcher.ts'
+import type { PendingAsk } from '../system/dispatcher.ts'
 import type { SystemCore } from '../system/system-core.ts'
-import type { Tap } from '../system/tap.ts'
+import type { MessageTap } from '../system/tap.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
 import type { Attempt } from './attempts.ts'
 import { addCallSite } from './call-sites.ts'
@@ -35,23 +35,23 @@ export interface OwnAskOptions extends AskOptions {
  *
  * Members are `private`, because `#private` ones are added to each instance one by one, which would slow every ask.
  */
-export class PromiseRef implements LocalRef, SystemTimer, Question {
+export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
   deadlineMs = 0
   previous: TimerTask | null = null
   next: TimerTask | null = null
   slot = -1
   /** Lazily allocated fields that most asks never need. */
-  rare: Rare | null = null
+  askExtras: AskExtras | null = null
   readonly system: SystemCore
   readonly target: ActorRef<never>
   private readonly timeoutMs: number
-  private question: unknown = undefined
-  private site: Error | undefined = undefined
-  /** The asking actor, if known. With `askerWait`, which identifies its handler's suspension, it detects deadlocks. */
+  private request: unknown = undefined
+  private callSite: Error | undefined = undefined
+  /** The asking actor, if known. With `askerSuspensionId`, which identifies its handler's suspension, it detects deadlocks. */
   private asker: ActorCell | null = null
-  private askerWait = 0
+  private askerSuspensionId = 0
   /** False once the ask has settled. */
-  isOpen = true
+  isPending = true
   /**
    * Resolves the ask's own promise, if it has one. Failures resolve it with a rejected promise, so no `reject` is
    * stored.
@@ -77,40 +77,42 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
       return Promise.reject(outOfRange(`an ask's timeoutMs must be > 0, got ${timeoutMs}`))
     }
     if (startWithinMs !== undefined && !(typeof startWithinMs === 'number' && startWithinMs > 0))
-      return Promise.reject(invalidStartWithin(startWithinMs))
-    if (internal(target).isTerminated) return Promise.reject(targetTerminated(target))
-    if (system.isTerminated) return Promise.reject(systemTerminated(system, target))
+      return Promise.reject(invalidStartWithinError(startWithinMs))
+    if (internal(target).isTerminated) return Promise.reject(targetTerminatedError(target))
+    if (system.isTerminated) return Promise.reject(systemTerminatedError(system, target))
     if (signal?.aborted === true) return Promise.reject(signal.reason)
     const ref = new PromiseRef(system, target, timeoutMs)
-    system.tap?.tracer?.created(ref, target)
-    const asker = system.dispatcher.current ?? system.tap?.tracer?.running
-    if (asker) ref.askedBy(asker as ActorCell)
-    if (omitsCallSite !== true) ref.site = system.callSites.capture(system.platform.clock)
-    const promise = (system.dispatcher.startFor(ref) ?? ref.promise()) as Promise<Reply>
+    system.tap?.tracer?.onRefCreated(ref, target)
+    const asker = system.dispatcher.current ?? system.tap?.tracer?.runningActor
+    if (asker) ref.setAsker(asker as ActorCell)
+    if (omitsCallSite !== true) ref.callSite = system.callSites.capture(system.platform.clock)
+    const promise = (system.dispatcher.wakeForAsk(ref) ?? ref.createPromise()) as Promise<Reply>
     try {
       // Attach the signal first, because `create` may already reply or abort.
-      if (signal !== undefined) abortBy(signal, ref)
+      if (signal !== undefined) abortOnSignal(signal, ref)
       const message = create(ref)
-      ref.question = message
-      if (startWithinMs === undefined && ref.rare === null) target.tell(message)
+      ref.request = message
+      if (startWithinMs === undefined && ref.askExtras === null) target.tell(message)
       else ref.sendAttempt(message, options)
     } catch (error) {
-      if (ref.isOpen) ref.settle(Promise.reject(error))
+      if (ref.isPending) ref.settle(Promise.reject(error))
     }
     return promise
   }
 
-  private askedBy(cell: ActorCell): void {
+  private setAsker(cell: ActorCell): void {
     const { extras } = (this.asker = cell)
-    this.askerWait = extras?.held === 'Awaiting' ? extras.wait : (extras?.wait ?? 0) + 1
+    this.askerSuspensionId =
+      extras?.held === 'Awaiting' ? extras.suspensionId : (extras?.suspensionId ?? 0) + 1
   }
 
   /** Whether an actor has asked itself, and the handler that did so is still running. */
   private get isDeadlocked(): boolean {
     const { asker } = this
-    if (asker?.extras?.held !== 'Awaiting' || asker.extras.wait !== this.askerWait) return false
-    const isTarget = asker === this.target || asker.path === this.whereabouts.actorPath
-    return isTarget && asker.extras.awaited !== this.question
+    if (asker?.extras?.held !== 'Awaiting' || asker.extras.suspensionId !== this.askerSuspensionId)
+      return false
+    const isTarget = asker === this.target || asker.path === this.targetLocation.actorPath
+    return isTarget && asker.extras.awaited !== this.request
   }
 
   /**
@@ -118,36 +120,36 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
    * promise.
    */
   onReply(listener: (reply: unknown) => void): void {
-    if (this.isOpen) (this.rare ??= new Rare()).onReply = listener
+    if (this.isPending) (this.askExtras ??= new AskExtras()).onReply = listener
   }
 
-  /** Makes this ask an attempt of `request`. To be called while its message is created. */
-  belongsTo(request: string, number: number, retriesTimeouts: boolean): void {
-    const rare = (this.rare ??= new Rare())
-    rare.request = request
-    rare.number = number
-    rare.retriesTimeouts = retriesTimeouts
+  /** Makes this ask an attempt of the request with the id `request`. To be called while its message is created. */
+  markAsAttempt(request: string, number: number, retriesTimeouts: boolean): void {
+    const askExtras = (this.askExtras ??= new AskExtras())
+    askExtras.requestId = request
+    askExtras.attemptNumber = number
+    askExtras.retriesTimeouts = retriesTimeouts
   }
 
   private sendAttempt(message: unknown, options: OwnAskOptions): void {
     const { startWithinMs = Infinity, sentBy = this.system } = options
-    const { request, number } = (this.rare ??= new Rare())
+    const { requestId, attemptNumber } = (this.askExtras ??= new AskExtras())
     const { attempts } = sentBy.dispatcher
-    if (request !== '' || startWithinMs !== Infinity)
-      attempts.add(message, this, [request, number, startWithinMs, false])
+    if (requestId !== '' || startWithinMs !== Infinity)
+      attempts.add(message, this, [requestId, attemptNumber, startWithinMs, false])
     attempts.tell(this.target, message as never)
   }
 
   get attempt(): Attempt | undefined {
-    return this.rare?.attempt
+    return this.askExtras?.attempt
   }
 
   set attempt(attempt: Attempt | undefined) {
-    ;(this.rare ??= new Rare()).attempt = attempt
+    ;(this.askExtras ??= new AskExtras()).attempt = attempt
   }
 
   /** Creates the ask's own promise, and starts its timeout. */
-  private promise(): Promise<unknown> {
+  private createPromise(): Promise<unknown> {
     // The executor only exposes `resolve`, so V8 can optimize away the closure and its context.
     let resolve!: (outcome: unknown) => void
     const promise = new Promise<unknown>((settle) => (resolve = settle))
@@ -158,8 +160,8 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
 
   takeOutcome(): unknown {
     // Termination finds pending asks through their timers, and this ask has none yet.
-    if (this.system.isTerminated) this.systemEnded()
-    if (this.isOpen) return this.promise()
+    if (this.system.isTerminated) this.onSystemTerminated()
+    if (this.isPending) return this.createPromise()
     const { outcome } = this
     this.outcome = undefined
     return outcome
@@ -167,28 +169,28 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
 
   tell(message: unknown): void {
     if (message instanceof Undelivered) {
-      this.undelivered(message)
+      this.onUndelivered(message)
       return
     }
-    if (this.rare !== null) this.rare.attempt?.replied(message)
-    if (!this.isOpen) {
-      this.system.tap?.earlyReplies.cameLate(message, this)
+    if (this.askExtras !== null) this.askExtras.attempt?.onReply(message)
+    if (!this.isPending) {
+      this.system.tap?.earlyReplies.onLateReply(message, this)
       this.system.deadLetters.drop(message, this, 'LateReply')
       return
     }
     const { tap, failingAsks } = this.system
-    if (failingAsks.sample !== null) failingAsks.ended(this.target, 'replied')
+    if (failingAsks.sampledOutcomes !== null) failingAsks.onAskEnded(this.target, 'replied')
     if (tap === null) this.settle(message)
-    else this.tellTapped(tap, message)
+    else this.tellThroughTap(tap, message)
   }
 
   /** Checks and traces a reply. It is separate so that V8 can inline `tell`. */
-  private tellTapped(tap: Tap, message: unknown): void {
-    const reply = tap.checked(this, message)
+  private tellThroughTap(tap: MessageTap, message: unknown): void {
+    const reply = tap.applyMessageCheck(this, message)
     if (reply === undefined && message !== undefined) return
     if (tap.tracer?.holds(this, reply) === true) return
-    tap.tracer?.replied(this, reply)
-    if (reply === undefined) tap.earlyReplies.gotUndefined(this)
+    tap.tracer?.onReply(this, reply)
+    if (reply === undefined) tap.earlyReplies.onUndefinedReply(this)
     this.settle(reply)
   }
 
@@ -196,111 +198,122 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
    * Handles a failed delivery. A drop ends the ask only if it concerns the original target, because a forwarded request
    * may have other recipients that reply.
    */
-  private undelivered(notice: Undelivered): void {
-    const { target, question } = this
-    if (!this.isOpen) return
+  private onUndelivered(notice: Undelivered): void {
+    const { target, request } = this
+    if (!this.isPending) return
     const { path, reason, failure } = notice
     if (failure !== undefined) {
       const cause = failure instanceof Error ? failure : failure.cause
       const options = cause === undefined ? undefined : { cause }
-      this.failAfterIo(withoutStack(failure.code as ActorErrorCode, failure.message, options))
+      this.failAfterIo(errorWithoutStack(failure.code as ActorErrorCode, failure.message, options))
       return
     }
     if (reason === 'Expired') {
-      this.system.failingAsks.ended(target, 'expired')
-      const text = `${typeOf(question)} was not delivered to ${target.path} (Expired): the actor did not begin it within startWithinMs`
-      this.failAfterIo(withoutStack('NOT_DELIVERED', text))
+      this.system.failingAsks.onAskEnded(target, 'expired')
+      const text = `${typeOf(request)} was not delivered to ${target.path} (Expired): the actor did not begin it within startWithinMs`
+      this.failAfterIo(errorWithoutStack('NOT_DELIVERED', text))
       return
     }
     const lostReply = LOST_REPLIES.get(reason)
     if (lostReply !== undefined) {
-      const text = `${target.path} handled ${typeOf(question)}, but its reply ${lostReply.text}`
-      const error = withoutStack(lostReply.code, text)
+      const text = `${target.path} handled ${typeOf(request)}, but its reply ${lostReply.text}`
+      const error = errorWithoutStack(lostReply.code, text)
       if (reason === 'ReplyDropped') overloadErrors.add(error)
       this.failAfterIo(error)
       return
     }
-    const { localPath, actorPath } = this.whereabouts
+    const { localPath, actorPath } = this.targetLocation
     const isAboutTarget = path === target.path || path === localPath || path === actorPath
     // An entity or singleton soon moves to another node. Failing fast until then would make immediate retries spin.
     const isNodeGone = reason === 'NodeRemoved' || reason === 'NodeRestarted'
     // With `retryTimeouts: false`, the caller must see the loss to retry, and adds its own delay.
-    if (isNodeGone && actorPath !== undefined && this.rare?.retriesTimeouts !== false) return
-    // A retry would meet the same new process. The removal of the old one calls `endIf`, but only on published asks.
+    if (isNodeGone && actorPath !== undefined && this.askExtras?.retriesTimeouts !== false) return
+    // A retry would meet the same new process. The removal of the old one calls `failIfNodeLost`, but only on published asks.
     if (reason === 'NodeRestarted' && actorPath !== undefined) {
       if (isAboutTarget)
-        (this.rare ??= new Rare()).loss = undeliveredError(target, question, reason, true)
+        (this.askExtras ??= new AskExtras()).lossError = undeliveredError(
+          target,
+          request,
+          reason,
+          true,
+        )
       return this.publish()
     }
     // A node that rejects a message's content does not name the recipient, and other nodes would reject it too.
     const isUnread = reason === 'InvalidMessage' || reason === 'UnknownMessageType'
     if (!isAboutTarget && !isUnread) {
-      ;(this.rare ??= new Rare()).undelivered = notice
+      ;(this.askExtras ??= new AskExtras()).undeliveredNotice = notice
       return
     }
-    this.failAfterIo(undeliveredError(target, question, reason, actorPath !== undefined))
+    this.failAfterIo(undeliveredError(target, request, reason, actorPath !== undefined))
   }
 
   private failAfterIo(error: ActorError): void {
     const { executor } = this.system.platform
     // Reject after I/O, so that a tight retry loop cannot starve the I/O that would fix the failure.
     this.settle(
-      rejectionWith(this.site, error, new Promise((resolve) => executor.afterIo(resolve))),
+      rejectionWithCallerStack(
+        this.callSite,
+        error,
+        new Promise((resolve) => executor.afterIo(resolve)),
+      ),
     )
   }
 
   /** Fails the ask with OUTCOME_UNKNOWN if `isLost` matches the target's node. */
-  endIf(isLost: (node: NodeName) => boolean): void {
-    const { target, question } = this
-    const { node } = this.whereabouts
-    if (!this.isOpen || node === undefined || !isLost(node)) return
-    this.settle(rejectionWith(this.site, outcomeUnknown(target, question)))
+  failIfNodeLost(isLost: (node: NodeName) => boolean): void {
+    const { target, request } = this
+    const { node } = this.targetLocation
+    if (!this.isPending || node === undefined || !isLost(node)) return
+    this.settle(rejectionWithCallerStack(this.callSite, outcomeUnknownError(target, request)))
   }
 
-  private get whereabouts(): Whereabouts {
-    return this.system.standIns.get(this.target) ?? (this.target as Whereabouts)
+  private get targetLocation(): TargetLocation {
+    return this.system.proxyTargets.get(this.target) ?? (this.target as TargetLocation)
   }
 
   get whenSkipped(): 'Forbid' {
     return 'Forbid'
   }
 
-  get isQuestion(): true {
+  get isReplyRef(): true {
     return true
   }
 
-  systemEnded(): void {
-    this.settle(rejectionWith(this.site, systemTerminated(this.system, this.target)))
+  onSystemTerminated(): void {
+    this.settle(
+      rejectionWithCallerStack(this.callSite, systemTerminatedError(this.system, this.target)),
+    )
   }
 
   fire(lateMs = 0): void {
-    if (!this.isOpen) return
-    if (this.rare?.loss !== undefined) return this.failAfterIo(this.rare.loss)
+    if (!this.isPending) return
+    if (this.askExtras?.lossError !== undefined) return this.failAfterIo(this.askExtras.lossError)
     this.system.asksTimedOut++
-    this.system.failingAsks.ended(this.target, 'timedOut')
-    this.settle(rejectionWith(this.site, this.timedOut(lateMs)))
+    this.system.failingAsks.onAskEnded(this.target, 'timedOut')
+    this.settle(rejectionWithCallerStack(this.callSite, this.timeoutError(lateMs)))
   }
 
-  private timedOut(lateMs: number): ActorError {
-    const { target, timeoutMs, rare } = this
-    const notice = rare?.undelivered
+  private timeoutError(lateMs: number): ActorError {
+    const { target, timeoutMs, askExtras } = this
+    const notice = askExtras?.undeliveredNotice
     const hint = this.isDeadlocked ? DEADLOCK : timeoutHints.get(this.system)?.(target.path)
     const text =
-      `${target.path} did not answer ${typeOf(this.question)} within ${timeoutMs} ms ` +
+      `${target.path} did not answer ${typeOf(this.request)} within ${timeoutMs} ms ` +
       `(waited ${timeoutMs + lateMs} ms)` +
       (internal(target).isTerminated ? '; it has stopped meanwhile' : '') +
       (notice ? `; it was forwarded to ${notice.path}, and lost there (${notice.reason})` : '') +
       (hint === undefined ? '' : `; ${hint}`)
-    return withoutStack('ASK_TIMED_OUT', text)
+    return errorWithoutStack('ASK_TIMED_OUT', text)
   }
 
   /** Settles the ask with a reply or a thenable. Later calls do nothing. */
   settle(outcome: unknown): void {
-    if (!this.isOpen) return
-    this.isOpen = false
-    this.question = this.site = undefined
+    if (!this.isPending) return
+    this.isPending = false
+    this.request = this.callSite = undefined
     this.asker = null
-    if (this.rare !== null) endRare(this.system, this, this.rare, outcome)
+    if (this.askExtras !== null) settleExtras(this.system, this, this.askExtras, outcome)
     const { resolve } = this
     if (resolve === null) {
       this.outcome = outcome
@@ -314,26 +327,27 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   tellSystem(message: SystemMessage): void {
     const watcher = message.ref
     if (watcher === undefined) return
-    if (message.type === 'Unwatch') this.rare?.watchers?.delete(watcher.identity)
+    if (message.type === 'Unwatch') this.askExtras?.watchers?.delete(watcher.identity)
     else if (message.type === 'Watch') {
       if (this.isTerminated) watcher.tellSystem(new SystemMessage('DeathNotice', this))
-      else ((this.rare ??= new Rare()).watchers ??= new Map()).set(watcher.identity, watcher)
+      else
+        ((this.askExtras ??= new AskExtras()).watchers ??= new Map()).set(watcher.identity, watcher)
     }
   }
 
   publish(): void {
     if (this.isPublished || this.isTerminated) return
     const name = this.system.nextTempName()
-    ;(this.rare ??= new Rare()).tempName = name
+    ;(this.askExtras ??= new AskExtras()).tempName = name
     this.system.publish(name, this)
   }
 
   get isPublished(): boolean {
-    return this.rare !== null && this.rare.tempName !== undefined
+    return this.askExtras !== null && this.askExtras.tempName !== undefined
   }
 
   get path(): string {
-    return `/temp/${this.rare?.tempName ?? '$ask'}`
+    return `/temp/${this.askExtras?.tempName ?? '$ask'}`
   }
 
   get identity(): unknown {
@@ -349,7 +363,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   }
 
   get isTerminated(): boolean {
-    return !this.isOpen
+    return !this.isPending
   }
 
   ask<Reply>(create: (replyTo: ActorRef<Reply>) => unknown, options: AskOptions): Promise<Reply> {
@@ -400,19 +414,19 @@ const LOST_REPLIES = new Map<string, { readonly code: ActorErrorCode; readonly t
 ])
 
 /** Extra state for asks that are remote, watched, abortable, retried, expiring, or lost after forwarding. */
-class Rare {
+class AskExtras {
   /** Set once the request is known to be lost. It replaces ASK_TIMED_OUT, which `retryTimeouts: false` would not retry. */
-  loss: ActorError | undefined
-  request = ''
-  number = 1
+  lossError: ActorError | undefined
+  requestId = ''
+  attemptNumber = 1
   retriesTimeouts = true
   attempt: Attempt | undefined = undefined
   tempName: string | undefined = undefined
   watchers: Map<unknown, InternalRef> | undefined = undefined
-  stopListening: (() => void) | undefined = undefined
+  removeAbortListener: (() => void) | undefined = undefined
   onReply: ((reply: unknown) => void) | undefined = undefined
   /** The notice that a forwarded copy was dropped, for the timeout's error message. */
-  undelivered: Undelivered | undefined = undefined
+  undeliveredNotice: Undelivered | undefined = undefined
 }
 
 /** One incarnation of a node, as the cluster names it. */
@@ -422,7 +436,7 @@ export interface NodeName {
 }
 
 /** Optional location details of an ask's target. */
-export interface Whereabouts {
+export interface TargetLocation {
   /** The node of a remote target. */
   readonly node?: NodeName | undefined
   /** A remote actor's path on its own node. */
@@ -431,7 +445,7 @@ export interface Whereabouts {
   readonly actorPath?: string
 }
 
-function abortBy(signal: AbortSignal, ref: PromiseRef): void {
+function abortOnSignal(signal: AbortSignal, ref: PromiseRef): void {
   const abort = (): void => {
     const rejected = Promise.reject(signal.reason)
     // The ask's promise may adopt this rejection only later, so prevent an unhandled rejection meanwhile.
@@ -439,17 +453,23 @@ function abortBy(signal: AbortSignal, ref: PromiseRef): void {
     ref.settle(rejected)
   }
   addAbortListener(signal, abort)
-  ;(ref.rare ??= new Rare()).stopListening = () => removeAbortListener(signal, abort)
+  ;(ref.askExtras ??= new AskExtras()).removeAbortListener = () =>
+    removeAbortListener(signal, abort)
 }
 
-function endRare(system: SystemCore, ref: PromiseRef, rare: Rare, outcome: unknown): void {
+function settleExtras(
+  system: SystemCore,
+  ref: PromiseRef,
+  askExtras: AskExtras,
+  outcome: unknown,
+): void {
   // Failures are always thenables, so this passes only replies.
-  if (rare.onReply && typeof (outcome as PromiseLike<unknown> | null)?.then !== 'function')
-    rare.onReply(outcome)
-  rare.onReply = undefined
-  rare.stopListening?.()
-  if (rare.tempName !== undefined) system.unpublish(rare.tempName)
-  const { watchers } = rare
+  if (askExtras.onReply && typeof (outcome as PromiseLike<unknown> | null)?.then !== 'function')
+    askExtras.onReply(outcome)
+  askExtras.onReply = undefined
+  askExtras.removeAbortListener?.()
+  if (askExtras.tempName !== undefined) system.unpublish(askExtras.tempName)
+  const { watchers } = askExtras
   if (watchers === undefined) return
   for (const watcher of watchers.values()) {
     watcher.tellSystem(new SystemMessage('DeathNotice', ref))
@@ -457,24 +477,24 @@ function endRare(system: SystemCore, ref: PromiseRef, rare: Rare, outcome: unkno
   watchers.clear()
 }
 
-function invalidStartWithin(value: unknown): Error {
+function invalidStartWithinError(value: unknown): Error {
   const got = typeof value === 'string' ? `the string '${value}'` : String(value)
   return outOfRange(`an ask's startWithinMs must be a number of milliseconds > 0, got ${got}`)
 }
 
-function targetTerminated(target: ActorRef<never>): ActorError {
+function targetTerminatedError(target: ActorRef<never>): ActorError {
   return new ActorError('TARGET_TERMINATED', `${target.path} has stopped and cannot be asked`)
 }
 
-function systemTerminated(system: SystemCore, target: ActorRef<never>): ActorError {
+function systemTerminatedError(system: SystemCore, target: ActorRef<never>): ActorError {
   const text = `the system ${system.name} has terminated; no reply of ${target.path} can reach it`
   return new ActorError('SYSTEM_TERMINATED', text)
 }
 
-function outcomeUnknown({ path }: ActorRef<never>, question: unknown): ActorError {
-  return withoutStack(
+function outcomeUnknownError({ path }: ActorRef<never>, request: unknown): ActorError {
+  return errorWithoutStack(
     'OUTCOME_UNKNOWN',
-    `the node of ${path} is down or unreachable; it may or may not have handled ${typeOf(question)}. Retry only if the request is idempotent`,
+    `the node of ${path} is down or unreachable; it may or may not have handled ${typeOf(request)}. Retry only if the request is idempotent`,
   )
 }
 
@@ -484,39 +504,39 @@ function outcomeUnknown({ path }: ActorRef<never>, question: unknown): ActorErro
  */
 function undeliveredError(
   { path }: ActorRef<never>,
-  question: unknown,
+  request: unknown,
   reason: string,
   returns: boolean,
 ): ActorError {
-  const type = typeOf(question)
+  const type = typeOf(request)
   switch (reason) {
     case 'MailboxFull':
-      return withoutStack(
+      return errorWithoutStack(
         'MAILBOX_FULL',
         `the mailbox of ${path} is full, so ${type} was dropped; slow the senders or raise mailboxCapacity`,
       )
     case 'NoRoutees':
-      return withoutStack(
+      return errorWithoutStack(
         'NO_ROUTEES',
         `${path} has no routees, so ${type} was dropped; retry once one has registered`,
       )
     case 'InvalidMessage':
-      return withoutStack(
+      return errorWithoutStack(
         'INVALID_MESSAGE',
         `${type} sent to ${path} failed schema validation; see the receiving node's log`,
       )
     case 'NotSerializable':
-      return withoutStack(
+      return errorWithoutStack(
         'NOT_SERIALIZABLE',
         `${type} is not serializable and was not sent to ${path}; see the sending node's log`,
       )
     case 'MessageTooLarge':
-      return withoutStack(
+      return errorWithoutStack(
         'MESSAGE_TOO_LARGE',
         `${type} is too large to be sent to ${path}, which is on another node; see messageBytesMax`,
       )
     case 'ActorFailed':
-      return withoutStack(
+      return errorWithoutStack(
         'TARGET_TERMINATED',
         `${path} failed at ${type}, and has stopped; see its node's log`,
       )
@@ -525,18 +545,18 @@ function undeliveredError(
     case 'NodeRemoved':
     case 'NodeRestarted':
       if (returns) break
-      return withoutStack(
+      return errorWithoutStack(
         'TARGET_TERMINATED',
         `${path} has stopped, and did not handle ${type} (${reason})`,
       )
   }
-  return withoutStack('NOT_DELIVERED', `${type} was not delivered to ${path} (${reason})`)
+  return errorWithoutStack('NOT_DELIVERED', `${type} was not delivered to ${path} (${reason})`)
 }
 
 /**
- * Creates an error without a stack, which would only show a timer or socket. `rejectionWith` adds the caller's stack.
+ * Creates an error without a stack, which would only show a timer or socket. `rejectionWithCallerStack` adds the caller's stack.
  */
-function withoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions): ActorError {
+function errorWithoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions): ActorError {
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
   const error = new ActorError(code, text, options)
@@ -551,7 +571,7 @@ function withoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions
  * V8 builds an async stack trace by following the chain of promises from the running reaction. The
  * final `then(resolve)` settles nothing: it links that reaction to the caller's promise.
  */
-function rejectionWith(
+function rejectionWithCallerStack(
   site: Error | undefined,
   error: ActorError,
   ready: Promise<void> = Promise.resolve(),

@@ -19,15 +19,15 @@ export function predecessorsOf(
   subscriber: ActorRef<never>,
   known: Iterable<ActorRef<never>> = [],
 ): ActorRef<unknown>[] {
-  const [, prefix, restarts] = RESTARTED.exec(idOf(subscriber)) ?? []
+  const [, prefix, restarts] = RESTARTED.exec(identityOrPath(subscriber)) ?? []
   if (prefix === undefined) return []
-  return Array.from(internal(subscriber).watchedSiblings ?? known, internal).filter((each) => {
-    const id = idOf(each)
+  return Array.from(internal(subscriber).siblingAdapters ?? known, internal).filter((each) => {
+    const id = identityOrPath(each)
     return id.startsWith(prefix) && parseInt(id.slice(prefix.length)) < Number(restarts)
   })
 }
 
-function idOf(ref: ActorRef<never>): string {
+function identityOrPath(ref: ActorRef<never>): string {
   const { identity } = internal(ref)
   return typeof identity === 'string' ? identity : ref.path
 }

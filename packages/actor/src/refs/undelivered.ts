@@ -37,7 +37,7 @@ export interface AskFailure {
  */
 export function failAsk(request: unknown, failure: AskFailure): boolean {
   try {
-    const replyTo = isQuestion(request) ? request : addressIn(request)
+    const replyTo = isReplyRef(request) ? request : addressIn(request)
     replyTo?.tell(new Undelivered(replyTo.path, failure.code, failure))
     return replyTo !== undefined
   } catch {
@@ -68,15 +68,15 @@ export function addressIn(message: unknown): ActorRef<Undelivered> | undefined {
   let left = FIELDS_MAX
   for (const name in message) {
     const value = (message as Readonly<Record<string, unknown>>)[name]
-    if (isQuestion(value)) return value
+    if (isReplyRef(value)) return value
     if (--left === 0) break
   }
   return undefined
 }
 
-function isQuestion(value: unknown): value is InternalRef {
-  if (typeof value !== 'object' || value === null || !('isQuestion' in value)) return false
-  return value.isQuestion === true && 'tellSystem' in value
+function isReplyRef(value: unknown): value is InternalRef {
+  if (typeof value !== 'object' || value === null || !('isReplyRef' in value)) return false
+  return value.isReplyRef === true && 'tellSystem' in value
 }
 
 /** Drop reasons that fail an ask even if its recipient is alive. */

@@ -43,7 +43,7 @@ export function groupRouter<M>(key: ServiceKey<M>, options: GroupRouterOptions<M
         return Behaviors.same
       }
       if (fresh !== undefined) {
-        routees.replace(usable(fresh, preferLocalRoutees), receptionist.nodeAddress)
+        routees.replace(usableRoutees(fresh, preferLocalRoutees), receptionist.nodeAddress)
         fresh = undefined
       }
       if (routees.count > 0) routees.tell(message)
@@ -64,7 +64,7 @@ export function groupRouter<M>(key: ServiceKey<M>, options: GroupRouterOptions<M
 }
 
 /** Selects the routees. If none is reachable, uses unreachable ones, which might still receive the message. */
-function usable<M>(listing: Listing<M>, preferLocal: boolean): readonly ActorRef<M>[] {
+function usableRoutees<M>(listing: Listing<M>, preferLocal: boolean): readonly ActorRef<M>[] {
   const { serviceInstances, allServiceInstances } = listing
   const reachable = serviceInstances.length > 0 ? serviceInstances : allServiceInstances
   if (!preferLocal) return reachable

@@ -10,7 +10,7 @@ export class HashRing {
   /** The sorted points, each with its hash in the upper 32 bits and its owner's alphabetical rank below. */
   readonly #points: Float64Array
   /** Maps each owner's alphabetical rank to its index in `names`. */
-  readonly #places: readonly number[]
+  readonly #ownerIndexByRank: readonly number[]
 
   /**
    * Builds a ring of 1 to 1,048,576 owners. More `virtualNodes` (>= 1) spread hashes more evenly, at 8 bytes per point.
@@ -21,13 +21,13 @@ export class HashRing {
     }
     const byName = names.map((name, place) => ({ name, place }))
     byName.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : a.place - b.place))
-    this.#places = byName.map(({ place }) => place)
+    this.#ownerIndexByRank = byName.map(({ place }) => place)
     this.#points = new Float64Array(names.length * virtualNodes)
     let index = 0
     for (let rank = 0; rank < byName.length; rank++) {
       const hash = hashOf(byName[rank]?.name ?? '')
       for (let i = 1; i <= virtualNodes; i++) {
-        this.#points[index++] = virtualNode(hash, i) * OWNERS_MAX + rank
+        this.#points[index++] = virtualNodeHash(hash, i) * OWNERS_MAX + rank
       }
     }
     this.#points.sort()
@@ -45,7 +45,7 @@ export class HashRing {
       else high = middle
     }
     const point = points[low === points.length ? 0 : low] as number
-    return this.#places[point % OWNERS_MAX] as number
+    return this.#ownerIndexByRank[point % OWNERS_MAX] as number
   }
 }
 
@@ -57,15 +57,15 @@ export class HashRing {
 export function hashOf(text: string): number {
   let hash = FNV_START
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), FNV_PRIME)
-  return mixed(hash ^ text.length)
+  return mixBits(hash ^ text.length)
 }
 
 /** Derives an owner's `i`-th point by adding golden-ratio increments to its hash and mixing. */
-function virtualNode(hash: number, i: number): number {
-  return mixed((hash + Math.imul(i, GOLDEN)) | 0)
+function virtualNodeHash(hash: number, i: number): number {
+  return mixBits((hash + Math.imul(i, GOLDEN)) | 0)
 }
 
-function mixed(word: number): number {
+function mixBits(word: number): number {
   let hash = Math.imul(word ^ (word >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
   return (hash ^ (hash >>> 16)) >>> 0

@@ -16,10 +16,10 @@ import type { RoutingStrategy } from './routing-strategy.ts'
 export class Routees<in out M> {
   readonly #logic: RoutingLogic<M>
   readonly #attempts: Attempts
-  readonly #broadcast: ((message: M) => boolean) | undefined
-  /** The routees, sorted by `compareRoutees` and parallel to `#names`. */
+  readonly #isBroadcast: ((message: M) => boolean) | undefined
+  /** The routees, sorted by `compareRoutees` and parallel to `#addresses`. */
   #refs: readonly ActorRef<M>[] = []
-  #names: readonly Routee[] = []
+  #addresses: readonly Routee[] = []
 
   constructor(
     context: ActorContext<never>,
@@ -29,9 +29,9 @@ export class Routees<in out M> {
     const { path } = context.self
     // Fork the generator, so that simulated choices depend only on the seed and this router.
     this.#logic = strategy.create(() => context.system.platform.random.fork(`router ${path}`))
-    this.#broadcast = broadcast
+    this.#isBroadcast = broadcast
     this.#attempts = (context.self as ActorCell).dispatcher.attempts
-    this.#attempts.relays.add(context.self)
+    this.#attempts.forwardingActors.add(context.self)
   }
 
   /** False for the app's own strategy, whose state is unknown after a throw. */
@@ -46,32 +46,32 @@ export class Routees<in out M> {
 
   /** Replaces the routees. `nodeAddress` is this node's cluster address, or empty without a cluster. */
   replace(refs: readonly ActorRef<M>[], nodeAddress: string): void {
-    const routees = refs.map((ref) => ({ ref, ...placeOf(ref.path, nodeAddress) }))
+    const routees = refs.map((ref) => ({ ref, ...splitRouteePath(ref.path, nodeAddress) }))
     routees.sort(compareRoutees)
     this.#refs = routees.map(({ ref }) => ref)
-    this.#names = routees
+    this.#addresses = routees
     this.#updateLogic()
   }
 
   remove(ref: ActorRef<never>): void {
     const place = this.#refs.findIndex((each) => each.equals(ref))
     this.#refs = this.#refs.filter((_, index) => index !== place)
-    this.#names = this.#names.filter((_, index) => index !== place)
+    this.#addresses = this.#addresses.filter((_, index) => index !== place)
     this.#updateLogic()
   }
 
   #updateLogic(): void {
-    if (this.#names.length > 0) this.#logic.update(this.#names)
+    if (this.#addresses.length > 0) this.#logic.update(this.#addresses)
   }
 
   /** Forwards `message` to one routee, or broadcasts it. There must be a routee. */
   tell(message: M): void {
     const refs = this.#refs
-    if (this.#broadcast !== undefined && this.#broadcast(message)) {
+    if (this.#isBroadcast !== undefined && this.#isBroadcast(message)) {
       // One routee must not report a request as expired that another has handled.
       this.#attempts.forget(message)
       for (const ref of refs) ref.tell(message)
-    } else this.#attempts.route(refs[this.#select(message)] as ActorRef<M>, message)
+    } else this.#attempts.tellRoutee(refs[this.#select(message)] as ActorRef<M>, message)
   }
 
   /**
@@ -79,7 +79,7 @@ export class Routees<in out M> {
    * with three attempts and three routees, all routees would run every request concurrently.
    */
   #select(message: M): number {
-    const others = (this.#attempts.of(message)?.repeats?.size ?? 0) - 1
+    const others = (this.#attempts.waitingAttemptOf(message)?.waitingRetries?.size ?? 0) - 1
     const logic = this.#logic
     return others > 0 && logic instanceof RoundRobinLogic
       ? logic.peek(others - 1)
@@ -88,7 +88,7 @@ export class Routees<in out M> {
 }
 
 /** Splits `troupe://host:port/user/a`, or a local `/user/a`, into address and path. */
-function placeOf(path: string, nodeAddress: string): Routee {
+function splitRouteePath(path: string, nodeAddress: string): Routee {
   const scheme = path.indexOf('://')
   if (scheme < 0) return { path, address: nodeAddress }
   const slash = path.indexOf('/', scheme + 3)

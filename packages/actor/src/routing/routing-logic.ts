@@ -32,44 +32,44 @@ export function compareRoutees(a: Routee, b: Routee): number {
 /** Selects routees in turn. When they change, the next routee stays next, or its successor if it was removed. */
 export class RoundRobinLogic implements RoutingLogic<unknown> {
   #routees: readonly Routee[] = []
-  #next = 0
+  #nextIndex = 0
 
   update(routees: readonly Routee[]): void {
-    const next = this.#routees[this.#next]
+    const next = this.#routees[this.#nextIndex]
     this.#routees = routees
     if (next === undefined) return
     const place = routees.findIndex((each) => compareRoutees(each, next) >= 0)
-    this.#next = Math.max(place, 0)
+    this.#nextIndex = Math.max(place, 0)
   }
 
   select(): number {
-    const chosen = this.#next
+    const chosen = this.#nextIndex
     const next = chosen + 1
-    this.#next = next === this.#routees.length ? 0 : next
+    this.#nextIndex = next === this.#routees.length ? 0 : next
     return chosen
   }
 
   /** Returns the index `turns` places after the next routee, without advancing. */
   peek(turns: number): number {
-    return (this.#next + turns) % this.#routees.length
+    return (this.#nextIndex + turns) % this.#routees.length
   }
 }
 
 /** Selects a routee uniformly at random, independently for each message. */
 export class RandomLogic implements RoutingLogic<unknown> {
   readonly #random: Random
-  #count = 0
+  #routeeCount = 0
 
   constructor(random: Random) {
     this.#random = random
   }
 
   update(routees: readonly Routee[]): void {
-    this.#count = routees.length
+    this.#routeeCount = routees.length
   }
 
   select(): number {
-    return this.#random.below(this.#count)
+    return this.#random.below(this.#routeeCount)
   }
 }
 

@@ -25,7 +25,7 @@ export function* lmdbCheckSteps(path: string): Generator<void, void> {
   // Opening for writing reports missing permissions. Nothing is written.
   const file = openSync(path, 'r+')
   try {
-    const damage = yield* damageIn(file)
+    const damage = yield* findDamageInFile(file)
     if (damage === undefined) return
     throw new Error(`${damage}; the file was left unchanged: check the path, or restore a backup`)
   } finally {
@@ -50,7 +50,7 @@ export function firstLmdbRead<T>(read: () => T): T {
   }
 }
 
-function* damageIn(file: number): Generator<void, string | undefined> {
+function* findDamageInFile(file: number): Generator<void, string | undefined> {
   const { size } = fstatSync(file)
   const metaAt = (position: number): Buffer => {
     const meta = Buffer.alloc(lmdb.HEADER_BYTES)
@@ -67,16 +67,16 @@ function* damageIn(file: number): Generator<void, string | undefined> {
   const isPair = pageBytes > 0 && lmdb.isHeader(second) && other.pageBytes === pageBytes
   if (!isPair) return 'its header is damaged'
   const newest = one.commit >= other.commit ? one : other
-  const damage = yield* damageBelow(newest, file, pageBytes, size)
+  const damage = yield* findDamageInCommit(newest, file, pageBytes, size)
   if (damage === undefined) return undefined
   // With overlappingSync, LMDB returns to the last flushed commit after a power cut.
   const flushed = lmdb.headerOf(metaAt(pageBytes / 2))
   const canReturn = flushed.commit > 0 && flushed.commit < newest.commit
-  return canReturn ? yield* damageBelow(flushed, file, pageBytes, size) : damage
+  return canReturn ? yield* findDamageInCommit(flushed, file, pageBytes, size) : damage
 }
 
 /** Walks the B-trees of one commit, each level in file order, so that the disk can read ahead. */
-function* damageBelow(
+function* findDamageInCommit(
   { free, main }: lmdb.Header,
   file: number,
   pageBytes: number,

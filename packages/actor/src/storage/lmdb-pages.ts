@@ -11,30 +11,30 @@ import * as lmdb from './lmdb-layout.ts'
  */
 export class LmdbPages {
   readonly #path: string
-  readonly #file: number
-  readonly #branches = new Map<number, Buffer>()
+  readonly #fileDescriptor: number
+  readonly #branchPageCache = new Map<number, Buffer>()
   #pageBytes = 0
 
   constructor(path: string) {
     if (endianness() !== 'LE' || !process.arch.endsWith('64'))
       throw new Error('a folder can be read only on a 64-bit little-endian machine')
     this.#path = path
-    this.#file = openSync(path, 'r')
+    this.#fileDescriptor = openSync(path, 'r')
   }
 
   /** Returns the main tree of the latest commit. */
   latest(): lmdb.LmdbTree {
-    return mainOf(this.#headers())
+    return latestMainTree(this.#readHeaders())
   }
 
   /** Repeats `read` until no commit has happened during it, which proves that its pages were not reused. */
   readLatest<T>(read: (main: lmdb.LmdbTree) => T): T {
     for (const deadline = performance.now() + RETRY_MS; performance.now() < deadline;) {
-      const before = this.#headers()
-      const isUnchanged = (): boolean => this.#headers().equals(before)
-      this.#branches.clear()
+      const before = this.#readHeaders()
+      const isUnchanged = (): boolean => this.#readHeaders().equals(before)
+      this.#branchPageCache.clear()
       try {
-        const result = read(mainOf(before))
+        const result = read(latestMainTree(before))
         if (isUnchanged()) return result
       } catch (error) {
         if (isUnchanged()) throw error
@@ -61,37 +61,38 @@ export class LmdbPages {
   }
 
   page(number: number): Buffer {
-    const known = this.#branches.get(number)
+    const known = this.#branchPageCache.get(number)
     if (known !== undefined) return known
     const page = this.#read(number * this.#pageBytes, this.#pageBytes)
-    if (!lmdb.isTreePage(page, number)) throw this.damaged()
+    if (!lmdb.isTreePage(page, number)) throw this.damagedError()
     if (!lmdb.isLeafPage(page)) {
-      if (this.#branches.size === BRANCHES_MAX) this.#branches.clear()
-      this.#branches.set(number, page)
+      if (this.#branchPageCache.size === BRANCHES_MAX) this.#branchPageCache.clear()
+      this.#branchPageCache.set(number, page)
     }
     return page
   }
 
   /** Reads a large value from its overflow pages. */
-  overflow(number: number, length: number): Buffer {
+  readOverflowValue(number: number, length: number): Buffer {
     const position = number * this.#pageBytes + lmdb.PAGE_HEAD_BYTES
-    if (number < 0 || position + length > fstatSync(this.#file).size) throw this.damaged()
+    if (number < 0 || position + length > fstatSync(this.#fileDescriptor).size)
+      throw this.damagedError()
     return this.#read(position, length)
   }
 
-  damaged(): Error {
+  damagedError(): Error {
     return new Error(`${this.#path} is damaged or truncated; restore it from a backup`)
   }
 
   close(): void {
-    closeSync(this.#file)
+    closeSync(this.#fileDescriptor)
   }
 
   /** Reads both headers. Returns an empty buffer for a file that is being created. */
-  #headers(): Buffer {
-    if (this.#pageBytes === 0 && fstatSync(this.#file).size === 0) return Buffer.alloc(0)
+  #readHeaders(): Buffer {
+    if (this.#pageBytes === 0 && fstatSync(this.#fileDescriptor).size === 0) return Buffer.alloc(0)
     const first = this.#read(0, lmdb.HEADER_BYTES)
-    if (!lmdb.isHeader(first)) throw this.damaged()
+    if (!lmdb.isHeader(first)) throw this.damagedError()
     this.#pageBytes = lmdb.headerOf(first).pageBytes
     return Buffer.concat([first, this.#read(this.#pageBytes, lmdb.HEADER_BYTES)])
   }
@@ -99,8 +100,14 @@ export class LmdbPages {
   #read(position: number, length: number): Buffer {
     const bytes = Buffer.allocUnsafe(length)
     for (let at = 0; at < length;) {
-      const count = readSync(this.#file, bytes, at, Math.min(length - at, 2 ** 30), position + at)
-      if (count === 0) throw this.damaged()
+      const count = readSync(
+        this.#fileDescriptor,
+        bytes,
+        at,
+        Math.min(length - at, 2 ** 30),
+        position + at,
+      )
+      if (count === 0) throw this.damagedError()
       at += count
     }
     return bytes
@@ -113,32 +120,33 @@ export class Cursor {
   key: Buffer | undefined
   readonly #pages: LmdbPages
   /** The position in each page, from the root to the leaf. */
-  readonly #path: { readonly page: Buffer; index: number }[] = []
+  readonly #pathFromRoot: { readonly page: Buffer; index: number }[] = []
 
   constructor(pages: LmdbPages, root: number, from: Buffer | undefined) {
     this.#pages = pages
     if (root < 0) return
     this.#descend(root, from)
-    this.#settle()
+    this.#skipToValidEntry()
   }
 
   next(): void {
-    ;(this.#path.at(-1) as { index: number }).index++
-    this.#settle()
+    ;(this.#pathFromRoot.at(-1) as { index: number }).index++
+    this.#skipToValidEntry()
   }
 
   value(): Buffer {
-    const { page, index } = this.#path.at(-1) as { page: Buffer; index: number }
+    const { page, index } = this.#pathFromRoot.at(-1) as { page: Buffer; index: number }
     const node = lmdb.nodeAt(page, index)
     const length = lmdb.valueBytes(page, node)
     const start = lmdb.keyEnd(page, node)
-    if (lmdb.overflows(page, node)) return this.#pages.overflow(lmdb.numberAt(page, start), length)
-    if (start + length > page.length) throw this.#pages.damaged()
+    if (lmdb.overflows(page, node))
+      return this.#pages.readOverflowValue(lmdb.numberAt(page, start), length)
+    if (start + length > page.length) throw this.#pages.damagedError()
     return page.subarray(start, start + length)
   }
 
   /** Returns the value and moves on, if the cursor is at `key`. */
-  take(key: Buffer): Buffer | undefined {
+  takeIfAt(key: Buffer): Buffer | undefined {
     if (this.key?.equals(key) !== true) return undefined
     const value = this.value()
     this.next()
@@ -146,7 +154,7 @@ export class Cursor {
   }
 
   #descend(top: number, from?: Buffer): void {
-    for (let number = top; this.#path.length < DEPTH_MAX;) {
+    for (let number = top; this.#pathFromRoot.length < DEPTH_MAX;) {
       const page = this.#pages.page(number)
       const isLeaf = lmdb.isLeafPage(page)
       // A branch's first key is empty, and its child holds all keys below the second key.
@@ -158,20 +166,20 @@ export class Cursor {
         if (order > 0 || (order === 0 && !isLeaf)) low = middle + 1
         else high = middle
       }
-      this.#path.push({ page, index: isLeaf ? low : low - 1 })
+      this.#pathFromRoot.push({ page, index: isLeaf ? low : low - 1 })
       if (isLeaf) return
       number = lmdb.childOf(page, lmdb.nodeAt(page, low - 1))
     }
-    throw this.#pages.damaged()
+    throw this.#pages.damagedError()
   }
 
   /** Moves from the end of a page to the next entry. */
-  #settle(): void {
-    for (let step; (step = this.#path.at(-1));) {
+  #skipToValidEntry(): void {
+    for (let step; (step = this.#pathFromRoot.at(-1));) {
       const { page, index } = step
       if (index >= lmdb.countOf(page)) {
-        this.#path.pop()
-        const parent = this.#path.at(-1)
+        this.#pathFromRoot.pop()
+        const parent = this.#pathFromRoot.at(-1)
         if (parent !== undefined) parent.index++
       } else if (lmdb.isLeafPage(page)) {
         const node = lmdb.nodeAt(page, index)
@@ -183,7 +191,7 @@ export class Cursor {
   }
 }
 
-function mainOf(headers: Buffer): lmdb.LmdbTree {
+function latestMainTree(headers: Buffer): lmdb.LmdbTree {
   if (headers.length === 0) return { root: -1, entries: 0 }
   const one = lmdb.headerOf(headers)
   const other = lmdb.headerOf(headers.subarray(lmdb.HEADER_BYTES))

@@ -52,8 +52,8 @@ export class PostgresDatabase {
   readonly #options: Options
   readonly #driver: Driver
   readonly #schema: string
-  readonly #quoted: string
-  #own: OwnPool | undefined
+  readonly #quotedSchema: string
+  #ownPool: OwnPool | undefined
   #closing: Promise<void> | undefined
   /** Host, database and schema, without credentials. */
   readonly place: string
@@ -63,7 +63,7 @@ export class PostgresDatabase {
   constructor(options: Options, driver: Driver) {
     const { url, pool, schema = 'troupe', connectionsMax = 10 } = options
     const { Invalid } = driver
-    this.#quoted = quotedName('schema', schema, Invalid)
+    this.#quotedSchema = quotedName('schema', schema, Invalid)
     if (pool !== undefined && (url !== undefined || typeof pool?.connect !== 'function')) {
       throw new Invalid(
         'INVALID_SETTING',
@@ -99,15 +99,16 @@ export class PostgresDatabase {
     const version = await this.check(layout)
     const latest = layout.migrations.length
     if (version === latest && role === undefined) {
-      const block = layout.tuning && tuningBlock(layout.tuning, this.#schema, this.#quoted)
+      const block = layout.tuning && tuningBlock(layout.tuning, this.#schema, this.#quotedSchema)
       // Tuning is optional, and the next start tries again.
-      if (block) await this.#send(`do $tuning$${block} $tuning$`, [], this.timeoutMs).catch(ignore)
+      if (block)
+        await this.#runWithTimeout(`do $tuning$${block} $tuning$`, [], this.timeoutMs).catch(ignore)
       return
     }
     const options = { schema: this.#schema, ...(role !== undefined && { role }) }
     const script = postgresMigrationSql(layout, options, this.#driver.Invalid)
-    await this.#send(script, [], MIGRATION_TIMEOUT_MS).catch((error: unknown) => {
-      throw explained(
+    await this.#runWithTimeout(script, [], MIGRATION_TIMEOUT_MS).catch((error: unknown) => {
+      throw errorWithAdvice(
         error,
         version < latest ? `the migration from version ${version} to ${latest} failed: ` : '',
       )
@@ -162,13 +163,14 @@ export class PostgresDatabase {
   ): Promise<Row[]> {
     const sql = text
       .replaceAll('DURABLE_COMMIT', DURABLE_COMMIT)
-      .replaceAll('SCHEMA', () => this.#quoted)
+      .replaceAll('SCHEMA', () => this.#quotedSchema)
     for (let attempt = 1; ; attempt++) {
       try {
-        return (await this.#send(sql, values, timeoutMs)) as Row[]
+        return (await this.#runWithTimeout(sql, values, timeoutMs)) as Row[]
       } catch (error) {
         // A serialization failure or deadlock has rolled the statement back.
-        if (attempt === ATTEMPTS_MAX || !/^40(001|P01)/.test(codeOf(error))) throw explained(error)
+        if (attempt === ATTEMPTS_MAX || !/^40(001|P01)/.test(codeOf(error)))
+          throw errorWithAdvice(error)
       }
     }
   }
@@ -189,10 +191,10 @@ export class PostgresDatabase {
 
   /** Closes the store's own pool. An application's pool stays open. */
   close(): Promise<void> {
-    return (this.#closing ??= this.#own?.end() ?? Promise.resolve())
+    return (this.#closing ??= this.#ownPool?.end() ?? Promise.resolve())
   }
 
-  async #send(sql: string, values: unknown[], timeoutMs: number): Promise<unknown[]> {
+  async #runWithTimeout(sql: string, values: unknown[], timeoutMs: number): Promise<unknown[]> {
     let dueAt = performance.now() + timeoutMs
     let graces = GRACES_MAX
     // After a process pause, such as a breakpoint, timers fire before the waiting reply is read.
@@ -250,8 +252,8 @@ export class PostgresDatabase {
     if (this.#closing !== undefined) throw new Error('the store is closed; create a new one')
     const { pool, url, connectionsMax } = this.#options
     if (pool !== undefined) return pool
-    if (this.#own === undefined) {
-      this.#own = new this.#driver.Pool({
+    if (this.#ownPool === undefined) {
+      this.#ownPool = new this.#driver.Pool({
         // Monitoring agents take the name of the pool from this.
         connectionString: url,
         Client: postgresClientClass(this.#driver.Client, url as string),
@@ -262,9 +264,9 @@ export class PostgresDatabase {
         keepAliveInitialDelayMillis: 10_000,
       })
       // An idle connection broke: the next call opens another one.
-      this.#own.on('error', ignore)
+      this.#ownPool.on('error', ignore)
     }
-    return this.#own
+    return this.#ownPool
   }
 }
 
@@ -286,7 +288,7 @@ function addressOf(url: unknown): string | undefined {
  * Builds an error with advice. It omits the cause, because driver errors may hold row values, or the client and its
  * password.
  */
-function explained(error: unknown, prefix = ''): Error {
+function errorWithAdvice(error: unknown, prefix = ''): Error {
   const code = codeOf(error)
   const fact =
     code === '25006'

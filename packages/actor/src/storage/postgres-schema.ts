@@ -28,7 +28,7 @@ export function quotedName(setting: string, name: string, Invalid: SettingError)
       `${setting} must be 1 to 63 bytes without NUL and must not start with pg_, got ${JSON.stringify(name)}`,
     )
   }
-  const safe = escaped(name, '\\')
+  const safe = escapeName(name, '\\')
   return safe === name ? `"${name}"` : `U&"${safe}"`
 }
 
@@ -42,7 +42,7 @@ export function postgresMigrationSql(
   Invalid: SettingError,
 ): string {
   const name = quotedName('schema', schema, Invalid)
-  const text = `E'${escaped(schema, '\\u')}'`
+  const text = `E'${escapeName(schema, '\\u')}'`
   const needs = Object.entries({ ...tables, [versionTable]: ['select'] })
   const steps = migrations.map(
     (migration, i) => `
@@ -103,7 +103,7 @@ export function tuningBlock(
 ): string {
   return `
   begin
-    if exists (select from pg_indexes where schemaname = E'${escaped(schema, '\\u')}' and indexname = '${index}') then
+    if exists (select from pg_indexes where schemaname = E'${escapeName(schema, '\\u')}' and indexname = '${index}') then
       set local lock_timeout = '200ms';${statements.replaceAll('SCHEMA', () => quoted)};
       set local lock_timeout = '5s';
     end if;
@@ -142,7 +142,7 @@ export function functionsOf(migrations: readonly string[]): readonly string[] {
   return migrations.join().match(/\w+(?=\(lock_timeout_ms int)/g) ?? []
 }
 
-function escaped(name: string, prefix: string): string {
+function escapeName(name: string, prefix: string): string {
   return name.replaceAll(
     /["'$\\\p{Cc}]/gu,
     (char) => prefix + char.charCodeAt(0).toString(16).padStart(4, '0'),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Executor } from '../platform.ts'
-import { Dispatcher, type Question, type Runnable } from './dispatcher.ts'
+import { Dispatcher, type PendingAsk, type Runnable } from './dispatcher.ts'
 import type { SystemCore } from './system-core.ts'
 
 const GUARDIAN = {}
@@ -21,7 +21,7 @@ describe('Dispatcher', () => {
       'heartbeat 32',
       'slow',
     ])
-    expect(dispatcher.processed).toBe(1_064)
+    expect(dispatcher.processedCount).toBe(1_064)
   })
 
   it.each([100, 256, 257, 1_000])(
@@ -94,7 +94,7 @@ describe('Dispatcher', () => {
     turns.runAll()
 
     expect(turns.longestMs).toBeLessThanOrEqual(2)
-    expect(dispatcher.processed).toBe(1_000)
+    expect(dispatcher.processedCount).toBe(1_000)
   })
 
   it('yields for several event loop iterations after each slow handler, so that the process can accept connections', () => {
@@ -111,7 +111,7 @@ describe('Dispatcher', () => {
     ['after another I/O pass if recent handlers were slow', { messageMs: 3 }, 6, 1],
     ['after another I/O pass if the clock is virtual', { isVirtual: true }, 0, 1],
   ])(
-    'runs an actor that is woken just after noteIo has reported I/O: %s',
+    'runs an actor that is woken just after onIo has reported I/O: %s',
     (_, settings, earlier, ioPasses) => {
       const { dispatcher, turns, log, world: at } = world(settings)
       for (let i = 0; i < earlier; i++) new Busy(dispatcher, log, 'earlier', 1)
@@ -119,7 +119,7 @@ describe('Dispatcher', () => {
       const before = turns.ioPasses
       at.now += 1_000
 
-      dispatcher.noteIo()
+      dispatcher.onIo()
       new Busy(dispatcher, log, 'woken', 1)
       turns.runAll()
 
@@ -127,9 +127,9 @@ describe('Dispatcher', () => {
     },
   )
 
-  it('starts only one new time budget per noteIo call, even if actors are woken several times afterward', () => {
+  it('starts only one new time budget per onIo call, even if actors are woken several times afterward', () => {
     const { dispatcher, turns, log } = world({ messageMs: 0.15 })
-    dispatcher.noteIo()
+    dispatcher.onIo()
     for (let i = 0; i < 3; i++) {
       new Busy(dispatcher, log, 'a', 1)
       turns.runAll()
@@ -190,13 +190,13 @@ describe('Dispatcher', () => {
       let hops = 0
       const actor: Runnable = {
         run: () => {
-          dispatcher.processed++
+          dispatcher.processedCount++
           at.now += turnMs
           // As a promise would: when the turn is over.
-          if (++hops < 1_000) turns.later.push(() => dispatcher.ready(actor))
+          if (++hops < 1_000) turns.later.push(() => dispatcher.schedule(actor))
         },
       }
-      dispatcher.ready(actor)
+      dispatcher.schedule(actor)
 
       turns.runAll()
 
@@ -211,12 +211,12 @@ describe('Dispatcher', () => {
     let hops = 0
     const actor: Runnable = {
       run: () => {
-        dispatcher.processed++
+        dispatcher.processedCount++
         at.now += 0.000_3
-        if (++hops < 1_000) turns.later.push(() => dispatcher.ready(actor))
+        if (++hops < 1_000) turns.later.push(() => dispatcher.schedule(actor))
       },
     }
-    dispatcher.ready(actor)
+    dispatcher.schedule(actor)
 
     turns.runAll()
 
@@ -229,12 +229,12 @@ describe('Dispatcher', () => {
     let answers = 0
     const ask = (): void => {
       const question = new Asked()
-      void dispatcher.startFor(question)
-      dispatcher.ready({
+      void dispatcher.wakeForAsk(question)
+      dispatcher.schedule({
         run: () => {
-          dispatcher.processed++
+          dispatcher.processedCount++
           at.now += 0.01
-          question.isOpen = false
+          question.isPending = false
           if (++answers < 1_000) turns.later.push(ask)
         },
       })
@@ -252,22 +252,22 @@ describe('Dispatcher', () => {
     const { dispatcher, turns, log } = world()
     new Busy(dispatcher, log, 'first', 1)
     turns.runAll()
-    const before = dispatcher.rounds
+    const before = dispatcher.runCount
 
-    expect(dispatcher.startFor(new Asked())).toBeInstanceOf(Promise)
+    expect(dispatcher.wakeForAsk(new Asked())).toBeInstanceOf(Promise)
     new Busy(dispatcher, log, 'asked', 1)
     turns.runAll()
 
     expect(log).toEqual(['first 1', 'asked 1'])
-    expect(dispatcher.rounds).toBe(before + 1)
+    expect(dispatcher.runCount).toBe(before + 1)
   })
 
   it('throws an internal runtime error to the event loop, not to the caller of a pending ask', async () => {
     const { dispatcher, turns, log } = world()
     new Busy(dispatcher, log, 'first', 1)
     turns.runAll()
-    const outcome = dispatcher.startFor(new Asked())
-    dispatcher.ready({
+    const outcome = dispatcher.wakeForAsk(new Asked())
+    dispatcher.schedule({
       run: () => {
         throw new Error('logger is broken')
       },
@@ -283,7 +283,7 @@ describe('Dispatcher', () => {
 
   it('continues with the remaining actors after an internal runtime error', () => {
     const { dispatcher, turns, log } = world()
-    dispatcher.ready({
+    dispatcher.schedule({
       run: () => {
         throw new Error('logger is broken')
       },
@@ -310,7 +310,7 @@ describe("the dispatcher's time budget between yields to I/O", () => {
     // A new system interrupts no turn.
     if (!options.isNew && !options.isVirtual) add('early', 110, 1)
     made.turns.runAll()
-    made.dispatcher.processed = 0
+    made.dispatcher.processedCount = 0
     add('cheap', 1_000)
     made.turns.runAll()
     made.turns.longestMs = 0
@@ -331,7 +331,7 @@ describe("the dispatcher's time budget between yields to I/O", () => {
       turns.runAll()
 
       expect(turns.longestMs).toBeCloseTo(2)
-      expect(dispatcher.processed).toBe(1_300)
+      expect(dispatcher.processedCount).toBe(1_300)
     },
   )
 
@@ -350,7 +350,7 @@ describe("the dispatcher's time budget between yields to I/O", () => {
       turns.runAll()
 
       expect(Math.floor(turns.longestMs)).toBeLessThanOrEqual(most)
-      expect(dispatcher.processed).toBe(1_300 + cheap)
+      expect(dispatcher.processedCount).toBe(1_300 + cheap)
     },
   )
 
@@ -360,10 +360,10 @@ describe("the dispatcher's time budget between yields to I/O", () => {
     const actor: Runnable = {
       run: () => {
         at.now += hops < 1_000 ? CHEAP_MS : 1
-        if (++hops < 1_300) turns.later.push(() => dispatcher.ready(actor))
+        if (++hops < 1_300) turns.later.push(() => dispatcher.schedule(actor))
       },
     }
-    dispatcher.ready(actor)
+    dispatcher.schedule(actor)
 
     turns.runAll()
 
@@ -453,7 +453,7 @@ describe("the dispatcher's time budget between yields to I/O", () => {
 
     expect(log.slice(0, 4).map((turn) => turn.split(' ')[0])).toEqual(['a', 'b', 'c', 'sharded0'])
     expect(turns.longestMs).toBeCloseTo(2)
-    expect(dispatcher.processed).toBe(1_600)
+    expect(dispatcher.processedCount).toBe(1_600)
   })
 
   it("lets an app's fast top-level actor handle 32 messages per turn between the slow handlers of other actors", () => {
@@ -494,7 +494,7 @@ describe("the dispatcher's time budget between yields to I/O", () => {
 
       turns.runAll()
 
-      expect(dispatcher.processed).toBe(1_000 + 50 * actors)
+      expect(dispatcher.processedCount).toBe(1_000 + 50 * actors)
     },
   )
 
@@ -601,11 +601,11 @@ class Turns implements Executor {
   }
 }
 
-class Asked implements Question {
-  isOpen = true
+class Asked implements PendingAsk {
+  isPending = true
 
   takeOutcome(): string {
-    return this.isOpen ? 'still open' : 'answered'
+    return this.isPending ? 'still open' : 'answered'
   }
 }
 
@@ -632,7 +632,7 @@ class Busy implements Runnable {
     this.#log = log
     this.#name = name
     this.#left = left
-    dispatcher.ready(this)
+    dispatcher.schedule(this)
   }
 
   run(throughput: number): void {
@@ -640,11 +640,11 @@ class Busy implements Runnable {
     const at = times.get(this.#dispatcher)
     if (at !== undefined) at.now += count * (this.#messageMs ?? at.messageMs)
     this.#left -= count
-    this.#dispatcher.processed += count
+    this.#dispatcher.processedCount += count
     const isInARow = at?.last === this && this.#log.length > 0
     const before = isInARow ? Number(this.#log.pop()?.split(' ').at(-1)) : 0
     this.#log.push(`${this.#name} ${before + count}`)
     if (at !== undefined) at.last = this
-    if (this.#left > 0) this.#dispatcher.ready(this)
+    if (this.#left > 0) this.#dispatcher.schedule(this)
   }
 }

@@ -2,7 +2,7 @@ import type { Clock, Executor } from '../platform.ts'
 import { Ring } from '../mailbox/ring.ts'
 import { Attempts } from '../refs/attempts.ts'
 import type { SystemCore } from './system-core.ts'
-import type { Tap } from './tap.ts'
+import type { MessageTap } from './tap.ts'
 
 /** The dispatcher's view of an actor. */
 export interface Runnable {
@@ -11,9 +11,9 @@ export interface Runnable {
 }
 
 /** The dispatcher's view of a pending ask. */
-export interface Question {
+export interface PendingAsk {
   /** False once the ask has settled. */
-  readonly isOpen: boolean
+  readonly isPending: boolean
   /** Returns the ask's outcome, or a promise of it. */
   takeOutcome(): unknown
 }
@@ -47,13 +47,13 @@ export class Dispatcher {
   /** The actor whose turn it is; null between turns. */
   current: Runnable | null = null
   /** Messages handled by all actors of the system so far. */
-  processed = 0
+  processedCount = 0
   /** The number of dispatcher runs so far. The process may have slept between two runs. */
-  rounds = 0
+  runCount = 0
   /** The largest mailbox size seen at the start of a turn. */
   mailboxHighWater = 0
   /** Intercepts every message, if the system has an observer or `messageCheck`. */
-  tap: Tap | null = null
+  tap: MessageTap | null = null
   /** Kept here because a sharded actor reads it for each message. */
   readonly attempts: Attempts
   /** An app's `actor()`s. They use the urgent queue like system actors, but slow handlers shorten their turns. */
@@ -67,88 +67,91 @@ export class Dispatcher {
    * Whether the clock is virtual, and stands still during turns. It is then read as rarely as possible, because test
    * kits count readings to detect loops.
    */
-  #isVirtual: boolean
+  #isClockVirtual: boolean
   readonly #queue = new Ring()
-  readonly #urgent = new Ring()
+  readonly #urgentQueue = new Ring()
   /** How many urgent actors run before the next ordinary actor. Negative if not yet counted. */
-  #urgentLeft = -1
-  #isArmed = false
-  /** The wake-ups left until the next clock reading. `#startStride` is the full interval. */
-  #startsLeft = 1
-  #startStride = 1
-  #startsReadAt = -Infinity
+  #urgentTurnsLeft = -1
+  #isRunScheduled = false
+  /** The wake-ups left until the next clock reading. `#wakeUpsPerClockRead` is the full interval. */
+  #wakeUpsUntilClockRead = 1
+  #wakeUpsPerClockRead = 1
+  #wakeUpClockReadAt = -Infinity
   /** When the dispatcher last resumed, or was woken, after I/O. */
-  #ioAt = -Infinity
-  /** Whether `noteIo` was called since the last clock reading for a wake-up. */
+  #resumedAfterIoAt = -Infinity
+  /** Whether `onIo` was called since the last clock reading for a wake-up. */
   #hasSeenIo = false
-  /** The duration of the run at `#ioAt` if it was slow. `#polls` counts the event loop iterations since. */
+  /** The duration of the run at `#resumedAfterIoAt` if it was slow. `#ioPollCount` counts the event loop iterations since. */
   #slowRunMs = 0
-  #polls = 0
+  #ioPollCount = 0
   /**
-   * A load score that rises with slow runs and falls with fast ones. Below `STRAIN_MIN`, messages never wait for extra
+   * A load score that rises with slow runs and falls with fast ones. Below `LOAD_SCORE_MIN`, messages never wait for extra
    * I/O polling.
    */
-  #strain = 0
-  /** Whether actors were still queued after the run at `#ioAt`. If not, the time since may have been idle. */
-  #hasLeftWork = false
+  #loadScore = 0
+  /** Whether actors were still queued after the run at `#resumedAfterIoAt`. If not, the time since may have been idle. */
+  #hadWorkLeft = false
   /** When to move queued system actors to the urgent queue, if the backlog lasts. */
-  #promoteAt = 0
-  /** The number of messages between clock readings. `#turn` is the current message limit per turn. */
-  #stride = 1
-  #turn: number
-  /** The actor whose turn is interrupted for a clock reading. `#rest` is the turn's remaining message count. */
-  #paused: Runnable | null = null
-  #rest = 0
+  #nextPromotionAt = 0
+  /** The number of messages between clock readings. `#turnLength` is the current message limit per turn. */
+  #messagesPerClockRead = 1
+  #turnLength: number
+  /** The actor whose turn is interrupted for a clock reading. `#messagesLeftInTurn` is the turn's remaining message count. */
+  #interruptedActor: Runnable | null = null
+  #messagesLeftInTurn = 0
   /**
    * Recent milliseconds spent in slow handlers, capped at twice `BURST_MS`. From `BURST_MS` on, slow turns halve
-   * `#turn` if other actors wait. Time in fast handlers is subtracted while `#turn` is at its maximum.
+   * `#turnLength` if other actors wait. Time in fast handlers is subtracted while `#turnLength` is at its maximum.
    */
-  #slowMs = 0
+  #recentSlowHandlerMs = 0
   /**
    * The total time spent in slow handlers. Below `BURST_MS`, I/O never interrupts a turn, which short tests with
    * unoptimized handlers rely on.
    */
-  #slowTotalMs = 0
+  #totalSlowHandlerMs = 0
   #isTurnSlow = false
-  /** The ask that scheduled the next run through `startFor`. */
-  #question: Question | undefined = undefined
+  /** The ask that scheduled the next run through `wakeForAsk`. */
+  #fastPathAsk: PendingAsk | undefined = undefined
   /**
-   * Whether `startFor` may use its fast path. It is disabled until after I/O if the last ask got no immediate reply or
+   * Whether `wakeForAsk` may use its fast path. It is disabled until after I/O if the last ask got no immediate reply or
    * left other work queued, because it then costs more than it saves.
    */
-  #areQuestionsAlone = true
+  #isAskFastPathOn = true
   readonly #drain = (): void => this.#run(this.#budgetMs)
   readonly #drainAfterIo = (): void => {
     const now = this.#clock.monotonicMs()
-    const ioMs = this.#slowRunMs > 0 ? now - this.#ioAt - this.#slowRunMs : 0
+    const ioMs = this.#slowRunMs > 0 ? now - this.#resumedAfterIoAt - this.#slowRunMs : 0
     if (
       ioMs < this.#slowRunMs &&
-      this.#polls++ < POLLS_PER_MS * Math.min(this.#slowRunMs, SHARE_MS_MAX)
+      this.#ioPollCount++ < POLLS_PER_MS * Math.min(this.#slowRunMs, SHARE_MS_MAX)
     )
       return this.#executor.afterIo(this.#drainAfterIo)
-    this.#ioAt = now
-    this.#areQuestionsAlone = true
-    if (!this.#hasLeftWork) this.#promoteAt = now + PROMOTE_MS
-    else if (now >= this.#promoteAt) this.#promote(now)
-    const shareMs = this.#hasLeftWork ? Math.min(ioMs, SHARE_MS_MAX) : 0
+    this.#resumedAfterIoAt = now
+    this.#isAskFastPathOn = true
+    if (!this.#hadWorkLeft) this.#nextPromotionAt = now + PROMOTE_MS
+    else if (now >= this.#nextPromotionAt) this.#promoteSystemActors(now)
+    const shareMs = this.#hadWorkLeft ? Math.min(ioMs, SHARE_MS_MAX) : 0
     this.#run(Math.max(this.#budgetMs, shareMs))
-    this.#hasLeftWork = this.#isArmed
+    this.#hadWorkLeft = this.#isRunScheduled
     const tookMs = this.#clock.monotonicMs() - now
     // A coarse real clock can be mistaken for a virtual one at construction.
-    if (tookMs > 0) this.#isVirtual = false
+    if (tookMs > 0) this.#isClockVirtual = false
     const isSlow = tookMs >= SLOW_MS
-    this.#strain = Math.min(Math.max(this.#strain + (isSlow ? 1 : -0.25), 0), 2 * STRAIN_MIN)
-    this.#slowRunMs = isSlow && this.#strain >= STRAIN_MIN ? tookMs : 0
-    this.#polls = 0
+    this.#loadScore = Math.min(
+      Math.max(this.#loadScore + (isSlow ? 1 : -0.25), 0),
+      2 * LOAD_SCORE_MIN,
+    )
+    this.#slowRunMs = isSlow && this.#loadScore >= LOAD_SCORE_MIN ? tookMs : 0
+    this.#ioPollCount = 0
   }
   /**
-   * Runs the fast path of `startFor`. It handles only one message, so that callers resume in the order of their
+   * Runs the fast path of `wakeForAsk`. It handles only one message, so that callers resume in the order of their
    * replies.
    */
-  readonly #answer = (): unknown => {
-    this.rounds++
-    const question = this.#question as Question
-    this.#question = undefined
+  readonly #runAskFastPath = (): unknown => {
+    this.runCount++
+    const ask = this.#fastPathAsk as PendingAsk
+    this.#fastPathAsk = undefined
     const actor = this.#queue.take() as Runnable | undefined
     if (actor !== undefined) {
       this.current = actor
@@ -162,10 +165,10 @@ export class Dispatcher {
       }
       this.current = null
     }
-    if (this.#queue.isEmpty && this.#urgent.isEmpty) this.#isArmed = false
+    if (this.#queue.isEmpty && this.#urgentQueue.isEmpty) this.#isRunScheduled = false
     else this.#executor.soon(this.#drain)
-    this.#areQuestionsAlone = !question.isOpen && !this.#isArmed
-    return question.takeOutcome()
+    this.#isAskFastPathOn = !ask.isPending && !this.#isRunScheduled
+    return ask.takeOutcome()
   }
 
   constructor(
@@ -180,19 +183,19 @@ export class Dispatcher {
     this.attempts = new Attempts(clock)
     this.#executor = executor
     this.#throughput = throughput
-    this.#turn = throughput
+    this.#turnLength = throughput
     this.#budgetMs = budgetMs
-    this.#isVirtual = clock.monotonicMs() === clock.monotonicMs()
+    this.#isClockVirtual = clock.monotonicMs() === clock.monotonicMs()
   }
 
   /** Queues an actor that has work. The caller ensures that it is not already queued. */
-  ready(actor: Runnable): void {
-    if (this.#rest > 0 && actor === this.current) this.#paused = actor
-    else if (!this.#queue.isEmpty && this.#isUrgent(actor)) this.#urgent.push(actor)
+  schedule(actor: Runnable): void {
+    if (this.#messagesLeftInTurn > 0 && actor === this.current) this.#interruptedActor = actor
+    else if (!this.#queue.isEmpty && this.#isUrgent(actor)) this.#urgentQueue.push(actor)
     else this.#queue.push(actor)
-    if (!this.#isArmed) {
-      this.#isArmed = true
-      if (this.#mayStartSoon()) this.#executor.soon(this.#drain)
+    if (!this.#isRunScheduled) {
+      this.#isRunScheduled = true
+      if (this.#mayRunBeforeIo()) this.#executor.soon(this.#drain)
       else this.#executor.afterIo(this.#drainAfterIo)
     }
   }
@@ -202,14 +205,14 @@ export class Dispatcher {
    * promise anyway, and most actors reply immediately, so the ask saves its own promise and timer. Returns undefined if
    * this fast path does not apply.
    */
-  startFor(question: Question): Promise<unknown> | undefined {
+  wakeForAsk(ask: PendingAsk): Promise<unknown> | undefined {
     const executor = this.#executor
-    if (this.#isArmed || !this.#areQuestionsAlone || executor.soonFor === undefined)
+    if (this.#isRunScheduled || !this.#isAskFastPathOn || executor.soonFor === undefined)
       return undefined
-    this.#isArmed = true
-    if (this.#mayStartSoon()) {
-      this.#question = question
-      return executor.soonFor(this.#answer)
+    this.#isRunScheduled = true
+    if (this.#mayRunBeforeIo()) {
+      this.#fastPathAsk = ask
+      return executor.soonFor(this.#runAskFastPath)
     }
     executor.afterIo(this.#drainAfterIo)
     return undefined
@@ -219,13 +222,13 @@ export class Dispatcher {
    * Reports that the event loop has just delivered I/O. Unless runs have been slow, the next wake-up starts a new
    * budget, and so need not wait for the end of the loop's iteration. A virtual clock ignores this.
    */
-  noteIo(): void {
-    this.#hasSeenIo = !this.#isVirtual && this.#strain === 0
+  onIo(): void {
+    this.#hasSeenIo = !this.#isClockVirtual && this.#loadScore === 0
   }
 
   #isUrgent(actor: Runnable): boolean {
     return (
-      this.#queue.size > (this.#turn < this.#throughput ? 0 : QUEUE_LONG) &&
+      this.#queue.size > (this.#turnLength < this.#throughput ? 0 : QUEUE_LONG) &&
       this.#mayOvertake(actor)
     )
   }
@@ -235,76 +238,91 @@ export class Dispatcher {
   }
 
   /**
-   * Moves queued system actors to the urgent queue. Searches only the front, because beyond `QUEUE_LONG`, `ready` has
+   * Moves queued system actors to the urgent queue. Searches only the front, because beyond `QUEUE_LONG`, `schedule` has
    * already done so.
    */
-  #promote(now: number): void {
-    this.#promoteAt = now + PROMOTE_MS
+  #promoteSystemActors(now: number): void {
+    this.#nextPromotionAt = now + PROMOTE_MS
     const others: Runnable[] = []
     for (let count = Math.min(this.#queue.size, QUEUE_LONG + 1); count > 0; count--) {
       const actor = this.#queue.take() as Runnable
-      if (this.#mayOvertake(actor)) this.#urgent.push(actor)
+      if (this.#mayOvertake(actor)) this.#urgentQueue.push(actor)
       else others.push(actor)
     }
     while (others.length > 0) this.#queue.pushFront(others.pop())
   }
 
   /** Picks the next actor: every urgent actor, then one ordinary actor, and so on. */
-  #next(): Runnable | undefined {
+  #takeNextActor(): Runnable | undefined {
     if (this.#executor.choose !== undefined) this.#putChosenFirst()
-    if (this.#urgentLeft < 0 || this.#queue.isEmpty) this.#urgentLeft = this.#urgent.size
-    const isUrgent = this.#urgentLeft-- > 0
+    if (this.#urgentTurnsLeft < 0 || this.#queue.isEmpty)
+      this.#urgentTurnsLeft = this.#urgentQueue.size
+    const isUrgent = this.#urgentTurnsLeft-- > 0
     this.#isTurnSlow = false
-    this.#rest = isUrgent ? this.#throughput : this.#turn
-    return (isUrgent ? this.#urgent : this.#queue).take() as Runnable | undefined
+    this.#messagesLeftInTurn = isUrgent ? this.#throughput : this.#turnLength
+    return (isUrgent ? this.#urgentQueue : this.#queue).take() as Runnable | undefined
   }
 
-  #mayStartSoon(): boolean {
-    if (--this.#startsLeft > 0) return true
+  #mayRunBeforeIo(): boolean {
+    if (--this.#wakeUpsUntilClockRead > 0) return true
     const now = this.#clock.monotonicMs()
-    const tookMs = now - this.#startsReadAt
-    this.#startsReadAt = now
+    const tookMs = now - this.#wakeUpClockReadAt
+    this.#wakeUpClockReadAt = now
     if (tookMs > this.#budgetMs) {
-      if (this.#startStride > 1) this.#startStride >>= 1
+      if (this.#wakeUpsPerClockRead > 1) this.#wakeUpsPerClockRead >>= 1
     } else if (tookMs * 4 < this.#budgetMs) {
-      this.#startStride = Math.min(this.#startStride * 2, this.#isVirtual ? STRIDE_MAX : TURNS_MAX)
+      this.#wakeUpsPerClockRead = Math.min(
+        this.#wakeUpsPerClockRead * 2,
+        this.#isClockVirtual ? STRIDE_MAX : TURNS_MAX,
+      )
     }
-    this.#startsLeft = this.#startStride
-    if (this.#hasSeenIo) this.#ioAt = now
+    this.#wakeUpsUntilClockRead = this.#wakeUpsPerClockRead
+    if (this.#hasSeenIo) this.#resumedAfterIoAt = now
     this.#hasSeenIo = false
-    return now - this.#ioAt < this.#budgetMs
+    return now - this.#resumedAfterIoAt < this.#budgetMs
   }
 
   #run(budgetMs: number): void {
-    this.rounds++
+    this.runCount++
     // The budget begins at the first clock reading, so short runs need none.
     let readAt = -1
     let endsAt = Infinity
-    let left = (this.#stride = this.#isVirtual ? STRIDE_MAX : 1)
-    const leastSlice = this.#isVirtual ? this.#throughput : 1
-    const leastCount = this.#isVirtual ? 1 : STRIDE_MAX / TURNS_MAX
+    let left = (this.#messagesPerClockRead = this.#isClockVirtual ? STRIDE_MAX : 1)
+    const leastSlice = this.#isClockVirtual ? this.#throughput : 1
+    const leastCount = this.#isClockVirtual ? 1 : STRIDE_MAX / TURNS_MAX
     try {
       for (;;) {
-        const actor = this.#paused === null ? this.#next() : this.#paused
+        const actor =
+          this.#interruptedActor === null ? this.#takeNextActor() : this.#interruptedActor
         if (actor === undefined) break
-        const before = this.processed
-        const slice = Math.min(this.#rest, Math.max(this.#stride, leastSlice))
-        this.#rest -= slice
-        this.#paused = null
+        const before = this.processedCount
+        const slice = Math.min(
+          this.#messagesLeftInTurn,
+          Math.max(this.#messagesPerClockRead, leastSlice),
+        )
+        this.#messagesLeftInTurn -= slice
+        this.#interruptedActor = null
         this.current = actor
         actor.run(slice)
         // A turn always counts, also if it only handled signals and timers.
-        left -= Math.max(this.processed - before, leastCount)
+        left -= Math.max(this.processedCount - before, leastCount)
         // Skip the clock if no actor is waiting, which keeps sequential asks cheap.
-        if (left > 0 || (this.#paused === null && this.#queue.isEmpty && this.#urgent.isEmpty))
+        if (
+          left > 0 ||
+          (this.#interruptedActor === null && this.#queue.isEmpty && this.#urgentQueue.isEmpty)
+        )
           continue
         const now = this.#clock.monotonicMs()
         if (readAt < 0) endsAt = now + budgetMs
-        else this.#adapt(now - readAt, now >= endsAt)
+        else this.#adaptToHandlerSpeed(now - readAt, now >= endsAt)
         readAt = now
-        left = this.#stride
-        if (now >= endsAt && (this.#paused === null || this.#slowTotalMs >= BURST_MS)) {
-          if (this.appActors.has(actor)) this.#rest = Math.min(this.#rest, this.#turn)
+        left = this.#messagesPerClockRead
+        if (
+          now >= endsAt &&
+          (this.#interruptedActor === null || this.#totalSlowHandlerMs >= BURST_MS)
+        ) {
+          if (this.appActors.has(actor))
+            this.#messagesLeftInTurn = Math.min(this.#messagesLeftInTurn, this.#turnLength)
           this.current = null
           this.#executor.afterIo(this.#drainAfterIo)
           return
@@ -317,8 +335,8 @@ export class Dispatcher {
       throw error
     }
     this.current = null
-    this.#rest = 0
-    this.#isArmed = false
+    this.#messagesLeftInTurn = 0
+    this.#isRunScheduled = false
   }
 
   /** Rotates the queue until the actor chosen by the executor is first. */
@@ -329,21 +347,27 @@ export class Dispatcher {
   }
 
   /** Adjusts the stride and turn length. `tookMs` is the time between the last two clock readings. */
-  #adapt(tookMs: number, isBudgetSpent: boolean): void {
-    if (tookMs > this.#budgetMs || (isBudgetSpent && this.#paused !== null)) {
-      this.#stride = 1
-      const isDue = !this.#isTurnSlow && this.#slowMs >= BURST_MS
+  #adaptToHandlerSpeed(tookMs: number, isBudgetSpent: boolean): void {
+    if (tookMs > this.#budgetMs || (isBudgetSpent && this.#interruptedActor !== null)) {
+      this.#messagesPerClockRead = 1
+      const isDue = !this.#isTurnSlow && this.#recentSlowHandlerMs >= BURST_MS
       this.#isTurnSlow = true
-      this.#slowTotalMs += tookMs
-      this.#slowMs = Math.min(this.#slowMs + Math.max(tookMs, this.#budgetMs), 2 * BURST_MS)
-      if (isDue && this.#turn > 1 && this.#queue.size + this.#urgent.size > 0) this.#turn >>= 1
+      this.#totalSlowHandlerMs += tookMs
+      this.#recentSlowHandlerMs = Math.min(
+        this.#recentSlowHandlerMs + Math.max(tookMs, this.#budgetMs),
+        2 * BURST_MS,
+      )
+      if (isDue && this.#turnLength > 1 && this.#queue.size + this.#urgentQueue.size > 0)
+        this.#turnLength >>= 1
     } else if (tookMs * 4 < this.#budgetMs) {
-      if (this.#slowMs > 0 && this.#turn === this.#throughput) this.#slowMs -= tookMs
-      if (this.#paused === null) this.#turn = Math.min(this.#throughput, this.#turn * 2)
-      if (this.#stride === STRIDE_MAX) return
+      if (this.#recentSlowHandlerMs > 0 && this.#turnLength === this.#throughput)
+        this.#recentSlowHandlerMs -= tookMs
+      if (this.#interruptedActor === null)
+        this.#turnLength = Math.min(this.#throughput, this.#turnLength * 2)
+      if (this.#messagesPerClockRead === STRIDE_MAX) return
       // Within a turn the stride grows faster, because the messages of one actor tend to cost alike.
-      const growth = Math.min(this.#paused === null ? 2 : 8, this.#budgetMs / 2 / tookMs)
-      this.#stride = Math.min(STRIDE_MAX, this.#stride * growth) | 0
+      const growth = Math.min(this.#interruptedActor === null ? 2 : 8, this.#budgetMs / 2 / tookMs)
+      this.#messagesPerClockRead = Math.min(STRIDE_MAX, this.#messagesPerClockRead * growth) | 0
     }
   }
 }
@@ -354,7 +378,7 @@ const TURNS_MAX = 32
 const BURST_MS = 100
 const POLLS_PER_MS = 4
 const SLOW_MS = 1
-const STRAIN_MIN = 8
+const LOAD_SCORE_MIN = 8
 const SHARE_MS_MAX = 20
 const QUEUE_LONG = 256
 const PROMOTE_MS = 50

@@ -1,7 +1,7 @@
 import { typeOf } from '../dead-letters.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD, IDLE, NOT_STARTED } from '../cell/cell-status.ts'
-import { mailboxSize } from '../mailbox/mailbox.ts'
+import { mailboxSize } from '../mailbox/operations.ts'
 
 const ACTORS_MAX = 1_000
 /** Only this many of an actor's oldest children are printed. */
@@ -15,14 +15,14 @@ const CHILDREN_MAX = 20
  * and omissions are marked.
  */
 export function printTree(root: ActorCell): string {
-  const shown = chosen(root)
+  const shown = selectActorsToPrint(root)
   const lines: string[] = []
   print(root, shown, '', '', lines)
   return lines.join('\n')
 }
 
 /** Selects the actors to print, breadth first, and maps each to its selected children. */
-function chosen(root: ActorCell): Map<ActorCell, ActorCell[]> {
+function selectActorsToPrint(root: ActorCell): Map<ActorCell, ActorCell[]> {
   const shown = new Map<ActorCell, ActorCell[]>([[root, []]])
   // Iterating a Map also visits the entries added meanwhile.
   for (const [cell, children] of shown) {
@@ -45,7 +45,9 @@ function print(
   const children = shown.get(cell) ?? []
   const count = cell.extras?.children?.size ?? 0
   const hidden = count - children.length
-  lines.push(`${lead}${cell.parent === null ? '/' : cell.name}  ${facts(cell, count).join(', ')}`)
+  lines.push(
+    `${lead}${cell.parent === null ? '/' : cell.name}  ${describeCell(cell, count).join(', ')}`,
+  )
   children.forEach((child, index) => {
     const isLast = hidden === 0 && index === children.length - 1
     print(
@@ -59,7 +61,7 @@ function print(
   if (hidden > 0) lines.push(`${indent}└─ … ${hidden} more`)
 }
 
-function facts(cell: ActorCell, children: number): string[] {
+function describeCell(cell: ActorCell, children: number): string[] {
   const { extras } = cell
   const waiting = mailboxSize(cell)
   const stashed = extras?.stash?.size ?? 0
@@ -78,7 +80,7 @@ export function describeActivity({ status, extras, handler }: ActorCell): string
     case 'Awaiting':
       return `awaiting the promise of ${typeOf(extras?.awaited)}`
     case 'Restarting':
-      return extras?.pausing === true ? 'restarting after a pause' : 'restarting'
+      return extras?.isBackingOff === true ? 'restarting after a pause' : 'restarting'
     case 'Stopping':
       return 'stopping'
     case undefined:

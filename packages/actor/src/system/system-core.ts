@@ -12,11 +12,11 @@ import type { Switches } from '../defaults.ts'
 import { ActorError, reasonOf } from '../errors.ts'
 import { EventStream } from '../event-stream.ts'
 import { guardedLogger, type Logger } from '../logger.ts'
-import { Backlogs } from '../mailbox/backlogs.ts'
+import { BacklogMonitor } from '../mailbox/backlog-monitor.ts'
 import type { Platform } from '../platform.ts'
 import { CallSites } from '../refs/call-sites.ts'
 import { type LocalRef, printAsText, SystemMessage } from '../refs/internal-ref.ts'
-import { type NodeName, PromiseRef, type Whereabouts } from '../refs/promise-ref.ts'
+import { type NodeName, PromiseRef, type TargetLocation } from '../refs/promise-ref.ts'
 import type { ActorSettings } from '../settings.ts'
 import { FailingAsks } from '../telemetry/failing-asks.ts'
 import { RateLimitedLog } from '../telemetry/log-limit.ts'
@@ -24,7 +24,7 @@ import type { Observer } from '../telemetry/observer.ts'
 import { endSystemTimers } from '../timers/system-timer.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { printTree } from './print-tree.ts'
-import { type MessageCheck, Tap } from './tap.ts'
+import { type MessageCheck, MessageTap } from './tap.ts'
 import { IgnoreRef, TerminationListener } from '../refs/temp-ref.ts'
 
 interface Parts {
@@ -50,7 +50,7 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly switches: Switches
   readonly log: Logger
   /** A rate-limited log, for warnings that each actor or message could repeat. */
-  readonly sparingLog: RateLimitedLog
+  readonly rateLimitedLog: RateLimitedLog
   readonly deadLetters: DeadLetters
   readonly eventStream: EventStream
   readonly coordinatedShutdown: CoordinatedShutdown
@@ -59,9 +59,9 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly ignoreRef: IgnoreRef = new IgnoreRef((name, ref) => this.publish(name, ref))
   readonly dispatcher: Dispatcher
   /** The location of each proxy's destination, which asks to the proxy treat as their real target. */
-  readonly standIns: Map<ActorRef<never>, Whereabouts> = new Map()
+  readonly proxyTargets: Map<ActorRef<never>, TargetLocation> = new Map()
   /** Alternative refs with uid 0, by actor path. Singletons have one. */
-  readonly inlets: Map<string, LocalRef> = new Map()
+  readonly singletonInlets: Map<string, LocalRef> = new Map()
   actorsStopped = 0
   failures = 0
   restarts = 0
@@ -70,18 +70,18 @@ export class SystemCore implements ActorSystem<unknown> {
   /** The type of the message that caused each actor's last restart. */
   readonly failedOnByActor: WeakMap<object, string> = new WeakMap()
   /** The names of the app's actors that have stopped permanently after a failure. */
-  readonly lostActors: string[] = []
+  readonly permanentlyStoppedActors: string[] = []
   /** The actor whose `setup` is running. */
   inSetup: ActorCell | undefined = undefined
-  readonly backlogs: Backlogs
+  readonly backlogMonitor: BacklogMonitor
   readonly abandonedWork: AbandonedWork = new AbandonedWork(this)
-  unhandled = 0
+  unhandledCount = 0
   /** The unhandled message types that were already logged. */
   readonly unhandledTypes: Set<string> = new Set()
   asksTimedOut = 0
   readonly failingAsks: FailingAsks
   /** Numbers the requests that have several attempts. */
-  requests = 0
+  requestCounter = 0
   readonly callSites: CallSites = new CallSites()
   /** True once no actor is left. */
   isTerminated = false
@@ -89,15 +89,15 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly #guardian: ActorCell
   readonly systemGuardian: ActorCell
   readonly #extensions = new Map<string, unknown>()
-  readonly #published = new Map<string, LocalRef>()
+  readonly #publishedRefs = new Map<string, LocalRef>()
   #hasLoggerFailed = false
-  #uids = 0
-  #tempNames = 0
-  #rootStopped: () => void = () => {}
+  #uidCounter = 0
+  #tempNameCounter = 0
+  #resolveTerminated: () => void = () => {}
 
   constructor(guardian: Kind, name: string, parts: Parts) {
     const { platform, settings, observer, messageCheck } = parts
-    const logger = guardedLogger(parts.logger, (error) => this.#loggerFailed(error))
+    const logger = guardedLogger(parts.logger, (error) => this.#onLoggerFailed(error))
     this.name = name
     this.observer = observer
     this.uid = platform.random.id()
@@ -105,8 +105,8 @@ export class SystemCore implements ActorSystem<unknown> {
     this.settings = settings
     this.switches = parts.switches
     this.log = logger
-    this.sparingLog = new RateLimitedLog(logger, platform.clock)
-    this.backlogs = new Backlogs(logger, platform.clock)
+    this.rateLimitedLog = new RateLimitedLog(logger, platform.clock)
+    this.backlogMonitor = new BacklogMonitor(logger, platform.clock)
     this.failingAsks = new FailingAsks(logger, platform.clock)
     this.eventStream = new EventStream(logger)
     this.coordinatedShutdown = new CoordinatedShutdown(
@@ -122,7 +122,7 @@ export class SystemCore implements ActorSystem<unknown> {
       () => this.coordinatedShutdown.reason !== undefined && !this.coordinatedShutdown.isAborted,
       (message) => this.dispatcher.attempts.forget(message),
     )
-    this.whenTerminated = new Promise((resolve) => (this.#rootStopped = resolve))
+    this.whenTerminated = new Promise((resolve) => (this.#resolveTerminated = resolve))
     this.dispatcher = new Dispatcher(
       this,
       platform.clock,
@@ -131,10 +131,10 @@ export class SystemCore implements ActorSystem<unknown> {
       settings.turnBudgetMs,
     )
     if (observer !== undefined || messageCheck !== undefined) {
-      this.dispatcher.tap = new Tap(this, observer, messageCheck)
+      this.dispatcher.tap = new MessageTap(this, observer, messageCheck)
     }
     this.#root = this.newCell(null, '')
-    this.#root.install(kindOf(this.#rootBehavior()))
+    this.#root.installBehavior(kindOf(this.#rootBehavior()))
     this.systemGuardian = this.#root.spawnChild(kindOf(Behaviors.empty), 'system')
     this.#guardian = this.#root.spawnChild(guardian, 'user')
     watch(this.#root, this.#guardian, undefined, false)
@@ -144,7 +144,7 @@ export class SystemCore implements ActorSystem<unknown> {
     )
   }
 
-  #loggerFailed(error: unknown): void {
+  #onLoggerFailed(error: unknown): void {
     if (this.#hasLoggerFailed) return
     this.#hasLoggerFailed = true
     const text = `the logger of ${this.name} threw, so log lines are being lost: ${reasonOf(error)}`
@@ -163,15 +163,15 @@ export class SystemCore implements ActorSystem<unknown> {
   }
 
   async #stopAll(): Promise<void> {
-    await this.#stopped(this.#guardian)
-    await this.#stopped(this.systemGuardian)
+    await this.#stopAndWait(this.#guardian)
+    await this.#stopAndWait(this.systemGuardian)
     this.#root.tellSystem(new SystemMessage('Stop'))
     this.isTerminated = true
     endSystemTimers(this)
-    this.#rootStopped()
+    this.#resolveTerminated()
   }
 
-  #stopped(cell: ActorCell): Promise<void> {
+  #stopAndWait(cell: ActorCell): Promise<void> {
     return new Promise((resolve) => {
       cell.tellSystem(new SystemMessage('Watch', new TerminationListener(resolve)))
       cell.tellSystem(new SystemMessage('Stop'))
@@ -183,7 +183,7 @@ export class SystemCore implements ActorSystem<unknown> {
   }
 
   /** The dispatcher's tap, for refs that are not cells. Null without an observer or `messageCheck`. */
-  get tap(): Tap | null {
+  get tap(): MessageTap | null {
     return this.dispatcher.tap
   }
 
@@ -249,13 +249,13 @@ export class SystemCore implements ActorSystem<unknown> {
 
   get metrics(): SystemMetrics {
     return {
-      messagesProcessed: this.dispatcher.processed,
-      actorsStarted: this.#uids,
+      messagesProcessed: this.dispatcher.processedCount,
+      actorsStarted: this.#uidCounter,
       actorsStopped: this.actorsStopped,
       failures: this.failures,
       restarts: this.restarts,
       asksTimedOut: this.asksTimedOut,
-      unhandled: this.unhandled,
+      unhandled: this.unhandledCount,
       mailboxHighWater: this.dispatcher.mailboxHighWater,
       deadLetters: this.deadLetters.counts,
     }
@@ -273,31 +273,32 @@ export class SystemCore implements ActorSystem<unknown> {
 
   /** Returns a new, unique incarnation number for a cell. */
   nextUid(): number {
-    return ++this.#uids
+    return ++this.#uidCounter
   }
 
   nextTempName(): string {
-    return `q${++this.#tempNames}`
+    return `q${++this.#tempNameCounter}`
   }
 
   /** Makes a ref that is not an actor reachable under `/temp/name`. */
   publish(name: string, ref: LocalRef): void {
-    this.#published.set(name, ref)
+    this.#publishedRefs.set(name, ref)
   }
 
   unpublish(name: string): void {
-    this.#published.delete(name)
+    this.#publishedRefs.delete(name)
   }
 
   /** Fails the pending asks whose targets are on a lost node. */
-  endAsks(isLost: (node: NodeName) => boolean): void {
-    for (const ref of this.#published.values()) if (ref instanceof PromiseRef) ref.endIf(isLost)
+  failAsksToLostNodes(isLost: (node: NodeName) => boolean): void {
+    for (const ref of this.#publishedRefs.values())
+      if (ref instanceof PromiseRef) ref.failIfNodeLost(isLost)
   }
 
   /** Returns the running actor or published ref at `path`, if any. */
   find(path: string): LocalRef | undefined {
     // Fast path, taken by every reply from another node.
-    if (path.startsWith(PUBLISHED)) return this.#published.get(path.slice(PUBLISHED.length))
+    if (path.startsWith(PUBLISHED)) return this.#publishedRefs.get(path.slice(PUBLISHED.length))
     const [, top, ...rest] = path.split('/')
     let cell = this.#root.child(top ?? '') as ActorCell | undefined
     for (const name of rest) cell = cell?.child(name) as ActorCell | undefined

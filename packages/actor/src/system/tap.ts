@@ -3,7 +3,7 @@ import type { ActorSystem } from '../actor-system.ts'
 import { typeOf } from '../dead-letters.ts'
 import { Behaviors } from '../behaviors.ts'
 import { isUnknownMessage } from '../cell/behavior-kind.ts'
-import { EarlyReplies } from '../telemetry/early-replies.ts'
+import { EarlyReplyDetector } from '../telemetry/early-replies.ts'
 import { MessageTracer, type TracerHost } from '../telemetry/message-tracer.ts'
 import { mistakeLog } from '../telemetry/mistakes.ts'
 import { type Sender, Traced, type TraceListener, untraced } from '../telemetry/traced.ts'
@@ -13,7 +13,7 @@ import { DEAD } from '../cell/cell-status.ts'
 import { RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { attached } from '../node/detached.ts'
 import type { SystemCore } from './system-core.ts'
-import { wrongType, onRejection } from '../errors.ts'
+import { wrongType, catchIfPromise } from '../errors.ts'
 
 /** Returns a message after a round trip through a codec. Throws if it is not serializable. */
 export type MessageCheck = (message: unknown) => unknown
@@ -22,27 +22,27 @@ export type MessageCheck = (message: unknown) => unknown
  * Intercepts every message on its way to a mailbox, in a system with an observer or `messageCheck`. Other systems have
  * no tap, and their cells never check for one (see `TappedCell`).
  */
-export class Tap {
+export class MessageTap {
   readonly #system: SystemCore
   readonly #observer: Observer | undefined
-  readonly #check: MessageCheck | undefined
+  readonly #messageCheck: MessageCheck | undefined
   /** The context that `withCarried` currently attaches to outgoing messages. */
-  forwarding: { readonly carried: unknown } | undefined = undefined
+  forwardedContext: { readonly carried: unknown } | undefined = undefined
   /** Set in tests and under `troupe dev`. */
   tracer: MessageTracer | undefined = undefined
-  readonly earlyReplies: EarlyReplies
+  readonly earlyReplies: EarlyReplyDetector
 
   constructor(system: SystemCore, observer: Observer | undefined, check: MessageCheck | undefined) {
     this.#system = system
     this.#observer = observer
-    this.#check = check
-    this.earlyReplies = new EarlyReplies(() =>
-      mistakeLog(system, { log: system.sparingLog, isAdvice: true }),
+    this.#messageCheck = check
+    this.earlyReplies = new EarlyReplyDetector(() =>
+      mistakeLog(system, { log: system.rateLimitedLog, isAdvice: true }),
     )
   }
 
   tell(cell: ActorCell, message: unknown): void {
-    const checked = this.checked(cell, message)
+    const checked = this.applyMessageCheck(cell, message)
     // A failed check is already reported. An undefined message continues, so that `enqueue` reports it.
     if (checked !== undefined || message === undefined) this.deliver(cell, checked)
   }
@@ -51,14 +51,14 @@ export class Tap {
   deliver(cell: ActorCell, message: unknown): void {
     const carried = message === undefined ? undefined : this.told(cell, message)
     const isHandled = message !== undefined && cell.status !== DEAD
-    const isAttempt = cell.dispatcher.attempts.of(message) !== undefined
-    if (isHandled && (isAttempt || this.#isWrapped(cell, carried)))
+    const isAttempt = cell.dispatcher.attempts.waitingAttemptOf(message) !== undefined
+    if (isHandled && (isAttempt || this.#needsWrapping(cell, carried)))
       cell.enqueueObserved(carried, message)
     else cell.enqueue(message)
   }
 
-  #isWrapped(cell: ActorCell, carried: unknown): boolean {
-    return this.#observer?.handling !== undefined || this.tracer?.follows(cell, carried) === true
+  #needsWrapping(cell: ActorCell, carried: unknown): boolean {
+    return this.#observer?.handling !== undefined || this.tracer?.isTraced(cell, carried) === true
   }
 
   /** Returns the context to attach to a message: the observer's, plus the sender if there is a tracer. */
@@ -68,52 +68,52 @@ export class Tap {
     sender: Sender | undefined = this.tracer?.sender,
   ): unknown {
     this.tracer?.listener.sent?.(recipient, sender)
-    if (this.forwarding !== undefined) return this.forwarding.carried
-    const carried = this.#observed(recipient, message)
+    if (this.forwardedContext !== undefined) return this.forwardedContext.carried
+    const carried = this.#observerContext(recipient, message)
     return sender === undefined ? carried : new Traced(sender, carried)
   }
 
   /** Returns the context for a message to an adapter, including the unconverted message for the tracer. */
-  toldAdapter(adapter: ActorRef<never>, original: unknown): unknown {
+  contextForAdapter(adapter: ActorRef<never>, original: unknown): unknown {
     const carried = this.told(adapter, original)
     if (this.tracer === undefined) return carried
-    return Object.assign(new Traced(this.sender, untraced(carried)), { original })
+    return Object.assign(new Traced(this.sender, untraced(carried)), { originalMessage: original })
   }
 
   /** Returns the context for a message that `cell` stashes. */
   stashed(cell: ActorCell, message: unknown): unknown {
     const carried = this.told(cell, message)
-    return this.tracer?.stashed(message, carried) ?? carried
+    return this.tracer?.contextForStash(message, carried) ?? carried
   }
 
   /** Binds `send` to the current trace, so that it can run in another actor's turn as a promise's callback would. */
-  bound<T>(send: (value: T) => void): (value: T) => void {
+  bindToTrace<T>(send: (value: T) => void): (value: T) => void {
     return attached((value) => {
-      const outer = this.forwarding
-      this.forwarding = undefined
+      const outer = this.forwardedContext
+      this.forwardedContext = undefined
       try {
         send(value)
       } finally {
-        this.forwarding = outer
+        this.forwardedContext = outer
       }
     })
   }
 
   /** The sender of the message currently being sent or forwarded. */
   get sender(): Sender | undefined {
-    if (this.forwarding === undefined) return this.tracer?.sender
-    const { carried } = this.forwarding
+    if (this.forwardedContext === undefined) return this.tracer?.sender
+    const { carried } = this.forwardedContext
     return carried instanceof Traced ? carried.sender : undefined
   }
 
-  #observed(recipient: ActorRef<never>, message: unknown): unknown {
+  #observerContext(recipient: ActorRef<never>, message: unknown): unknown {
     try {
-      return onRejection(this.#observer?.told?.(message, recipient), (error) =>
-        this.#report(recipient, error),
+      return catchIfPromise(this.#observer?.told?.(message, recipient), (error) =>
+        this.#logObserverError(recipient, error),
       )
     } catch (error) {
       // An observer's error must not reach the sender, because `tell` never throws.
-      this.#report(recipient, error)
+      this.#logObserverError(recipient, error)
       return undefined
     }
   }
@@ -124,24 +124,24 @@ export class Tap {
     try {
       return this.#observer.toHeaders(carried)
     } catch (error) {
-      this.#report(this.#system, error)
+      this.#logObserverError(this.#system, error)
       return undefined
     }
   }
 
-  #report(recipient: ActorRef<never>, error: unknown): void {
+  #logObserverError(recipient: ActorRef<never>, error: unknown): void {
     this.#system.log.error({ actor: recipient.path, err: error }, 'observer failed')
   }
 
   /** Applies `messageCheck`. If it fails, reports a dead letter and returns undefined. */
-  checked(recipient: ActorRef<never>, message: unknown): unknown {
+  applyMessageCheck(recipient: ActorRef<never>, message: unknown): unknown {
     // System actors are exempt, because they may receive messages that never leave the process.
-    if (message === undefined || this.#check === undefined) return message
+    if (message === undefined || this.#messageCheck === undefined) return message
     if (recipient.path.startsWith('/system')) return message
     try {
-      const checked = this.#check(message)
+      const checked = this.#messageCheck(message)
       if (checked === undefined) throw wrongType('messageCheck returned undefined')
-      this.#system.dispatcher.attempts.copied(message, checked)
+      this.#system.dispatcher.attempts.trackCopy(message, checked)
       return checked
     } catch (error) {
       this.#system.log.error(
@@ -154,8 +154,8 @@ export class Tap {
   }
 
   /** Builds the stash entry for `message`, with the observer's context if needed. */
-  entryOf(cell: ActorCell, message: unknown): unknown {
-    if (!this.#isWrapped(cell, undefined)) return message
+  toStashEntry(cell: ActorCell, message: unknown): unknown {
+    if (!this.#needsWrapping(cell, undefined)) return message
     return new RuntimeEntry('Observed', undefined, message, this.stashed(cell, message))
   }
 
@@ -169,18 +169,24 @@ export class Tap {
   }
 
   /** Reports a skipped request to the tracer, without counting a dead letter. */
-  skipped(cell: ActorCell, message: unknown, carried: unknown, reason: string): void {
-    withCarried(this.#system, carried, () => this.tracer?.skipped(cell, message, reason))
+  onRequestSkipped(cell: ActorCell, message: unknown, carried: unknown, reason: string): void {
+    withCarried(this.#system, carried, () => this.tracer?.onSkipped(cell, message, reason))
   }
 
   /** Runs the cell's handler inside the observer and tracer. */
   handle(cell: ActorCell, message: unknown, { type, carried }: RuntimeEntry): unknown {
-    if (this.tracer === undefined) return this.#observe(cell, message, carried)
-    const run = (): unknown => this.#observe(cell, message, untraced(carried))
-    return this.tracer.handle(cell, message, carried, type === 'Timer' || type === 'Silence', run)
+    if (this.tracer === undefined) return this.#handleInObserver(cell, message, carried)
+    const run = (): unknown => this.#handleInObserver(cell, message, untraced(carried))
+    return this.tracer.handle(
+      cell,
+      message,
+      carried,
+      type === 'Timer' || type === 'ReceiveTimeout',
+      run,
+    )
   }
 
-  #observe(cell: ActorCell, message: unknown, carried: unknown): unknown {
+  #handleInObserver(cell: ActorCell, message: unknown, carried: unknown): unknown {
     return this.#observer?.handling === undefined
       ? cell.handler(message, cell)
       : this.#observer.handling(message, cell, carried, () => cell.handler(message, cell))
@@ -194,18 +200,18 @@ export function traceMessages(
   listener: TraceListener,
 ): MessageTracer {
   const { uid, dispatcher, deadLetters } = system as SystemCore
-  const tap = dispatcher.tap as Tap
+  const tap = dispatcher.tap as MessageTap
   const host: TracerHost = {
     uid,
     dispatcher,
-    told: (recipient, message) => tap.told(recipient, message),
+    contextForMessage: (recipient, message) => tap.told(recipient, message),
     sender: () => tap.sender,
-    held: (message) => dispatcher.attempts.held(message),
+    onIntercepted: (message) => dispatcher.attempts.onIntercepted(message),
     withCarried: (carried, send) => withCarried(system, carried, send),
     isUnhandled: (next, message) => next === Behaviors.unhandled || isUnknownMessage(next, message),
   }
   const tracer = (tap.tracer = new MessageTracer(host, node, listener))
-  deadLetters.onDrop = (message, recipient, reason) => tracer.dropped(recipient, message, reason)
+  deadLetters.onDrop = (message, recipient, reason) => tracer.onDropped(recipient, message, reason)
   return tracer
 }
 
@@ -226,12 +232,12 @@ export function captureCarried(
 export function withCarried<T>(system: ActorSystem, carried: unknown, send: () => T): T {
   const { tap } = system as SystemCore
   if (tap === null) return send()
-  const outer = tap.forwarding
-  tap.forwarding = { carried }
+  const outer = tap.forwardedContext
+  tap.forwardedContext = { carried }
   try {
     return send()
   } finally {
-    tap.forwarding = outer
+    tap.forwardedContext = outer
   }
 }
 

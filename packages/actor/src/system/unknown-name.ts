@@ -17,7 +17,7 @@ export function checkNames(
  */
 export function unknownName(name: string, known: object): string {
   const names = Object.keys(known)
-  const distances = names.map((each) => distance(name.toLowerCase(), each.toLowerCase()))
+  const distances = names.map((each) => editDistance(name.toLowerCase(), each.toLowerCase()))
   const least = Math.min(...distances)
   const isClose = least <= Math.max(2, name.length / 2)
   const hint = isClose
@@ -27,7 +27,7 @@ export function unknownName(name: string, known: object): string {
 }
 
 /** Returns the edit distance between two strings (Levenshtein 1965). */
-function distance(from: string, to: string): number {
+function editDistance(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, column) => column)
   for (let i = 1; i <= from.length; i++) {
     const next = [i]

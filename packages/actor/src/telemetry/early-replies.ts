@@ -8,26 +8,26 @@ interface Ask {
   readonly target: { readonly path: string }
 }
 
-export class EarlyReplies {
+export class EarlyReplyDetector {
   readonly #log: () => Pick<Logger, 'warn'>
   /** The target of each of the latest asks that got `undefined`. A reply from another node has only the ask's path. */
-  readonly #targets = new Map<unknown, string>()
+  readonly #targetsByAsk = new Map<unknown, string>()
 
   constructor(log: () => Pick<Logger, 'warn'>) {
     this.#log = log
   }
 
-  gotUndefined(ask: Ask): void {
-    this.#targets.set(ask, ask.target.path)
-    if (ask.isPublished) this.#targets.set(ask.path, ask.target.path)
-    for (const key of this.#targets.keys()) {
-      if (this.#targets.size <= ASKS_MAX) break
-      this.#targets.delete(key)
+  onUndefinedReply(ask: Ask): void {
+    this.#targetsByAsk.set(ask, ask.target.path)
+    if (ask.isPublished) this.#targetsByAsk.set(ask.path, ask.target.path)
+    for (const key of this.#targetsByAsk.keys()) {
+      if (this.#targetsByAsk.size <= ASKS_MAX) break
+      this.#targetsByAsk.delete(key)
     }
   }
 
-  cameLate(reply: unknown, ask: ActorRef<never>): void {
-    const actor = this.#targets.get(ask) ?? this.#targets.get(ask.path)
+  onLateReply(reply: unknown, ask: ActorRef<never>): void {
+    const actor = this.#targetsByAsk.get(ask) ?? this.#targetsByAsk.get(ask.path)
     if (reply === undefined || actor === undefined) return
     this.#log().warn(
       { actor },

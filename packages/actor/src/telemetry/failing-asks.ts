@@ -11,13 +11,13 @@ import { actorName, familyOf } from './actor-names.ts'
  */
 export class FailingAsks {
   /** The ask outcomes by actor type. Null outside a sampling period. */
-  sample: Map<string, Outcomes> | null = null
+  sampledOutcomes: Map<string, Outcomes> | null = null
   /** Actor types that are ignored, because they report their own overload. */
   readonly ignored: Set<string> = new Set()
   readonly #log: Logger
   readonly #clock: Pick<Clock, 'monotonicMs'>
   /** When the current sampling period, or the counting of `#failures`, began. */
-  #since = -Infinity
+  #periodStartedAt = -Infinity
   #failures = 0
   #warnedAt = -Infinity
 
@@ -26,29 +26,29 @@ export class FailingAsks {
     this.#clock = clock
   }
 
-  /** Records an ask's outcome. Callers may omit replies while `sample` is null. */
-  ended(target: ActorRef<never>, outcome: keyof Outcomes): void {
+  /** Records an ask's outcome. Callers may omit replies while `sampledOutcomes` is null. */
+  onAskEnded(target: ActorRef<never>, outcome: keyof Outcomes): void {
     const type = typeOfTarget(target)
     if (type === undefined || this.ignored.has(type)) return
     const now = this.#clock.monotonicMs()
-    if (now - this.#since > MINUTE_MS) this.#restart(null, now)
-    const { sample } = this
-    if (sample === null) {
+    if (now - this.#periodStartedAt > MINUTE_MS) this.#startPeriod(null, now)
+    const { sampledOutcomes } = this
+    if (sampledOutcomes === null) {
       const isDue = outcome !== 'replied' && now - this.#warnedAt >= MINUTE_MS - SAMPLE_MS
-      if (isDue && ++this.#failures === FAILURES_MIN) this.#restart(new Map(), now)
+      if (isDue && ++this.#failures === FAILURES_MIN) this.#startPeriod(new Map(), now)
       return
     }
-    const outcomes = sample.get(type) ?? { replied: 0, timedOut: 0, expired: 0 }
-    if (sample.size < TYPES_MAX) sample.set(type, outcomes)
+    const outcomes = sampledOutcomes.get(type) ?? { replied: 0, timedOut: 0, expired: 0 }
+    if (sampledOutcomes.size < TYPES_MAX) sampledOutcomes.set(type, outcomes)
     outcomes[outcome]++
-    if (now - this.#since >= SAMPLE_MS) this.#judge(sample, now)
+    if (now - this.#periodStartedAt >= SAMPLE_MS) this.#warnIfMostlyFailing(sampledOutcomes, now)
   }
 
-  #judge(sample: ReadonlyMap<string, Outcomes>, now: number): void {
-    this.#restart(null, now)
+  #warnIfMostlyFailing(sample: ReadonlyMap<string, Outcomes>, now: number): void {
+    this.#startPeriod(null, now)
     const [worst] = [...sample]
-      .filter(([, each]) => failed(each) > Math.max(each.replied, 1))
-      .toSorted(([, a], [, b]) => failed(b) - failed(a))
+      .filter(([, each]) => failureCount(each) > Math.max(each.replied, 1))
+      .toSorted(([, a], [, b]) => failureCount(b) - failureCount(a))
     if (worst === undefined) return
     this.#warnedAt = now
     this.#log.warn(
@@ -57,9 +57,9 @@ export class FailingAsks {
     )
   }
 
-  #restart(sample: Map<string, Outcomes> | null, now: number): void {
-    this.sample = sample
-    this.#since = now
+  #startPeriod(sample: Map<string, Outcomes> | null, now: number): void {
+    this.sampledOutcomes = sample
+    this.#periodStartedAt = now
     this.#failures = 0
   }
 }
@@ -70,7 +70,7 @@ interface Outcomes {
   expired: number
 }
 
-function failed({ timedOut, expired }: Outcomes): number {
+function failureCount({ timedOut, expired }: Outcomes): number {
   return timedOut + expired
 }
 

@@ -9,7 +9,7 @@ import type { Clock } from '../platform.ts'
 export class RateLimitedLog {
   readonly #log: Logger
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  readonly #phrases = new Map<string, Written>()
+  readonly #countsByPhrase = new Map<string, Written>()
 
   constructor(log: Logger, clock: Pick<Clock, 'monotonicMs'>) {
     this.#log = log
@@ -30,10 +30,10 @@ export class RateLimitedLog {
 
   #write(level: 'error' | 'warn' | 'info', fields: object, phrase: string): void {
     const now = this.#clock.monotonicMs()
-    let written = this.#phrases.get(phrase)
+    let written = this.#countsByPhrase.get(phrase)
     if (written === undefined || now - written.minuteBegan >= MINUTE_MS) {
       const unwritten = written?.unwritten ?? 0
-      this.#phrases.set(phrase, (written = { minuteBegan: now, lines: 0, unwritten }))
+      this.#countsByPhrase.set(phrase, (written = { minuteBegan: now, lines: 0, unwritten }))
     }
     if (written.lines >= LINES_MAX) {
       written.unwritten++
@@ -42,7 +42,7 @@ export class RateLimitedLog {
     written.lines++
     const { unwritten } = written
     written.unwritten = 0
-    const shown = capped(fields)
+    const shown = truncateStrings(fields)
     this.#log[level](unwritten === 0 ? shown : { ...shown, unwritten }, phrase)
   }
 }
@@ -53,7 +53,7 @@ interface Written {
   unwritten: number
 }
 
-function capped(fields: object): object {
+function truncateStrings(fields: object): object {
   return Object.fromEntries(
     Object.entries(fields).map(([name, value]: readonly [string, unknown]) => [
       name,

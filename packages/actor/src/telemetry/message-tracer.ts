@@ -18,11 +18,11 @@ type Ref = ActorRef<never>
 /** The parts of an actor system that a tracer uses. */
 export interface TracerHost {
   /** Called when a test withholds a message from its mailbox. */
-  held(message: unknown): void
+  onIntercepted(message: unknown): void
   readonly uid: string
   readonly dispatcher: { readonly current: unknown }
   /** Returns the context for a message sent now. */
-  told(recipient: Ref, message: unknown): unknown
+  contextForMessage(recipient: Ref, message: unknown): unknown
   /** Returns the current sender, without calling the observer. */
   sender(): Sender | undefined
   withCarried(carried: unknown, send: () => void): void
@@ -47,11 +47,11 @@ export class MessageTracer {
    * Extracts the calls from messages, by `entity()` type. Only the calls are reported, because the messages are
    * internal.
    */
-  readonly callTypes: Map<string, CallsIn> = new Map()
+  readonly callExtractors: Map<string, CallsIn> = new Map()
   /** Whether this is a simulation, which passes senders outside link frames to keep the frames' bytes unchanged. */
   isSimulated = false
   /** The pool routers. They watch their routees, but do not handle their failures. */
-  readonly pools: WeakSet<Ref> = new WeakSet()
+  readonly poolRouters: WeakSet<Ref> = new WeakSet()
   /**
    * Maps a sharded actor that replaces a failed one to a check of whether all its messages are left over from a failed
    * start.
@@ -59,19 +59,22 @@ export class MessageTracer {
   readonly retries: WeakMap<Ref, () => boolean> = new WeakMap()
   readonly #host: TracerHost
   /** The actor that owns each reply ref or message adapter. */
-  readonly #owners = new WeakMap<
+  readonly #refOwners = new WeakMap<
     Ref,
     { readonly owner: Sender; readonly asked?: string | undefined }
   >()
   /** The caller and target of each `entity()` call, by reply ref. */
-  readonly #calls = new WeakMap<Ref, { readonly owner: Sender; readonly asked: string }>()
+  readonly #entityCalls = new WeakMap<Ref, { readonly owner: Sender; readonly asked: string }>()
   /** The replies that were reported, which `context.ask` may pass on unchanged. */
-  readonly #replies = new WeakMap<object, TracedMessage>()
+  readonly #reportedReplies = new WeakMap<object, TracedMessage>()
   /** The sender record of each actor whose handler is running. Unlike a `Scope`, it always survives an `await`. */
-  readonly #handling = new WeakMap<Ref, Sender>()
+  readonly #runningHandlers = new WeakMap<Ref, Sender>()
   /** Maps each child to its parent and the message that caused the spawn. */
-  readonly #spawns = new WeakMap<Ref, { readonly by: Sender; readonly isStarting: () => boolean }>()
-  #count = 0
+  readonly #spawnCauses = new WeakMap<
+    Ref,
+    { readonly by: Sender; readonly isStarting: () => boolean }
+  >()
+  #idCounter = 0
 
   constructor(host: TracerHost, node: string, listener: TraceListener) {
     this.#host = host
@@ -84,22 +87,22 @@ export class MessageTracer {
     const actor = this.#host.dispatcher.current as Ref | null
     const scope = currentScope()
     if (actor === null || scope?.actor === actor) return scope?.sender
-    const name = this.#behaviorName(actor)
+    const name = this.#appActorName(actor)
     if (name === undefined) return undefined
-    const spawn = this.#spawns.get(actor)
+    const spawn = this.#spawnCauses.get(actor)
     return spawn?.isStarting() ? { ...spawn.by, name } : { name, node: this.node }
   }
 
   /** Attributes the messages that `child` sends while starting to the message that `parent` is handling. */
-  spawned(child: Ref, parent: Ref, isStarting: () => boolean): void {
+  onSpawned(child: Ref, parent: Ref, isStarting: () => boolean): void {
     const by = this.sender
     if (by?.cause !== undefined && by.name === actorName(parent))
-      this.#spawns.set(child, { by, isStarting })
+      this.#spawnCauses.set(child, { by, isStarting })
   }
 
   /** Whether the messages of `actor` have to pass through `handle`. */
-  follows(actor: Ref, carried: unknown): boolean {
-    return carried instanceof Traced || this.#behaviorName(actor) !== undefined
+  isTraced(actor: Ref, carried: unknown): boolean {
+    return carried instanceof Traced || this.#appActorName(actor) !== undefined
   }
 
   /** Runs and traces the handler of `actor`. `isOwn` means that the message comes from its own timer. */
@@ -111,22 +114,23 @@ export class MessageTracer {
     run: () => unknown,
   ): unknown {
     const { node } = this
-    const to = this.#behaviorName(actor)
+    const to = this.#appActorName(actor)
     const known = carried instanceof Traced ? carried : undefined
     if (to === undefined)
-      return known && isProxy(actor) ? runIn({ actor, sender: known.sender }, run) : run()
+      return known && isProxy(actor) ? runInScope({ actor, sender: known.sender }, run) : run()
     const from = isOwn ? { name: to, node } : known?.sender
     const reported =
-      known?.stashed ?? (from?.name === to ? this.#takeReply(message, to) : undefined)
-    const isAdapted = known?.original !== undefined
-    const traced = reported ?? this.#traced(to, known?.original ?? message, from, isAdapted)
+      known?.stashedRecord ?? (from?.name === to ? this.#takeReply(message, to) : undefined)
+    const isAdapted = known?.originalMessage !== undefined
+    const traced =
+      reported ?? this.#createRecord(to, known?.originalMessage ?? message, from, isAdapted)
     const report = reported
       ? () => this.listener.handledLater?.(traced)
       : this.listener.received(traced)
     const sender = { name: to, node, cause: traced.id, flow: traced.flow }
-    if (this.listener.stored !== undefined) this.#handling.set(actor, sender)
+    if (this.listener.stored !== undefined) this.#runningHandlers.set(actor, sender)
     const finished = (): void => {
-      if (this.#handling.get(actor) === sender) this.#handling.delete(actor)
+      if (this.#runningHandlers.get(actor) === sender) this.#runningHandlers.delete(actor)
       report?.()
     }
     const returned = (next: unknown): void => {
@@ -139,7 +143,7 @@ export class MessageTracer {
       finished()
     }
     try {
-      const next = runIn({ actor, sender, traced }, run)
+      const next = runInScope({ actor, sender, traced }, run)
       if (next instanceof Promise) next.then(returned, failed)
       else returned(next)
       return next
@@ -153,86 +157,89 @@ export class MessageTracer {
    * Returns a callback that attributes a state change to the actor's current message. Call it once the store confirms
    * the write.
    */
-  storing(actor: Ref): ((state: unknown) => void) | undefined {
-    const sender = this.#handling.get(actor)
+  storeCallbackFor(actor: Ref): ((state: unknown) => void) | undefined {
+    const sender = this.#runningHandlers.get(actor)
     return sender && ((state) => this.listener.stored?.(sender, state))
   }
 
   /** Runs a method or task of an `entity()` actor. `cause` identifies that run. */
   runAs<T>(actor: Ref, cause: string | undefined, run: () => T): T {
-    return runIn({ actor, sender: { name: actorName(actor) ?? '', node: this.node, cause } }, run)
+    return runInScope(
+      { actor, sender: { name: actorName(actor) ?? '', node: this.node, cause } },
+      run,
+    )
   }
 
   /** Runs code outside any actor, whose messages come from `sender`. */
   sendAs<T>(sender: Sender | undefined, run: () => T): T {
-    return runIn({ actor: null, sender }, run)
+    return runInScope({ actor: null, sender }, run)
   }
 
   /**
    * Returns the context for a stashed message. The message being handled keeps its original sender and trace record.
    */
-  stashed(message: unknown, carried: unknown): unknown {
+  contextForStash(message: unknown, carried: unknown): unknown {
     const traced = currentScope()?.traced
     if (!(carried instanceof Traced) || traced === undefined || traced.message !== message)
       return carried
-    return Object.assign(new Traced(traced.sender, carried.carried), { stashed: traced })
+    return Object.assign(new Traced(traced.sender, carried.carried), { stashedRecord: traced })
   }
 
   /** Records the running actor as the owner of a new adapter, or of the reply ref of an ask to `target`. */
-  created(ref: Ref, target?: Ref): void {
+  onRefCreated(ref: Ref, target?: Ref): void {
     const owner = this.sender
     if (owner === undefined) return
-    const asked = target && this.#behaviorName(target)
+    const asked = target && this.#appActorName(target)
     if (target === undefined || asked !== undefined || isProxy(target))
-      this.#owners.set(ref, { owner, asked })
+      this.#refOwners.set(ref, { owner, asked })
     else if (this.listener.isIntercepting && target.path.startsWith('entity:'))
-      this.#calls.set(ref, { owner, asked: actorName(target) as string })
+      this.#entityCalls.set(ref, { owner, asked: actorName(target) as string })
   }
 
   /** Reports a failure that no app supervisor handles, unless a watching parent receives it as a signal. */
-  failed(actor: Ref, error: unknown, watchingParent?: Ref): void {
-    const name = this.#behaviorName(actor)
+  onActorFailed(actor: Ref, error: unknown, watchingParent?: Ref): void {
+    const name = this.#appActorName(actor)
     const isHandled =
-      watchingParent && !this.pools.has(watchingParent) && this.#behaviorName(watchingParent)
+      watchingParent && !this.poolRouters.has(watchingParent) && this.#appActorName(watchingParent)
     if (name !== undefined && !isHandled)
       this.listener.failed?.(name, error, this.retries.get(actor)?.() === true)
   }
 
   passivated(actor: Ref, reason: string): void {
-    const name = this.#behaviorName(actor)
+    const name = this.#appActorName(actor)
     if (name !== undefined) this.listener.passivated?.(name, reason)
   }
 
   /** Excludes an ask's reply from tracing, because the runtime sends it instead of the target actor. */
   ignoreReply(ref: Ref): void {
-    this.#owners.delete(ref)
+    this.#refOwners.delete(ref)
   }
 
   /** Reports the reply to an actor's ask, which does not pass through `handle`. */
-  replied(ref: Ref, reply: unknown): void {
-    if (!this.#owners.has(ref)) return
-    for (const traced of this.#arriving(ref, reply)) {
-      if (typeof reply === 'object' && reply !== null) this.#replies.set(reply, traced)
+  onReply(ref: Ref, reply: unknown): void {
+    if (!this.#refOwners.has(ref)) return
+    for (const traced of this.#recordsFor(ref, reply)) {
+      if (typeof reply === 'object' && reply !== null) this.#reportedReplies.set(reply, traced)
       this.listener.received(traced)?.()
     }
   }
 
   /** Removes and returns the record of `message`, if it was already reported as a reply to the actor `to`. */
   #takeReply(message: unknown, to: string): TracedMessage | undefined {
-    const traced = this.#replies.get(message as object)
+    const traced = this.#reportedReplies.get(message as object)
     if (traced?.to !== to) return undefined
-    this.#replies.delete(message as object)
+    this.#reportedReplies.delete(message as object)
     return traced
   }
 
   /** Reports the calls in a message that has reached an `entity()` actor. */
   routed(actor: Ref, message: unknown): void {
-    if (this.listener.callEnded === undefined || this.#behaviorName(actor) !== undefined) return
-    for (const traced of this.#arriving(actor, message)) this.listener.received(traced)
+    if (this.listener.callEnded === undefined || this.#appActorName(actor) !== undefined) return
+    for (const traced of this.#recordsFor(actor, message)) this.listener.received(traced)
   }
 
-  dropped(recipient: Ref, message: unknown, reason: string): void {
-    for (const traced of this.#arriving(recipient, message))
+  onDropped(recipient: Ref, message: unknown, reason: string): void {
+    for (const traced of this.#recordsFor(recipient, message))
       this.listener.received({ ...traced, outcome: 'Dropped', problem: reason })?.()
   }
 
@@ -240,16 +247,16 @@ export class MessageTracer {
    * Reports a skipped request as dropped. One that waited for fencing or a state load already has a record, which is
    * updated.
    */
-  skipped(actor: Ref, message: unknown, reason: string): void {
+  onSkipped(actor: Ref, message: unknown, reason: string): void {
     const traced = currentScope()?.traced
     if (traced === undefined || traced.message !== message)
-      return this.dropped(actor, message, reason)
+      return this.onDropped(actor, message, reason)
     traced.outcome = 'Dropped'
     traced.problem = reason
   }
 
   /** The actor whose handler runs the calling code, also after an `await`. */
-  get running(): unknown {
+  get runningActor(): unknown {
     return currentScope()?.actor
   }
 
@@ -263,7 +270,7 @@ export class MessageTracer {
     via: { tell(message: never): void } = recipient,
     isRouted: boolean = via !== recipient,
   ): boolean {
-    const routedTo = isRouted ? this.#behaviorName(recipient) : undefined
+    const routedTo = isRouted ? this.#appActorName(recipient) : undefined
     if (routedTo !== undefined && this.listener.routed !== undefined) {
       this.listener.routed(routedTo, message, via !== recipient)
       const replyTo = addressIn(message)
@@ -271,7 +278,7 @@ export class MessageTracer {
         replyChecks.set(replyTo, (reply) => this.listener.routed?.(routedTo, reply, false))
     } else replyChecks.get(recipient)?.(message)
     if (!this.listener.isIntercepting) return false
-    const carried = this.#host.told(recipient, message)
+    const carried = this.#host.contextForMessage(recipient, message)
     const {
       sender,
       isReleased,
@@ -280,29 +287,29 @@ export class MessageTracer {
     if (isReleased) return false
     const released = Object.assign(new Traced(sender, observed), { isReleased: true })
     const deliver = (): void => this.#host.withCarried(released, () => via.tell(message as never))
-    const call = this.#calls.get(recipient)
+    const call = this.#entityCalls.get(recipient)
     const batch = call
-      ? [this.#traced(call.owner.name, 'Reply', { name: call.asked, node: '' })]
-      : this.#arriving(recipient, message)
+      ? [this.#createRecord(call.owner.name, 'Reply', { name: call.asked, node: '' })]
+      : this.#recordsFor(recipient, message)
     const arrival: Arrival = { recipient, via: call ? 'CallReply' : isRouted ? 'Routed' : 'Direct' }
     const isHeld = this.listener.holds?.(batch, deliver, arrival) === true
-    if (isHeld) this.#host.held(message)
+    if (isHeld) this.#host.onIntercepted(message)
     return isHeld
   }
 
   /** Builds the trace records of a message being sent to `recipient`. Returns none for runtime messages. */
-  #arriving(recipient: Ref, message: unknown): readonly TracedMessage[] {
-    const { owner, asked } = this.#owners.get(recipient) ?? {}
+  #recordsFor(recipient: Ref, message: unknown): readonly TracedMessage[] {
+    const { owner, asked } = this.#refOwners.get(recipient) ?? {}
     const to = owner?.name ?? actorName(recipient)
     if (to === undefined) return []
     let sender = this.#host.sender()
     if (asked !== undefined) sender ??= { ...owner, name: asked, node: '' }
-    const callsIn = owner ? undefined : this.callTypes.get(familyOf(to))
-    if (callsIn === undefined) return [this.#traced(to, message, sender, owner !== undefined)]
+    const callsIn = owner ? undefined : this.callExtractors.get(familyOf(to))
+    if (callsIn === undefined) return [this.#createRecord(to, message, sender, owner !== undefined)]
     if (this.listener.callEnded === undefined) return []
     const { replyTo, isRetry = false } = Object(message) as NonNullable<TracedMessage['call']>
     return callsIn(message).map(({ id, from, message: call }) => ({
-      ...this.#traced(
+      ...this.#createRecord(
         to,
         call,
         from === undefined || from === sender?.name ? sender : { name: from, node: '' },
@@ -312,7 +319,7 @@ export class MessageTracer {
     }))
   }
 
-  #traced(
+  #createRecord(
     to: string,
     message: unknown,
     sender: Sender | undefined,
@@ -320,15 +327,16 @@ export class MessageTracer {
   ): TracedMessage {
     const type =
       typeof message === 'string' && message.length <= TYPE_LENGTH_MAX ? message : typeOf(message)
-    const id = `${this.#host.uid}@${++this.#count}`
+    const id = `${this.#host.uid}@${++this.#idCounter}`
     const flow = sender?.flow ?? `${familyOf(to)}.${type}`
     return { id, node: this.node, to, sender, message, type, flow, isReply, outcome: 'Handled' }
   }
 
   /** Returns the actor's name, or undefined for runtime and `entity()` actors. */
-  #behaviorName(actor: Ref): string | undefined {
+  #appActorName(actor: Ref): string | undefined {
     const name = actorName(actor)
-    return name === undefined || (this.callTypes.size > 0 && this.callTypes.has(familyOf(name)))
+    return name === undefined ||
+      (this.callExtractors.size > 0 && this.callExtractors.has(familyOf(name)))
       ? undefined
       : name
   }
@@ -351,14 +359,14 @@ export function followAwaits(isOn: boolean): void {
 
 /** Runs code without a current sender, for a shared loop that one actor happens to start. */
 export function outsideActors<T>(run: () => T): T {
-  return currentScope() === undefined ? run() : runIn(undefined, run)
+  return currentScope() === undefined ? run() : runInScope(undefined, run)
 }
 
 function currentScope(): Scope | undefined {
   return followsAwaits ? scopes.getStore() : syncScope
 }
 
-function runIn<T>(scope: Scope | undefined, run: () => T): T {
+function runInScope<T>(scope: Scope | undefined, run: () => T): T {
   if (followsAwaits) return scopes.run(scope, run)
   const outer = syncScope
   syncScope = scope

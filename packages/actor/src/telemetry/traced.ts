@@ -116,9 +116,9 @@ export class Traced {
   /** Whether a test has intercepted and then released the message. */
   isReleased = false
   /** Set for a stashed message, which has been reported already. */
-  stashed: TracedMessage | undefined = undefined
+  stashedRecord: TracedMessage | undefined = undefined
   /** Set for a message to an adapter: the message before its conversion. */
-  original: unknown = undefined
+  originalMessage: unknown = undefined
 
   constructor(sender: Sender | undefined, carried: unknown) {
     this.sender = sender
@@ -164,27 +164,27 @@ export function messageText(message: unknown, lengthMax: number): string {
  */
 export function messageBytes(message: unknown): number {
   try {
-    return bytesOf(message, 5)
+    return estimateBytes(message, 5)
   } catch {
     // A revoked proxy cannot be read.
     return 32
   }
 }
 
-function bytesOf(value: unknown, depth: number): number {
+function estimateBytes(value: unknown, depth: number): number {
   if (typeof value === 'string') return 16 + value.length
   if (typeof value !== 'object' || value === null || depth === 0) return 8
-  if (Array.isArray(value)) return bytesOfItems(value, value.length, depth)
+  if (Array.isArray(value)) return estimateCollectionBytes(value, value.length, depth)
   if (Object.getPrototypeOf(value) !== Object.prototype) {
     if ('tell' in value) return 8
     if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return value.byteLength
     if (value instanceof Map || value instanceof Set)
-      return bytesOfItems(value.values(), value.size, depth)
+      return estimateCollectionBytes(value.values(), value.size, depth)
   }
   let bytes = 32
   // Read descriptors, to avoid running the app's getters.
   for (const name in value)
-    bytes += bytesOf(Object.getOwnPropertyDescriptor(value, name)?.value, depth - 1)
+    bytes += estimateBytes(Object.getOwnPropertyDescriptor(value, name)?.value, depth - 1)
   return bytes
 }
 
@@ -192,8 +192,12 @@ function bytesOf(value: unknown, depth: number): number {
  * Estimates a collection's size from its first two items. It extrapolates from the smaller, so that one outlier is not
  * multiplied.
  */
-function bytesOfItems([first, second]: Iterable<unknown>, count: number, depth: number): number {
-  const [a, b] = [bytesOf(first, depth - 1), bytesOf(second, depth - 1)]
+function estimateCollectionBytes(
+  [first, second]: Iterable<unknown>,
+  count: number,
+  depth: number,
+): number {
+  const [a, b] = [estimateBytes(first, depth - 1), estimateBytes(second, depth - 1)]
   return 16 + Math.max(a, b) + (count - 1) * Math.min(a, b)
 }
 

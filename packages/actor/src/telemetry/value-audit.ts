@@ -9,7 +9,7 @@ import { mistakeListeners, mistakeLog } from './mistakes.ts'
 type Channel = 'message' | 'replicated' | 'stored' | 'queue'
 
 /** The check budget and the log limit of one message type or replicated key. */
-interface Account {
+interface Budget {
   /** How many more objects and fields may be inspected. */
   credit: number
   refilledAt: number
@@ -25,14 +25,14 @@ interface Account {
  */
 export class ValueAudit {
   readonly #system: ActorSystem
-  readonly #accounts = new Map<string, Account>()
+  readonly #budgets = new Map<string, Budget>()
   /** The number of incompletely encoded values, by channel. */
-  readonly incomplete: Record<string, number> = {}
+  readonly incompleteCounts: Record<string, number> = {}
 
   private constructor(system: ActorSystem) {
     this.#system = system
     MetricSources.get(system).add({
-      counts: () => this.incomplete,
+      counts: () => this.incompleteCounts,
       figures: [
         [
           'values_incomplete_total',
@@ -50,24 +50,24 @@ export class ValueAudit {
 
   /** Logs a warning if encoding loses part of `value`. */
   check(channel: Channel, subject: string, value: unknown): void {
-    const lost = this.#lossOf(subject, value)
+    const lost = this.#findLoss(subject, value)
     if (lost !== undefined) this.report(channel, subject, lost)
   }
 
   /** Describes the part of a message that encoding loses, for `report`. `isSuspect` bypasses the token bucket. */
-  inspect(
+  findMessageLoss(
     type: string,
     message: unknown,
     isCarried?: Walk['isCarried'],
     isSuspect = false,
   ): string | undefined {
-    const lost = this.#lossOf(type, message, isCarried, isSuspect)
-    if (lost !== undefined) this.checkMethods(message, isCarried)
+    const lost = this.#findLoss(type, message, isCarried, isSuspect)
+    if (lost !== undefined) this.warnOfLostMethods(message, isCarried)
     return lost
   }
 
   /** Warns a test if the message contains an instance whose methods or getters would not reach another node. */
-  checkMethods(message: unknown, isCarried: Walk['isCarried']): void {
+  warnOfLostMethods(message: unknown, isCarried: Walk['isCarried']): void {
     if (!mistakeListeners.has(this.#system)) return
     const loss = firstLoss(message, { steps: 0, seen: new Set(), isCarried, onlyMethods: true })
     if (loss === undefined) return
@@ -80,54 +80,54 @@ export class ValueAudit {
     )
   }
 
-  #lossOf(
+  #findLoss(
     subject: string,
     value: unknown,
     isCarried?: Walk['isCarried'],
     isSuspect = false,
   ): string | undefined {
     if (typeof value !== 'object') return undefined
-    const account = this.#accountOf(subject)
-    if (account.credit <= 0 && !isSuspect && !this.#refill(account)) return undefined
+    const budget = this.#budgetOf(subject)
+    if (budget.credit <= 0 && !isSuspect && !this.#refill(budget)) return undefined
     const walk: Walk = { steps: 0, seen: new Set(), isCarried }
     const loss = firstLoss(value, walk)
-    if (!isSuspect) account.credit -= walk.steps
+    if (!isSuspect) budget.credit -= walk.steps
     return loss && `value${loss}`
   }
 
   /** Runs `encode`, and checks the values that JSON codecs accept meanwhile. Other codecs define their own format. */
-  json<T>(channel: Channel, encode: () => T): T {
+  checkJsonDuring<T>(channel: Channel, encode: () => T): T {
     return observeJson((value) => this.check(channel, typeOf(value), value), encode)
   }
 
   report(channel: Channel, subject: string, lost: string): void {
-    const count = (this.incomplete[channel] = (this.incomplete[channel] ?? 0) + 1)
-    this.#accountOf(subject).log.warn(
+    const count = (this.incompleteCounts[channel] = (this.incompleteCounts[channel] ?? 0) + 1)
+    this.#budgetOf(subject).log.warn(
       { channel, [channel === 'replicated' ? 'key' : 'messageType']: subject, lost, count },
       INCOMPLETE,
     )
   }
 
-  #refill(account: Account): boolean {
-    if (++account.skipped % SKIPS_PER_CLOCK_READ !== 0) return false
+  #refill(budget: Budget): boolean {
+    if (++budget.skipped % SKIPS_PER_CLOCK_READ !== 0) return false
     const now = this.#system.platform.clock.monotonicMs()
-    const earned = (now - account.refilledAt) * CREDIT_PER_MS
-    account.credit = Math.min(CREDIT_MAX, account.credit + earned)
-    account.refilledAt = now
+    const earned = (now - budget.refilledAt) * CREDIT_PER_MS
+    budget.credit = Math.min(CREDIT_MAX, budget.credit + earned)
+    budget.refilledAt = now
     // After a successful refill, try the next one immediately, so that a slow sender's values are all checked.
-    if (account.credit > 0) account.skipped = -1
-    return account.credit > 0
+    if (budget.credit > 0) budget.skipped = -1
+    return budget.credit > 0
   }
 
-  #accountOf(subject: string): Account {
-    const known = this.#accounts.get(subject)
+  #budgetOf(subject: string): Budget {
+    const known = this.#budgets.get(subject)
     if (known !== undefined) return known
-    if (this.#accounts.size >= ACCOUNTS_MAX && subject !== '') return this.#accountOf('')
+    if (this.#budgets.size >= ACCOUNTS_MAX && subject !== '') return this.#budgetOf('')
     const { clock } = this.#system.platform
     const log = new RateLimitedLog(this.#system.log, clock)
-    const account = { credit: CREDIT_MAX, refilledAt: clock.monotonicMs(), skipped: -1, log }
-    this.#accounts.set(subject, account)
-    return account
+    const budget = { credit: CREDIT_MAX, refilledAt: clock.monotonicMs(), skipped: -1, log }
+    this.#budgets.set(subject, budget)
+    return budget
   }
 }
 
@@ -155,13 +155,13 @@ function firstLoss(value: unknown, walk: Walk): string | undefined {
   const prototype = Object.getPrototypeOf(value) as object | null
   if (prototype !== null && !isBuiltIn(prototype)) {
     if (walk.isCarried?.(value) === true) return undefined
-    if (walk.onlyMethods === true && !hasMethods(prototype)) return lossInParts(value, walk)
+    if (walk.onlyMethods === true && !hasMethods(prototype)) return firstLossInChildren(value, walk)
     const name = prototype.constructor?.name || '(anonymous)'
     return value instanceof Error
       ? `${LOSES_CLASS}${name}; identify the error by its name or code, not with instanceof`
       : `${LOSES_CLASS}${name}, with methods and private fields; convert it to plain data`
   }
-  if (walk.onlyMethods === true) return lossInParts(value, walk)
+  if (walk.onlyMethods === true) return firstLossInChildren(value, walk)
   for (const key of Object.getOwnPropertySymbols(value)) {
     if (Object.prototype.propertyIsEnumerable.call(value, key))
       return `[${String(key)}] is dropped; use a string key`
@@ -198,7 +198,7 @@ function firstLoss(value: unknown, walk: Walk): string | undefined {
  * Returns the path and description of the first item or field that serialization would alter, if any. Ignores the
  * value's own class.
  */
-function lossInParts(value: object, walk: Walk): string | undefined {
+function firstLossInChildren(value: object, walk: Walk): string | undefined {
   if (ArrayBuffer.isView(value)) return undefined
   const parts = types.isMap(value) || types.isSet(value) ? [...value] : value
   for (const key of Object.keys(parts)) {
@@ -248,5 +248,5 @@ const EXTRA = 'is dropped; put it in an object beside the array or collection'
 const CREDIT_MAX = 20_000
 const CREDIT_PER_MS = 5
 const SKIPS_PER_CLOCK_READ = 17
-/** Message types and keys beyond this number share one `Account`. */
+/** Message types and keys beyond this number share one `Budget`. */
 const ACCOUNTS_MAX = 64

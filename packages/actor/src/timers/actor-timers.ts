@@ -23,7 +23,7 @@ export class CellTimers implements TimerScheduler<unknown> {
   }
 
   startSingleTimer(key: string, message: unknown, delayMs: number): void {
-    this.#cell.inTurn('timers.startSingleTimer')
+    this.#cell.assertInTurn('timers.startSingleTimer')
     startTimer(new ActorTimer(this.#cell, key, message), this.#firstDelay(delayMs))
   }
 
@@ -33,7 +33,7 @@ export class CellTimers implements TimerScheduler<unknown> {
     delayMs: number,
     initialDelayMs: number = delayMs,
   ): void {
-    this.#cell.inTurn('timers.startTimerWithFixedDelay')
+    this.#cell.assertInTurn('timers.startTimerWithFixedDelay')
     checkInterval(delayMs)
     const firstMs = this.#firstDelay(initialDelayMs)
     startTimer(new FixedDelayTimer(this.#cell, key, message, delayMs, firstMs), firstMs)
@@ -45,14 +45,14 @@ export class CellTimers implements TimerScheduler<unknown> {
     intervalMs: number,
     initialDelayMs: number = intervalMs,
   ): void {
-    this.#cell.inTurn('timers.startTimerAtFixedRate')
+    this.#cell.assertInTurn('timers.startTimerAtFixedRate')
     checkInterval(intervalMs)
     const firstMs = this.#firstDelay(initialDelayMs)
     startTimer(new FixedRateTimer(this.#cell, key, message, intervalMs, firstMs), firstMs)
   }
 
   #firstDelay(delayMs: number): number {
-    if (delayMs < 0) return overdueDelay(this.#cell, delayMs, `0 to ${DELAY_MAX_MS}`)
+    if (delayMs < 0) return delayIfOverdue(this.#cell, delayMs, `0 to ${DELAY_MAX_MS}`)
     checkDelay(delayMs)
     return delayMs
   }
@@ -62,13 +62,13 @@ export class CellTimers implements TimerScheduler<unknown> {
   }
 
   cancel(key: string): void {
-    this.#cell.inTurn('timers.cancel')
+    this.#cell.assertInTurn('timers.cancel')
     cancelTimer(this.#cell, key)
   }
 
   cancelAll(): void {
-    this.#cell.inTurn('timers.cancelAll')
-    endTimers(this.#cell)
+    this.#cell.assertInTurn('timers.cancelAll')
+    cancelTimers(this.#cell)
   }
 }
 
@@ -102,8 +102,8 @@ export class ActorTimer implements TimerTask {
   }
 
   /** Called when the timer is dequeued from the mailbox. */
-  taken(): void {
-    forget(this.cell, this.key)
+  onDequeued(): void {
+    removeTimer(this.cell, this.key)
   }
 }
 
@@ -111,7 +111,7 @@ export class ActorTimer implements TimerTask {
 class FixedDelayTimer extends ActorTimer {
   /** Reset to 0 when the timer first fires. */
   initialDelayMs: number
-  readonly #everyMs: number
+  readonly #intervalMs: number
   #isQueued = false
 
   constructor(
@@ -123,18 +123,18 @@ class FixedDelayTimer extends ActorTimer {
   ) {
     super(cell, key, message)
     this.initialDelayMs = initialDelayMs
-    this.#everyMs = everyMs
+    this.#intervalMs = everyMs
   }
 
   override fire(): void {
     this.initialDelayMs = 0
-    this.cell.system.platform.timers.start(this, this.#everyMs)
+    this.cell.system.platform.timers.start(this, this.#intervalMs)
     if (this.#isQueued) return
     this.#isQueued = true
     this.deliver()
   }
 
-  override taken(): void {
+  override onDequeued(): void {
     this.#isQueued = false
   }
 }
@@ -143,10 +143,10 @@ class FixedDelayTimer extends ActorTimer {
 class FixedRateTimer extends ActorTimer {
   /** Reset to 0 when the timer first fires. */
   initialDelayMs: number
-  readonly #everyMs: number
+  readonly #intervalMs: number
   #dueAt: number
   /** The number of its ticks in the mailbox. */
-  queued = 0
+  queuedTicks = 0
 
   constructor(
     cell: ActorCell,
@@ -157,7 +157,7 @@ class FixedRateTimer extends ActorTimer {
   ) {
     super(cell, key, message)
     this.initialDelayMs = initialDelayMs
-    this.#everyMs = everyMs
+    this.#intervalMs = everyMs
     this.#dueAt = cell.system.platform.clock.monotonicMs() + initialDelayMs
   }
 
@@ -167,30 +167,30 @@ class FixedRateTimer extends ActorTimer {
     this.initialDelayMs = 0
     // The timer has fired, so at least one tick is due.
     do {
-      this.queued++
+      this.queuedTicks++
       this.deliver()
-      this.#dueAt += this.#everyMs
+      this.#dueAt += this.#intervalMs
     } while (this.#dueAt <= now)
     timers.start(this, this.#dueAt - now)
   }
 
-  override taken(): void {
-    this.queued--
+  override onDequeued(): void {
+    this.queuedTicks--
   }
 }
 
 /** Counts the queued ticks of the actor's fixed-rate timers, beyond the first of each. */
-export function surplusTicks(cell: ActorCell): number {
+export function extraQueuedTicks(cell: ActorCell): number {
   let count = 0
   for (const timer of timersOf(cell))
-    if (timer instanceof FixedRateTimer && timer.queued > 1) count += timer.queued - 1
+    if (timer instanceof FixedRateTimer && timer.queuedTicks > 1) count += timer.queuedTicks - 1
   return count
 }
 
 /** Returns a dequeued timer's message, or undefined if the timer was canceled or replaced. */
-export function takeTimer(cell: ActorCell, timer: ActorTimer): unknown {
+export function takeTimerMessage(cell: ActorCell, timer: ActorTimer): unknown {
   if (currentTimer(cell, timer.key) !== timer) return undefined
-  timer.taken()
+  timer.onDequeued()
   return timer.message
 }
 
@@ -222,13 +222,13 @@ export function remainingMs(timer: ActorTimer): number {
 }
 
 /** Cancels all timers of an actor. */
-export function endTimers(cell: ActorCell): void {
+export function cancelTimers(cell: ActorCell): void {
   const { extras } = cell
   const timers = extras?.timers
   if (extras === null || timers === undefined) return
   extras.timers = undefined
-  if (timers instanceof ActorTimer) end(cell, timers)
-  else for (const timer of timers.values()) end(cell, timer)
+  if (timers instanceof ActorTimer) unschedule(cell, timers)
+  else for (const timer of timers.values()) unschedule(cell, timer)
 }
 
 function currentTimer(cell: ActorCell, key: string): ActorTimer | undefined {
@@ -243,10 +243,10 @@ function startTimer(timer: ActorTimer, delayMs: number): void {
   const { timers } = extras
   if (timers instanceof Map) {
     const replaced = timers.get(key)
-    if (replaced !== undefined) end(cell, replaced)
+    if (replaced !== undefined) unschedule(cell, replaced)
     timers.set(key, timer)
   } else if (timers === undefined || timers.key === key) {
-    if (timers !== undefined) end(cell, timers)
+    if (timers !== undefined) unschedule(cell, timers)
     extras.timers = timer
   } else {
     extras.timers = new Map([
@@ -260,16 +260,16 @@ function startTimer(timer: ActorTimer, delayMs: number): void {
 function cancelTimer(cell: ActorCell, key: string): void {
   const timer = currentTimer(cell, key)
   if (timer === undefined) return
-  forget(cell, key)
-  end(cell, timer)
+  removeTimer(cell, key)
+  unschedule(cell, timer)
 }
 
-function end({ system }: ActorCell, timer: ActorTimer): void {
+function unschedule({ system }: ActorCell, timer: ActorTimer): void {
   system.platform.timers.cancel(timer)
 }
 
 /** Removes the actor's timer with this `key`, which must exist. */
-function forget({ extras }: ActorCell, key: string): void {
+function removeTimer({ extras }: ActorCell, key: string): void {
   if (extras === null) return
   if (extras.timers instanceof Map) extras.timers.delete(key)
   else extras.timers = undefined
@@ -299,14 +299,14 @@ export class ScheduledMessage<T> implements SystemTimer {
     }
   }
 
-  systemEnded(): void {
+  onSystemTerminated(): void {
     this.system.platform.timers.cancel(this)
     this.system.deadLetters.drop(this.#message, this.#target, 'SystemTerminated')
   }
 }
 
 /** Returns 0 for a negative delay under `defaults: '0.9'`, and otherwise throws a RangeError that names `range`. */
-export function overdueDelay({ system }: ActorCell, delayMs: number, range: string): number {
+export function delayIfOverdue({ system }: ActorCell, delayMs: number, range: string): number {
   if (system.switches.firesOverdueTimers) return 0
   throw outOfRange(
     `a timer's delay must be ${range} ms, got ${delayMs}; to fire at once, use Math.max(0, delay) or defaults: '0.9'`,

@@ -5,7 +5,7 @@ import type { ActorSystem } from '../actor-system.ts'
 export interface SystemTimer extends TimerTask {
   readonly system: ActorSystem
   /** Cancels the timer and notifies any waiting caller, when the system has terminated. */
-  systemEnded(): void
+  onSystemTerminated(): void
 }
 
 /**
@@ -16,6 +16,6 @@ export function endSystemTimers(system: ActorSystem): void {
   for (const task of system.platform.timers.running()) {
     const timer = task as Partial<SystemTimer>
     // Tests run several systems on one clock.
-    if (timer.system === system) timer.systemEnded?.()
+    if (timer.system === system) timer.onSystemTerminated?.()
   }
 }

@@ -1,5 +1,5 @@
 import type { Clock, TimerService, TimerTask } from '../platform.ts'
-import { slots } from '../mailbox/ring.ts'
+import { allocateSlots } from '../mailbox/ring.ts'
 import { outOfRange } from '../errors.ts'
 
 /** Starts a host timer, and returns a function that cancels it. */
@@ -26,25 +26,28 @@ export class TimerWheel implements TimerService {
   readonly #clock: Clock
   readonly #hostTimer: HostTimer
   /** The timer list of each tick in the current window, created on first use. */
-  readonly #ticks: (End | undefined)[] = Array.from({ length: TICKS }, () => undefined)
+  readonly #tickLists: (ListSentinel | undefined)[] = Array.from({ length: TICKS }, () => undefined)
   /** The timer list of each later window. */
-  readonly #windows: (End | undefined)[] = Array.from({ length: WINDOWS }, () => undefined)
+  readonly #windowLists: (ListSentinel | undefined)[] = Array.from(
+    { length: WINDOWS },
+    () => undefined,
+  )
   readonly #startedAt: number
   /**
    * The started tasks that have no deadline yet. An entry is stale unless its task's `slot` equals its index. Each
    * batch gets a new array, because the garbage collector must record every pointer from an old array to a young task.
    */
-  #unstamped = slots(STAMPED_TOGETHER_MAX)
-  #unstampedCount = 0
+  #awaitingDeadline = allocateSlots(BATCH_MAX)
+  #awaitingDeadlineCount = 0
   /** The current tick. All timers due at or before it have fired. */
-  #tick = 0
-  /** The window that contains `#tick`. */
-  #window = 0
+  #currentTick = 0
+  /** The window that contains `#currentTick`. */
+  #currentWindow = 0
   /** The real deadlines of timers more than `AHEAD_MAX_MS` ahead, which are scheduled in steps. */
-  readonly #far = new Map<TimerTask, number>()
+  readonly #farDeadlines = new Map<TimerTask, number>()
   #armedForTick = Infinity
-  #disarm: () => void = () => {}
-  #willStamp = false
+  #cancelHostTimer: () => void = () => {}
+  #isAssignmentScheduled = false
 
   constructor(clock: Clock, hostTimer: HostTimer) {
     this.#clock = clock
@@ -54,18 +57,18 @@ export class TimerWheel implements TimerService {
 
   start(task: TimerTask, delayMs: number): void {
     if (task.slot >= 0) this.cancel(task)
-    if (!(delayMs >= STAMPED_LATER_MS && delayMs <= AHEAD_MAX_MS)) {
+    if (!(delayMs >= BATCHED_DELAY_MIN_MS && delayMs <= AHEAD_MAX_MS)) {
       if (!(delayMs >= 0)) throw outOfRange(`a timer's delay must be >= 0 ms, got ${delayMs}`)
       const now = this.#now()
-      this.#place(task, now + delayMs, now)
+      this.#schedule(task, now + delayMs, now)
       return
     }
     task.deadlineMs = Math.ceil(delayMs) | 0
-    const place = this.#unstampedCount++
-    this.#unstamped[place] = task
+    const place = this.#awaitingDeadlineCount++
+    this.#awaitingDeadline[place] = task
     task.slot = place
-    if (this.#unstampedCount === STAMPED_TOGETHER_MAX) this.#stampAll()
-    else if (!this.#willStamp) this.#stampSoon()
+    if (this.#awaitingDeadlineCount === BATCH_MAX) this.#assignDeadlines()
+    else if (!this.#isAssignmentScheduled) this.#assignDeadlinesSoon()
   }
 
   cancel(task: TimerTask): void {
@@ -74,14 +77,14 @@ export class TimerWheel implements TimerService {
       return
     }
     unlink(task)
-    if (this.#far.size > 0) this.#far.delete(task)
+    if (this.#farDeadlines.size > 0) this.#farDeadlines.delete(task)
   }
 
   running(): readonly TimerTask[] {
-    const running = this.#unstamped
-      .slice(0, this.#unstampedCount)
+    const running = this.#awaitingDeadline
+      .slice(0, this.#awaitingDeadlineCount)
       .filter((task, place) => (task as TimerTask).slot === place) as TimerTask[]
-    for (const end of [...this.#ticks, ...this.#windows]) {
+    for (const end of [...this.#tickLists, ...this.#windowLists]) {
       if (end === undefined) continue
       for (let task = end.next; task !== end; task = task.next as TimerTask) running.push(task)
     }
@@ -92,118 +95,125 @@ export class TimerWheel implements TimerService {
   remainingMs(task: TimerTask): number {
     if (task.slot !== LINKED) return task.deadlineMs
     const now = Math.floor(this.#now())
-    const farDue = this.#far.get(task)
+    const farDue = this.#farDeadlines.get(task)
     return farDue === undefined ? (task.deadlineMs - now) | 0 : farDue - now
   }
 
-  #stampSoon(): void {
-    this.#willStamp = true
+  #assignDeadlinesSoon(): void {
+    this.#isAssignmentScheduled = true
     this.#hostTimer(TICK_MS, () => {
-      this.#willStamp = false
-      this.#stampAll()
+      this.#isAssignmentScheduled = false
+      this.#assignDeadlines()
     })
   }
 
-  #stampAll(): void {
-    const unstamped = this.#unstamped
-    const count = this.#unstampedCount
-    this.#unstamped = slots(STAMPED_TOGETHER_MAX)
-    this.#unstampedCount = 0
+  #assignDeadlines(): void {
+    const unstamped = this.#awaitingDeadline
+    const count = this.#awaitingDeadlineCount
+    this.#awaitingDeadline = allocateSlots(BATCH_MAX)
+    this.#awaitingDeadlineCount = 0
     const now = this.#now()
     for (let place = 0; place < count; place++) {
       const task = unstamped[place] as TimerTask
-      if (task.slot === place) this.#place(task, now + task.deadlineMs, now)
+      if (task.slot === place) this.#schedule(task, now + task.deadlineMs, now)
     }
   }
 
-  #place(task: TimerTask, deadlineMs: number, now: number): void {
+  #schedule(task: TimerTask, deadlineMs: number, now: number): void {
     let due = Math.ceil(deadlineMs)
     if (due - now > AHEAD_MAX_MS) {
-      this.#far.set(task, due)
+      this.#farDeadlines.set(task, due)
       due = Math.ceil(now) + AHEAD_MAX_MS
     }
-    const tick = this.#put(task, due)
-    if (tick < this.#armedForTick) this.#arm(tick, now)
+    const tick = this.#insert(task, due)
+    if (tick < this.#armedForTick) this.#armHostTimer(tick, now)
   }
 
   /** Links `task` into its list, and returns the tick at which it fires. `due` is in whole milliseconds. */
-  #put(task: TimerTask, due: number): number {
+  #insert(task: TimerTask, due: number): number {
     // Round the deadline up to a tick that has not been processed yet.
-    const tick = Math.max(this.#tick + 1, Math.ceil(due / TICK_MS))
+    const tick = Math.max(this.#currentTick + 1, Math.ceil(due / TICK_MS))
     const window = Math.floor(tick / TICKS)
     task.deadlineMs = due | 0
     const end =
-      window === this.#window
-        ? (this.#ticks[tick & (TICKS - 1)] ??= new End())
-        : (this.#windows[window & (WINDOWS - 1)] ??= new End())
+      window === this.#currentWindow
+        ? (this.#tickLists[tick & (TICKS - 1)] ??= new ListSentinel())
+        : (this.#windowLists[window & (WINDOWS - 1)] ??= new ListSentinel())
     link(end, task)
     return tick
   }
 
-  #arm(tick: number, now: number): void {
-    this.#disarm()
+  #armHostTimer(tick: number, now: number): void {
+    this.#cancelHostTimer()
     this.#armedForTick = tick
     const delayMs = Math.max(0, tick * TICK_MS - now)
-    this.#disarm = this.#hostTimer(Math.min(delayMs, LOOK_MS), () => this.#advance())
+    this.#cancelHostTimer = this.#hostTimer(Math.min(delayMs, HOST_DELAY_MAX_MS), () =>
+      this.#advance(),
+    )
   }
 
   #advance(): void {
     // Keep timers started by callbacks from arming the host timer. `#armForNext` does that at the end.
     this.#armedForTick = -Infinity
     const now = this.#now()
-    const due = this.#moveTo(Math.floor(now / TICK_MS), Math.floor(now))
+    const due = this.#collectDueUpTo(Math.floor(now / TICK_MS), Math.floor(now))
     // The sort is stable, so timers with the same deadline keep their start order.
     due.sort((a, b) => (a.deadlineMs - b.deadlineMs) | 0)
-    const end = new End()
+    const end = new ListSentinel()
     for (const task of due) link(end, task)
     try {
       // A callback may cancel or restart later tasks, which unlinks them from this list.
       while (end.next !== end) this.#fire(end.next, now)
     } finally {
       // If a task threw, the remaining due tasks fire at the next tick.
-      while (end.next !== end) this.#fireLater(end.next, now)
+      while (end.next !== end) this.#deferToNextTick(end.next, now)
       this.#armedForTick = Infinity
       this.#armForNext()
     }
   }
 
   #fire(task: TimerTask, now: number): void {
-    const farDue = this.#far.size > 0 ? this.#far.get(task) : undefined
+    const farDue = this.#farDeadlines.size > 0 ? this.#farDeadlines.get(task) : undefined
     unlink(task)
     if (farDue === undefined) task.fire((now - task.deadlineMs) | 0)
     else {
-      this.#far.delete(task)
-      this.#place(task, farDue, now)
+      this.#farDeadlines.delete(task)
+      this.#schedule(task, farDue, now)
     }
   }
 
-  #fireLater(task: TimerTask, now: number): void {
+  #deferToNextTick(task: TimerTask, now: number): void {
     unlink(task)
-    this.#place(task, now, now)
+    this.#schedule(task, now, now)
   }
 
   /** Advances the wheel to `tick`, and removes and returns the tasks due by `now` (whole milliseconds). */
-  #moveTo(tick: number, now: number): TimerTask[] {
+  #collectDueUpTo(tick: number, now: number): TimerTask[] {
     const due: TimerTask[] = []
     const window = Math.floor(tick / TICKS)
-    const last = Math.min(tick, (this.#window + 1) * TICKS - 1)
-    while (this.#tick < last) {
-      this.#tick++
-      this.#sort(this.#ticks, this.#tick & (TICKS - 1), now, due)
+    const last = Math.min(tick, (this.#currentWindow + 1) * TICKS - 1)
+    while (this.#currentTick < last) {
+      this.#currentTick++
+      this.#redistribute(this.#tickLists, this.#currentTick & (TICKS - 1), now, due)
     }
     // After a long pause, one revolution is enough to visit every window.
-    let begun = Math.max(this.#window, window - WINDOWS)
-    this.#tick = Math.max(this.#tick, tick)
-    this.#window = Math.max(this.#window, window)
+    let begun = Math.max(this.#currentWindow, window - WINDOWS)
+    this.#currentTick = Math.max(this.#currentTick, tick)
+    this.#currentWindow = Math.max(this.#currentWindow, window)
     while (begun < window) {
       begun++
-      this.#sort(this.#windows, begun & (WINDOWS - 1), now, due)
+      this.#redistribute(this.#windowLists, begun & (WINDOWS - 1), now, due)
     }
     return due
   }
 
   /** Empties a list, moving due tasks to `due` and reinserting the others. */
-  #sort(lists: (End | undefined)[], at: number, now: number, due: TimerTask[]): void {
+  #redistribute(
+    lists: (ListSentinel | undefined)[],
+    at: number,
+    now: number,
+    due: TimerTask[],
+  ): void {
     const end = lists[at]
     if (end === undefined) return
     lists[at] = undefined
@@ -213,20 +223,21 @@ export class TimerWheel implements TimerService {
       const leftMs = (task.deadlineMs - now) | 0
       unlink(task)
       if (leftMs <= 0) due.push(task)
-      else this.#put(task, now + leftMs)
+      else this.#insert(task, now + leftMs)
       task = later
     }
   }
 
   /** Arms the host timer for the next nonempty list. A window's list may have nothing due yet. */
   #armForNext(): void {
-    const windowEnd = (this.#window + 1) * TICKS
-    for (let tick = this.#tick + 1; tick < windowEnd; tick++) {
-      if (hasTasks(this.#ticks[tick & (TICKS - 1)])) return this.#arm(tick, this.#now())
+    const windowEnd = (this.#currentWindow + 1) * TICKS
+    for (let tick = this.#currentTick + 1; tick < windowEnd; tick++) {
+      if (hasTasks(this.#tickLists[tick & (TICKS - 1)]))
+        return this.#armHostTimer(tick, this.#now())
     }
-    for (let window = this.#window + 1; window <= this.#window + WINDOWS; window++) {
-      if (hasTasks(this.#windows[window & (WINDOWS - 1)])) {
-        return this.#arm(window * TICKS, this.#now())
+    for (let window = this.#currentWindow + 1; window <= this.#currentWindow + WINDOWS; window++) {
+      if (hasTasks(this.#windowLists[window & (WINDOWS - 1)])) {
+        return this.#armHostTimer(window * TICKS, this.#now())
       }
     }
   }
@@ -238,7 +249,7 @@ export class TimerWheel implements TimerService {
 }
 
 /** The sentinel of a circular list, which avoids special cases for the first and last task. */
-class End implements TimerTask {
+class ListSentinel implements TimerTask {
   deadlineMs = 0
   slot = -1
   previous: TimerTask = this
@@ -246,11 +257,11 @@ class End implements TimerTask {
   fire(): void {}
 }
 
-function hasTasks(end: End | undefined): boolean {
+function hasTasks(end: ListSentinel | undefined): boolean {
   return end !== undefined && end.next !== end
 }
 
-function link(end: End, task: TimerTask): void {
+function link(end: ListSentinel, task: TimerTask): void {
   const last = end.previous
   task.previous = last
   task.next = end
@@ -274,10 +285,10 @@ const TICK_MS = 10
 const TICKS = 256
 /** The number of windows per revolution, which takes 44 minutes. */
 const WINDOWS = 1_024
-const STAMPED_LATER_MS = 100
-const STAMPED_TOGETHER_MAX = 1_024
-const LOOK_MS = 100
+const BATCHED_DELAY_MIN_MS = 100
+const BATCH_MAX = 1_024
+const HOST_DELAY_MAX_MS = 100
 /** Twelve days: half the 31-bit range of integers that V8 stores unboxed. */
 const AHEAD_MAX_MS = 2 ** 30
 /** The `slot` value of a task that is linked into a list. */
-const LINKED = STAMPED_TOGETHER_MAX
+const LINKED = BATCH_MAX

@@ -23,12 +23,15 @@ function fence(max = 10): {
 /** An actor in whose mailbox messages lie. */
 function actor(): {
   readonly cell: ActorCell
-  readonly rounds: { rounds: number }
+  readonly rounds: { runCount: number }
   readonly given: unknown[]
 } {
   const given: unknown[] = []
-  const rounds = { rounds: 1 }
-  const cell = { dispatcher: rounds, giveBack: ({ value }: RuntimeEntry) => given.push(value) }
+  const rounds = { runCount: 1 }
+  const cell = {
+    dispatcher: rounds,
+    giveBack: ({ value }: RuntimeEntry) => given.push(value),
+  }
   return { cell: cell as unknown as ActorCell, rounds, given }
 }
 
@@ -85,7 +88,7 @@ describe('Fence', () => {
     expect(each.withholds(message('free'), cell)).toBe(false)
 
     close(true)
-    rounds.rounds++
+    rounds.runCount++
     expect(each.withholds(message('first'), cell)).toBe(true)
     expect(each.withholds(message('second'), cell)).toBe(true)
     each.hold(
@@ -130,7 +133,7 @@ describe('Fence', () => {
     const { cell, rounds } = actor()
     for (let i = 0; i < 100; i++) each.isClosedIn(cell.dispatcher)
     close(true)
-    rounds.rounds++
+    rounds.runCount++
 
     expect(each.isClosedIn(cell.dispatcher)).toBe(true)
   })

@@ -53,9 +53,9 @@ export class Fence implements Gate {
    * before which the process may have slept, and then every few messages while those are fast. After a process pause
    * within a round, up to 15 messages may still pass.
    */
-  isClosedIn({ rounds }: ActorCell['dispatcher']): boolean {
-    if (rounds !== this.#round || --this.#looksIn <= 0) {
-      this.#round = rounds
+  isClosedIn({ runCount }: ActorCell['dispatcher']): boolean {
+    if (runCount !== this.#round || --this.#looksIn <= 0) {
+      this.#round = runCount
       const now = this.#now()
       const isSlow = now - this.#lookedAt > SHORT_MS
       this.#lookedAt = now

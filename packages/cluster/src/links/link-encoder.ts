@@ -36,7 +36,7 @@ export class MessageEncoder {
       const fields = { recipient: ref.path, messageType: typeOf(message) }
       const reason = this.#failed(fields, error, this.#messageBytesMax)
       this.#env.drop(message, ref, reason)
-      if (ref.isQuestion && !(message instanceof Undelivered)) {
+      if (ref.isReplyRef && !(message instanceof Undelivered)) {
         const cause = reason === 'MessageTooLarge' ? 'ReplyTooLarge' : 'ReplyNotSerializable'
         ref.tell(new Undelivered(ref.localPath, cause))
       }

@@ -77,7 +77,7 @@ export class OutboundQueue {
     if (
       this.#env.reportsDroppedReplies &&
       reason === 'LinkQueueFull' &&
-      ref.isQuestion &&
+      ref.isReplyRef &&
       !(message instanceof Undelivered)
     )
       this.tell(ref, new Undelivered(ref.localPath, 'ReplyDropped'), undefined)

@@ -56,7 +56,7 @@ export class Delivery {
 
   /** Lets the recipient of the arriving frame run without delay. */
   noteIo(): void {
-    ;(this.#system as SystemCore).dispatcher.noteIo()
+    ;(this.#system as SystemCore).dispatcher.onIo()
   }
 
   /** Returns the handler for a target named by `peer`. Called once per target and link. */
@@ -74,7 +74,7 @@ export class Delivery {
   /** Finds a local actor for a peer. Returns a `DeadRef` unless the actor's ref has left the process before. */
   find(path: string, uid: number): LocalRef | DeadRef {
     const system = this.#system as SystemCore
-    const ref = (uid === 0 ? system.inlets.get(path) : undefined) ?? system.find(path)
+    const ref = (uid === 0 ? system.singletonInlets.get(path) : undefined) ?? system.find(path)
     if (ref !== undefined && ref.uid === uid && ref.isPublished) return ref
     return new DeadRef(this.#system, path, uid)
   }

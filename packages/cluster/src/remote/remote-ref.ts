@@ -61,13 +61,13 @@ export class RemoteRef implements InternalRef {
     return this.#transport.fence
   }
 
-  get isQuestion(): boolean {
+  get isReplyRef(): boolean {
     return this.localPath.startsWith(QUESTION)
   }
 
   tell(message: unknown): void {
     this.#transport.tell(this, message)
-    this.attempt?.replied(message)
+    this.attempt?.onReply(message)
   }
 
   tellSystem(message: SystemMessage): void {
@@ -120,10 +120,10 @@ export class DeadRef implements LocalRef {
   }
 
   tell(message: unknown): void {
-    this.attempt?.replied(message)
+    this.attempt?.onReply(message)
     const reason =
       this.path.startsWith(QUESTION) || this.path === SETTLED ? 'LateReply' : 'NoSuchActor'
-    ;(this.#system as SystemCore).tap?.earlyReplies.cameLate(message, this)
+    ;(this.#system as SystemCore).tap?.earlyReplies.onLateReply(message, this)
     this.#system.deadLetters.drop(message, this, reason)
   }
 

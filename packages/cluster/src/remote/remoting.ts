@@ -186,7 +186,7 @@ export class Remoting implements RefTransport {
     message: T,
   ): void {
     if (!this.#isShutDown && (to.uid === undefined || !this.#mayNotSend(to))) {
-      const context = this.#contextOf((this.system as SystemCore).tap?.forwarding?.carried)
+      const context = this.#contextOf((this.system as SystemCore).tap?.forwardedContext?.carried)
       this.#associations.for(to.address).post(protocol, message, to.uid, context)
       return
     }
@@ -315,7 +315,7 @@ export class Remoting implements RefTransport {
 
   #endAsks(node: UniqueAddress): void {
     const system = this.system as SystemCore
-    system.endAsks((each) => sameNode(each, node))
+    system.failAsksToLostNodes((each) => sameNode(each, node))
   }
 
   // ---- events ----

@@ -119,7 +119,7 @@ export class PayloadCodec implements Codec<unknown> {
     const outgoing = messageTypes === undefined ? message : messageTypes.outgoing(message)
     this.#hasInstance = false
     this.#extras = 'None'
-    this.#leaving = this.#attempts?.of(message)
+    this.#leaving = this.#attempts?.waitingAttemptOf(message)
     let bytes: Uint8Array
     try {
       bytes = writeMessage(outgoing, this.#context, bytesMax)
@@ -129,7 +129,7 @@ export class PayloadCodec implements Codec<unknown> {
     if (this.#leaving !== undefined) this.#attempts?.forget(message)
     this.#leaving = undefined
     const type = typeOf(message)
-    const lost = this.#audit?.inspect(type, outgoing, isCarried, this.#hasInstance)
+    const lost = this.#audit?.findMessageLoss(type, outgoing, isCarried, this.#hasInstance)
     return lost === undefined ? bytes : this.#reported(bytes, type, lost)
   }
 

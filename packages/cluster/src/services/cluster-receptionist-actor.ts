@@ -87,7 +87,7 @@ class Driver {
     )
     lacksServices.add(system)
     cluster.subscribe(self)
-    this.#receptionist = ReceptionistCore.of(system).link(cluster.self.address, self)
+    this.#receptionist = ReceptionistCore.of(system).linkToCluster(cluster.self.address, self)
   }
 
   receive(message: Message): void {

@@ -84,10 +84,10 @@ export class Backlog implements Gate, InletOwner {
 
   /** Gives the kept messages to a new instance, before any proxy knows of it. */
   open(cell: ActorCell): void {
-    const { inlets } = this.#system
+    const { singletonInlets } = this.#system
     this.end('Ended')
-    inlets.delete(this.#inlet?.path ?? '')
-    inlets.set(cell.path, (this.#inlet = new Inlet(cell, this)))
+    singletonInlets.delete(this.#inlet?.path ?? '')
+    singletonInlets.set(cell.path, (this.#inlet = new Inlet(cell, this)))
     this.senders = new Senders(this.#waitMs)
     this.consumed = 0
     this.#cell = cell

@@ -80,7 +80,7 @@ export function startProxy<M>(
     `singleton-proxy-${singleton.name}`,
   ) as ActorCell
   const proxy = new Proxy<M>(cell, cluster, singleton)
-  cell.dispatcher.attempts.relays.add(cell)
+  cell.dispatcher.attempts.forwardingActors.add(cell)
   if (cell.system.switches.ordersReplies) {
     // The app's messages bypass the proxy's mailbox, where a later reply to the singleton would overtake them.
     const enqueue = cell.tell.bind(cell)
@@ -163,7 +163,7 @@ class Proxy<M> {
       const { system, self } = this.#context
       // The entry stays until the next instance is found, because failures of asks sent to this one may still arrive.
       const whereabouts = { node: from, localPath: ref.path, actorPath: message.path }
-      ;(system as SystemCore).standIns.set(self, whereabouts)
+      ;(system as SystemCore).proxyTargets.set(self, whereabouts)
       this.#context.watch(ref)
       this.#context.log.debug({ node: from.address, epoch: message.epoch }, 'singleton found')
       this.#flushTo(from, (each) => this.#forward(each))
@@ -182,7 +182,9 @@ class Proxy<M> {
 
   #refTo(node: UniqueAddress, path: string, uid: number): ActorRef<M> {
     const { remoting, self, system } = this.#cluster
-    const local = sameNode(node, self) ? (system as SystemCore).inlets.get(path) : undefined
+    const local = sameNode(node, self)
+      ? (system as SystemCore).singletonInlets.get(path)
+      : undefined
     return (local ?? remoting.remoteRef(node, path, uid)) as ActorRef<M>
   }
 

@@ -147,8 +147,8 @@ export class RecordingCell extends ActorCell {
     return child
   }
 
-  override install(kind: Kind): void {
-    if (this.#isStarted) super.install(kind)
+  override installBehavior(kind: Kind): void {
+    if (this.#isStarted) super.installBehavior(kind)
     else this.#initial = kind
   }
 
@@ -272,7 +272,7 @@ export class RecordingCell extends ActorCell {
     return ref
   }
 
-  protected override askOther(
+  protected override askAndPipe(
     target: Askable<unknown>,
     create: (replyTo: ActorRef<unknown>) => unknown,
     { timeoutMs }: AskOptions,
@@ -306,7 +306,7 @@ export class RecordingCell extends ActorCell {
     onValue: (value: T) => unknown,
     onError: (error: unknown) => unknown,
   ): void {
-    this.inTurn('pipeToSelf')
+    this.assertInTurn('pipeToSelf')
     const outcome = new ReplyRef(
       this,
       `$pipe${this.extra().nameless++}`,

@@ -114,7 +114,7 @@ function messagesIn(entry: unknown): readonly unknown[] {
     case 'Adapted':
       return [(entry.subject as (value: unknown) => unknown)(entry.value)]
     case 'Timer':
-    case 'Silence':
+    case 'ReceiveTimeout':
       return [(entry.subject as { readonly message: unknown }).message]
     case 'Observed':
     case 'Last':

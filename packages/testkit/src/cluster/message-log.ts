@@ -134,7 +134,7 @@ export class MessageLog {
         ;(check ??= sendCheck(settings))(message, isSharded)
         // Skip registered message types, whose codec or schema can restore class instances.
         if (!settings.messageTypes.some(({ type }) => type === typeOf(message)))
-          ValueAudit.get(system).checkMethods(
+          ValueAudit.get(system).warnOfLostMethods(
             message,
             (value) => 'tellSystem' in value || isWireValue(value),
           )

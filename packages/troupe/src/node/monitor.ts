@@ -90,13 +90,13 @@ export class Monitor {
     const { app, cluster, system, shards, metrics, persistence, budget } = this.#node
     const { members, unreachable, leader } = cluster.state
     const [{ roles }, missingRoles] = [cluster.settings, this.#node.missingRoles.all]
-    const { lostActors } = system as SystemCore
+    const { permanentlyStoppedActors } = system as SystemCore
     return {
       app: app.name,
       ...releaseOf(cluster),
       ...(roles.length > 0 && { roles }),
       ...(missingRoles.length > 0 && { missingRoles }),
-      ...(lostActors.length > 0 && { stoppedActors: [...lostActors] }),
+      ...(permanentlyStoppedActors.length > 0 && { stoppedActors: [...permanentlyStoppedActors] }),
       pid: process.pid,
       ...cluster.self,
       isLeader: leader?.uid === cluster.self.uid,

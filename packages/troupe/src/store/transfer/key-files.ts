@@ -90,7 +90,7 @@ export class KeyReader {
       for (const [key, bytes] of step.found) {
         this.#last = key
         const number = lmdbLayout.numberOfKey(key)
-        if (!Number.isSafeInteger(number)) throw this.pages.damaged()
+        if (!Number.isSafeInteger(number)) throw this.pages.damagedError()
         yield { kind: 'key', slot: this.#slot, number, bytes }
       }
       isAtEnd = step.isAtEnd

@@ -26,7 +26,7 @@ export interface Mark {
 export function markOf(pages: LmdbPages, tables: ReadonlyMap<string, LmdbTree>): Mark {
   const [mark = {}, extended] = ['format', 'extended-format'].map((name) => {
     const key = lmdbLayout.encodedKey(name)
-    const value = pages.cursor(tables.get('meta'), key).take(key)
+    const value = pages.cursor(tables.get('meta'), key).takeIfAt(key)
     return value && (JSON.parse(value.toString()) as Mark)
   })
   if (mark.importId === undefined) lmdbLayout.checkVersions(mark.version, extended?.version)

@@ -152,10 +152,10 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
     prefixes[cursor.key.readUInt32BE() >>> 9] = 1
   for (let key; (key = heads.key); heads.next()) {
     const head = decode(heads.value()) as Head
-    const indexes = decode(indexed.take(key)) as IndexEntry[] | undefined
-    const packed = states.take(key)
-    const dueAt = decode(dueTimes.take(key)) as number | null | undefined
-    const extra = decode(extras.take(key)) as [unknown, expiresAt: number | null] | undefined
+    const indexes = decode(indexed.takeIfAt(key)) as IndexEntry[] | undefined
+    const packed = states.takeIfAt(key)
+    const dueAt = decode(dueTimes.takeIfAt(key)) as number | null | undefined
+    const extra = decode(extras.takeIfAt(key)) as [unknown, expiresAt: number | null] | undefined
     // A record at revision 0 holds only fencing information, so skip it.
     if (head.revision === 0) continue
     const id = idOf(key)
@@ -198,7 +198,8 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
  * indexes, such as release 0.2.0.
  */
 function* indexesOf({ pages, tables, commit, decode }: Snapshot): Generator<Item> {
-  if (decode(pages.cursor(tables.get('index-marks')).take(encodedKey('commit'))) !== commit) return
+  if (decode(pages.cursor(tables.get('index-marks')).takeIfAt(encodedKey('commit'))) !== commit)
+    return
   for (const cursor = pages.cursor(tables.get('index-rounds')); cursor.key; cursor.next()) {
     const { index: name, isComplete } = decode(cursor.value()) as IndexRound
     if (isComplete) yield { kind: 'index', name }

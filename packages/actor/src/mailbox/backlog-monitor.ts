@@ -13,8 +13,8 @@ export const BACKLOG_MIN = 100
  *
  * Only a turn shortens a mailbox, so no timer is needed.
  */
-export class Backlogs {
-  readonly #windows = new Map<ActorCell, Window>()
+export class BacklogMonitor {
+  readonly #measurements = new Map<ActorCell, Window>()
   readonly #log: RateLimitedLog
   readonly #clock: Clock
 
@@ -23,26 +23,30 @@ export class Backlogs {
     this.#clock = clock
   }
 
-  get standing(): number {
-    return [...this.#windows.values()].filter(({ behindMs }) => behindMs >= STANDING_MS).length
+  get backloggedActorCount(): number {
+    return [...this.#measurements.values()].filter(({ behindMs }) => behindMs >= STANDING_MS).length
   }
 
   /** Called after each turn that began with at least `BACKLOG_MIN` queued messages. */
-  turnEnded(cell: ActorCell, handled: number): void {
+  onTurnEnded(cell: ActorCell, handled: number): void {
     // A busy actor runs in many rounds, so sampling every 13th finds it, and keeps bursts cheap.
-    if (this.#windows.size === 0 && cell.status === READY && cell.dispatcher.rounds % 13 !== 0)
+    if (
+      this.#measurements.size === 0 &&
+      cell.status === READY &&
+      cell.dispatcher.runCount % 13 !== 0
+    )
       return
     const size = cell.queue?.size ?? 0
-    if (size < BACKLOG_MIN) return void this.#windows.delete(cell)
-    const window = this.#windows.get(cell)
+    if (size < BACKLOG_MIN) return void this.#measurements.delete(cell)
+    const window = this.#measurements.get(cell)
     if (window !== undefined) window.handled += handled
     // Reading the clock costs as much as five messages.
-    if (window?.round !== cell.dispatcher.rounds) this.#check(cell, size, window)
+    if (window?.round !== cell.dispatcher.runCount) this.#measureAndWarn(cell, size, window)
   }
 
-  #check(cell: ActorCell, size: number, window: Window | undefined): void {
+  #measureAndWarn(cell: ActorCell, size: number, window: Window | undefined): void {
     const now = this.#clock.monotonicMs()
-    const round = cell.dispatcher.rounds
+    const round = cell.dispatcher.runCount
     let behindMs = 0
     if (window !== undefined) {
       window.round = round
@@ -59,7 +63,7 @@ export class Backlogs {
         )
       }
     }
-    this.#windows.set(cell, { startedAt: now, size, behindMs, handled: 0, round })
+    this.#measurements.set(cell, { startedAt: now, size, behindMs, handled: 0, round })
   }
 }
 

@@ -4,8 +4,8 @@ import { Ring } from './ring.ts'
 import {
   type Gate,
   isUserMessage,
-  countObserved,
-  OwnResult,
+  countObservedEntries,
+  PipedResult,
   RuntimeEntry,
   messageOf,
 } from './runtime-entry.ts'
@@ -28,13 +28,13 @@ export function nextEntry({ first, queue }: ActorCell): unknown {
 /**
  * Limits the mailbox to `capacity` messages, unless it already has a bound. If it holds more, the newest are dropped.
  */
-export function boundMailbox(cell: ActorCell, capacity: number): void {
+export function setMailboxCapacity(cell: ActorCell, capacity: number): void {
   if (cell.queue instanceof BoundedQueue) return
   const queue = cell.queue ?? new Ring()
   if (cell.first !== undefined) queue.pushFront(cell.first)
   cell.first = undefined
   const entries = Array.from({ length: queue.size }, () => queue.take())
-  cell.queue = new BoundedQueue(queue, capacity, 'DropNew', (entry) => dropFull(cell, entry))
+  cell.queue = new BoundedQueue(queue, capacity, 'DropNew', (entry) => dropOnOverflow(cell, entry))
   let inherited = cell.extras?.inherited ?? 0
   for (const entry of entries) {
     if (isUserMessage(entry) && inherited-- > 0) queue.push(entry)
@@ -43,7 +43,7 @@ export function boundMailbox(cell: ActorCell, capacity: number): void {
 }
 
 /** Drops an entry that does not fit in the mailbox. */
-export function dropFull(cell: ActorCell, entry: unknown): void {
+export function dropOnOverflow(cell: ActorCell, entry: unknown): void {
   if (entry instanceof RuntimeEntry) cell.specials--
   cell.overflowed(entry)
   dropEntry(cell, entry, 'MailboxFull')
@@ -63,7 +63,7 @@ export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
   if (cell.first !== undefined) queue.pushFront(cell.first)
   cell.first = undefined
   for (let i = messages.length - 1; i >= 0; i--) queue.pushFront(messages[i])
-  cell.specials += countObserved(messages)
+  cell.specials += countObservedEntries(messages)
 }
 
 /** How many entries a handler has unstashed so far, keyed by the first of them. */
@@ -107,7 +107,7 @@ export function drainMailbox(cell: ActorCell): number {
     cell.first = undefined
     if (message === undefined) break
     if (isUserMessage(message)) dropEntry(cell, message, 'ActorStopped')
-    if (isUserMessage(message) && !(message instanceof OwnResult)) dropped++
+    if (isUserMessage(message) && !(message instanceof PipedResult)) dropped++
   }
   cell.queue = null
   cell.specials = 0

@@ -5,18 +5,18 @@ export type Claim = readonly [name: string, at: number]
  * Tracks the sharded actors' subscriptions that this node holds. If two nodes claim the same subscription, the later
  * claim wins. It performs no I/O.
  */
-export class ClaimTable {
+export class SubscriptionClaims {
   readonly #self: string
-  readonly #held = new Map<string, { readonly at: number; readonly end: () => void }>()
+  readonly #ownClaims = new Map<string, { readonly at: number; readonly end: () => void }>()
   /** The highest claim timestamp seen. New claims exceed it, despite clock skew. */
-  #latest = 0
+  #latestTimestamp = 0
 
   constructor(self: string) {
     this.#self = self
   }
 
-  get held(): readonly Claim[] {
-    return Array.from(this.#held, ([name, { at }]) => [name, at])
+  get ownClaims(): readonly Claim[] {
+    return Array.from(this.#ownClaims, ([name, { at }]) => [name, at])
   }
 
   /**
@@ -24,17 +24,17 @@ export class ClaimTable {
    * subscription on all nodes.
    */
   claim(name: string, now: number, end?: () => void): Claim {
-    const at = (this.#latest = Math.max(now, this.#latest + 0.001))
-    if (end === undefined) this.#held.delete(name)
-    else this.#held.set(name, { at, end })
+    const at = (this.#latestTimestamp = Math.max(now, this.#latestTimestamp + 0.001))
+    if (end === undefined) this.#ownClaims.delete(name)
+    else this.#ownClaims.set(name, { at, end })
     return [name, at]
   }
 
-  claimedBy(node: string, [name, at]: Claim): void {
-    this.#latest = Math.max(this.#latest, at)
-    const held = this.#held.get(name)
+  onRemoteClaim(node: string, [name, at]: Claim): void {
+    this.#latestTimestamp = Math.max(this.#latestTimestamp, at)
+    const held = this.#ownClaims.get(name)
     if (held === undefined || held.at > at || (held.at === at && this.#self > node)) return
-    this.#held.delete(name)
+    this.#ownClaims.delete(name)
     held.end()
   }
 }
