@@ -32,14 +32,14 @@ export const arbiterMutants: readonly Mutant[] = [
   {
     name: 'arbiter: a node is cut off only when its lease has expired',
     file: machine,
-    search: 'hasLease && now - this.#readAt <= SILENT_MS',
+    search: 'hasLease && now - this.#rosterReadAt <= SILENT_MS',
     replacement: 'hasLease',
     ...lostZone,
   },
   {
     name: 'arbiter: old beats on a healed link end the cut-off',
     file: machine,
-    search: 'peer.heardAt - peer.resumedAt < ROUND_MS',
+    search: 'peer.lastHeartbeatAt - peer.resumedAt < ROUND_MS',
     replacement: 'false',
     ...lostZone,
   },
@@ -53,8 +53,8 @@ export const arbiterMutants: readonly Mutant[] = [
   {
     name: 'arbiter: reads of an old primary end the cut-off',
     file: machine,
-    search: 'hasLease && now - this.#readAt',
-    replacement: 'now - this.#readAt',
+    search: 'hasLease && now - this.#rosterReadAt',
+    replacement: 'now - this.#rosterReadAt',
     tests: table,
   },
   {
@@ -96,8 +96,8 @@ export const arbiterMutants: readonly Mutant[] = [
   {
     name: 'arbiter: a link is replaced in a short cut',
     file: machine,
-    search: 'const silent = this.unheard(now, this.#leaseMs)',
-    replacement: 'const silent = this.unheard(now)',
+    search: 'const silent = this.silentLivePeers(now, this.#leaseMs)',
+    replacement: 'const silent = this.silentLivePeers(now)',
     tests: table,
   },
   {

@@ -191,7 +191,7 @@ export const askingMutants: readonly Mutant[] = [
     name: 'an ask ends although its node still has links',
     file: remoting,
     search:
-      'if (this.#inbound.hasLinkOf(node) || this.failureOf(node.address) === undefined) return',
+      'if (this.#inboundLinks.hasLinkOf(node) || this.failureOf(node.address) === undefined) return',
     replacement: 'if (this.failureOf(node.address) === undefined) return',
     tests: between,
   },

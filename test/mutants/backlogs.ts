@@ -93,7 +93,7 @@ export const backlogMutants: readonly Mutant[] = [
   {
     name: 'backlog: a leaving node drops its buffer for a singleton',
     file: 'packages/cluster/src/singleton/singleton-proxy-actor.ts',
-    search: ' && this.#relay()',
+    search: ' && this.#relayToSuccessor()',
     replacement: ' && false',
     tests: ['test/cluster/singleton-handover'],
   },

@@ -16,7 +16,7 @@ export const deployMutants: readonly Mutant[] = [
   {
     name: 'app actors: a singleton is handed to a release without it',
     file: 'packages/cluster/src/singleton/singleton-manager.ts',
-    search: 'if (this.#done.has(nodeKey(node))) return false',
+    search: 'if (this.#handedOverNodes.has(nodeKey(node))) return false',
     replacement: '',
     tests: ['test/troupe/app/actors'],
   },

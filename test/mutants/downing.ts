@@ -61,7 +61,7 @@ export const downingMutants: readonly Mutant[] = [
   {
     name: 'who was downed is out of the count at once',
     file: at('strategies'),
-    search: '[...there, ...picture.downed.filter(',
+    search: '[...there, ...partition.downed.filter(',
     replacement: '[...there, ...[].filter(',
     tests: simulated,
     simulation: 'a partition that changes at the moment of the downing decision never',
@@ -82,28 +82,28 @@ export const downingMutants: readonly Mutant[] = [
   },
   {
     name: 'a complaint is a broken link, whoever has heard of it',
-    file: at('picture'),
-    search: '      if (!heard.has(subject)) unheard.add(subject)\n',
-    replacement: '      if (!heard.has(subject) && heard.has("")) unheard.add(subject)\n',
+    file: at('partition'),
+    search: '      if (!seenBy.has(subject)) unheard.add(subject)\n',
+    replacement: '      if (!seenBy.has(subject) && seenBy.has("")) unheard.add(subject)\n',
     tests: machine,
   },
   {
     name: 'an old complaint of the other side counts',
-    file: at('picture'),
-    search: '      else if (!heard.has(observer)) continue\n',
+    file: at('partition'),
+    search: '      else if (!seenBy.has(observer)) continue\n',
     replacement: '',
     tests: machine,
   },
   {
     name: 'a newcomer takes with it whom it cannot reach',
-    file: at('picture'),
+    file: at('partition'),
     search: '        if (!isNotUpYet(by) || isNotUpYet(about)) broken.add(subject)\n',
     replacement: '        broken.add(subject)\n',
     tests: machine,
   },
   {
     name: 'who has left votes',
-    file: at('picture'),
+    file: at('partition'),
     search: '  return confirmed.size === 0 || !confirmed.has(nodeKey(member.node))\n',
     replacement: '  return confirmed.size >= 0\n',
     tests: machine,
@@ -116,7 +116,7 @@ export const downingMutants: readonly Mutant[] = [
     tests: machine,
   },
   {
-    name: 'a decision is made before the picture is stable',
+    name: 'a decision is made before the partition is stable',
     file: at('downing'),
     search: 'stableForMs(now) >= this.#rules.stableAfterMs\n',
     replacement: 'stableForMs(now) >= 0 * this.#rules.stableAfterMs\n',
@@ -125,22 +125,22 @@ export const downingMutants: readonly Mutant[] = [
   {
     name: 'a member that comes Up does not begin the wait anew',
     file: at('stability'),
-    search: '    if (isReachabilityChanged || hasMoved(before, gossip)) {\n',
+    search: '    if (isReachabilityChanged || hasStatusChanged(before, gossip)) {\n',
     replacement: '    if (isReachabilityChanged) {\n',
     tests: machine,
   },
   {
     name: 'who could be reached in between is as if never reached',
     file: at('stability'),
-    search: '      this.#firstChange = undefined\n      return\n',
+    search: '      this.#firstChangeAt = undefined\n      return\n',
     replacement: '      return\n',
     tests: machine,
   },
   {
-    name: 'what was heard of an earlier picture counts for the present one',
+    name: 'the members that saw an earlier partition count for the present one',
     file: at('stability'),
-    search: '      this.#since = now\n      this.#heard = NOBODY\n    }\n',
-    replacement: '      this.#since = now\n    }\n',
+    search: '      this.#stableSince = now\n      this.#seenBy = NO_KEYS\n    }\n',
+    replacement: '      this.#stableSince = now\n    }\n',
     tests: machine,
   },
   {
@@ -153,8 +153,9 @@ export const downingMutants: readonly Mutant[] = [
   {
     name: 'an answer about the lease counts although it came too late',
     file: at('lease-keeper'),
-    search: "    if (this.#state.at !== 'Asked' || question !== this.#questions) return isHeld\n",
-    replacement: '    if (question !== this.#questions) return isHeld\n',
+    search:
+      "    if (this.#state.at !== 'Asked' || requestId !== this.#requestCount) return isHeld\n",
+    replacement: '    if (requestId !== this.#requestCount) return isHeld\n',
     tests: lease,
   },
   {
@@ -191,7 +192,7 @@ export const downingMutants: readonly Mutant[] = [
   {
     name: 'only the first member of a side acts when nothing becomes stable',
     file: at('downing'),
-    search: 'this.#mayAct(gossip) ? report : undefined\n',
+    search: 'this.#mayDecide(gossip) ? report : undefined\n',
     replacement: 'report.isDecider && isStable ? report : undefined\n',
     tests: simulated,
     simulation:
@@ -218,7 +219,7 @@ export const downingMutants: readonly Mutant[] = [
   {
     name: 'a side stays although one of its members has just fallen silent',
     file: at('driver'),
-    search: '    if (report !== undefined && this.#isOutdated(report)) return\n',
+    search: '    if (report !== undefined && this.#mustAwaitHeartbeats(report)) return\n',
     replacement: '',
     tests: simulated,
     simulation: "when a partition's sides change just before the downing decision, the new",

@@ -8,14 +8,14 @@ const machines = ['packages/cluster/src/singleton']
 export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: messages in flight are not awaited',
-    file: at('senders'),
+    file: at('sender-tracker'),
     search: "if (state === 'Watching') return false",
     replacement: "if (state === 'Watching') continue",
     tests: handovers,
   },
   {
     name: 'handover: a watch in flight is not awaited',
-    file: at('senders'),
+    file: at('sender-tracker'),
     search: 'now < state + this.#waitMs',
     replacement: 'false',
     tests: machines,
@@ -23,21 +23,21 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: the successor starts without the backlog',
     file: at('singleton-manager'),
-    search: "if (this.#backlog !== 'None') return this.#nudge()",
+    search: "if (this.#backlogState !== 'None') return this.#requestTakeOver()",
     replacement: '',
     tests: handovers,
   },
   {
     name: 'handover: a node that the backlog has passed may start',
     file: at('singleton-manager'),
-    search: 'if (this.#done.has(nodeKey(from))) return []',
+    search: 'if (this.#handedOverNodes.has(nodeKey(from))) return []',
     replacement: '',
     tests: machines,
   },
   {
     name: 'handover: the backlog goes to a node that has left',
     file: at('singleton-manager'),
-    search: '.find((node) => this.#stays(node))',
+    search: '.find((node) =>\n      this.#isStaying(node),\n    )',
     replacement: '.at(0)',
     tests: machines,
   },
@@ -65,7 +65,7 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: a stashed message of its own moves',
     file: at('backlog'),
-    search: 'else if (!this.#earlier.includes(message)) return undefined',
+    search: 'else if (!this.#earlierMessages.includes(message)) return undefined',
     replacement: '',
     tests: handovers,
   },
@@ -73,7 +73,7 @@ export const handoverMutants: readonly Mutant[] = [
     name: 'handover: the running handler is stopped by force',
     file: at('singleton-manager-actor'),
     search:
-      'if (this.#manager.hasSuccessor) this.#backlog.cut(this.#singleton.stopMessage === undefined)',
+      'if (this.#manager.hasSuccessor)\n          this.#backlog.cutOffFromInstance(this.#singleton.stopMessage === undefined)',
     replacement: '',
     tests: handovers,
   },
@@ -108,14 +108,14 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: a long poll keeps the singleton away',
     file: at('singleton-manager-actor'),
-    search: 'if (isWaiting && ',
-    replacement: 'if (false && ',
+    search: 'isWaiting &&',
+    replacement: 'false &&',
     tests: handovers,
   },
   {
     name: 'handover: work accepted during a long poll loses its result',
     file: at('singleton-manager-actor'),
-    search: 'this.#resultsDeadline = Math.min(deadline, this.#servingDeadline)',
+    search: 'this.#pipedResultsDeadline = Math.min(deadline, this.#pipedResultsDeadlineMax)',
     replacement: '',
     tests: handovers,
   },
@@ -129,7 +129,7 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: a stashed message fails one instance after another',
     file: at('singleton-manager-actor'),
-    search: 'this.#backlog.consumed > 0',
+    search: 'this.#backlog.consumedCount > 0',
     replacement: 'true',
     tests: handovers,
   },

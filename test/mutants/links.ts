@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const at = (file: string): string => `packages/cluster/src/${file}.ts`
 const streams = ['src/links/outbound-', 'test/cluster/link-streams']
-const halfOpen = ['src/links/link-pulse', 'test/cluster/half-open-links']
+const halfOpen = ['src/links/link-liveness', 'test/cluster/half-open-links']
 const watches = ['src/death-watch/watch-channel', 'test/cluster/link-edge-cases']
 const border = ['test/cluster/message-border', 'test/cluster/wire-compatibility']
 
@@ -18,8 +18,8 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'what the host has not taken yet does not count as waiting',
     file: at('links/outbound-queue'),
-    search: 'const kept = this.#bytes + this.#bytesUnderway()',
-    replacement: 'const kept = this.#bytes + 0 * this.#bytesUnderway()',
+    search: 'const kept = this.#queuedBytes + this.#unsentLinkBytes()',
+    replacement: 'const kept = this.#queuedBytes + 0 * this.#unsentLinkBytes()',
     tests: streams,
   },
   {
@@ -39,7 +39,7 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'what waits is not counted out again',
     file: at('links/outbound-queue'),
-    search: '      this.#bytes -= sizeOf(each)\n      take(each)',
+    search: '      this.#queuedBytes -= sizeOf(each)\n      take(each)',
     replacement: '      take(each)',
     tests: [...streams, 'test/cluster/links'],
   },
@@ -59,22 +59,22 @@ export const linkMutants: readonly Mutant[] = [
   },
   {
     name: 'a link whose other end is gone is kept',
-    file: at('links/link-pulse'),
-    search: 'return this.#silentLooks <= this.#looksMax',
-    replacement: 'return this.#silentLooks <= Infinity * this.#looksMax',
+    file: at('links/link-liveness'),
+    search: 'return this.#silentChecks <= this.#silentChecksMax',
+    replacement: 'return this.#silentChecks <= Infinity * this.#silentChecksMax',
     tests: halfOpen,
   },
   {
     name: 'a slow link is given up although something arrives',
-    file: at('links/link-pulse'),
-    search: '    this.#confirmed = messages\n    this.#silentLooks = 0\n',
-    replacement: '    this.#confirmed = messages\n',
+    file: at('links/link-liveness'),
+    search: '    this.#acknowledgedCount = messages\n    this.#silentChecks = 0\n',
+    replacement: '    this.#acknowledgedCount = messages\n',
     tests: halfOpen,
   },
   {
     name: 'a link to an incarnation that was replaced is kept',
     file: at('remote/association'),
-    search: '    for (const stream of this.#streams.values()) stream.met(peer)\n',
+    search: '    for (const stream of this.#streams.values()) stream.onHandshake(peer)\n',
     replacement: '',
     tests: halfOpen,
   },
@@ -109,8 +109,8 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'an acknowledgement counts for whichever incarnation',
     file: at('death-watch/watch-channel'),
-    search: 'this.#outboxes.get(uid)?.acknowledged(upTo)',
-    replacement: 'for (const each of this.#outboxes.values()) each.acknowledged(upTo)',
+    search: 'this.#outboxes.get(uid)?.onAcknowledged(upTo)',
+    replacement: 'for (const each of this.#outboxes.values()) each.onAcknowledged(upTo)',
     tests: watches,
   },
   {
@@ -123,8 +123,8 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'nobody is given up for watches that are not acknowledged',
     file: at('remote/associations'),
-    search: 'overdue.push(...association.overdue(since))',
-    replacement: 'overdue.push(...association.overdue(-Infinity))',
+    search: 'overdue.push(...association.overduePeers(since))',
+    replacement: 'overdue.push(...association.overduePeers(-Infinity))',
     tests: watches,
   },
   {
@@ -151,7 +151,8 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'losses are not told as events',
     file: at('remote/association'),
-    search: '    this.#unreported.set(reason, (this.#unreported.get(reason) ?? 0) + messages)\n',
+    search:
+      '    this.#unreportedDrops.set(reason, (this.#unreportedDrops.get(reason) ?? 0) + messages)\n',
     replacement: '',
     tests: streams,
   },
@@ -172,8 +173,8 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'messages overtake one that waits for an asynchronous validator',
     file: at('links/validation-queue'),
-    search: 'this.#first === undefined && this.#attempt(',
-    replacement: 'this.#attempt(',
+    search: 'this.#first === undefined && this.#tryDeliver(',
+    replacement: 'this.#tryDeliver(',
     tests: border,
   },
   {

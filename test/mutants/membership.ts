@@ -32,8 +32,8 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'whom nobody lets in starts a cluster of its own',
     file: at('joining'),
-    search: '    if (!this.#isFirst || this.#hasNoneSince === undefined) return false\n',
-    replacement: '    if (this.#hasNoneSince === undefined) return true\n',
+    search: '    if (!this.#isFirstSeed || this.#majorityNackedSince === undefined) return false\n',
+    replacement: '    if (this.#majorityNackedSince === undefined) return true\n',
     tests,
     simulation: reunion,
   },
@@ -56,7 +56,7 @@ export const membershipMutants: readonly Mutant[] = [
   },
   {
     name: 'two incarnations are Up at one address',
-    file: at('leader-steps'),
+    file: at('leader-actions'),
     search: '  return members.filter((each) => each.node.address === node.address).length > 1\n',
     replacement:
       '  return members.filter((each) => each.node.address === node.address).length > 2\n',
@@ -73,7 +73,7 @@ export const membershipMutants: readonly Mutant[] = [
   },
   {
     name: 'who exits is let go before it is done',
-    file: at('leader-steps'),
+    file: at('leader-actions'),
     search: '    const isGone = unreachable.has(key) || confirmedExits.has(key)\n',
     replacement: '    const isGone = unreachable.has(key) || confirmedExits.size >= 0\n',
     tests,
@@ -89,15 +89,15 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'the features of a member are forgotten with its links',
     file: at('member-features'),
-    search: 'this.#own : before.get(key)',
-    replacement: 'this.#own : undefined',
+    search: 'this.#ownFeatures : before.get(key)',
+    replacement: 'this.#ownFeatures : undefined',
     tests: ['member-features'],
   },
   {
     name: 'members with unknown features are not dialled',
     file: at('membership-actor'),
-    search: 'if (features.isWanted) for',
-    replacement: 'if (!features.isWanted) for',
+    search: 'if (features.isNeeded)',
+    replacement: 'if (!features.isNeeded)',
     tests: ['test/cluster/member-features'],
   },
 ]

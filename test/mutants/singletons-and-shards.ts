@@ -19,15 +19,15 @@ export const singletonAndShardMutants: readonly Mutant[] = [
     file: manager,
     search: '        this.#retries = 0\n        return []\n',
     replacement:
-      '        this.#done.add(nodeKey(from))\n        return this.#proceed(now, false)\n',
+      '        this.#handedOverNodes.add(nodeKey(from))\n        return this.#tryToBecomeOldest(now, false)\n',
     tests: singletons,
     simulation: oneSingleton,
   },
   {
     name: 'a singleton starts although its node may still run on the other side',
     file: manager,
-    search: '    const untilMs = this.#margin.stoppedAt(node, now)\n',
-    replacement: '    const untilMs = 0 * this.#margin.stoppedAt(node, now)\n',
+    search: '    const untilMs = this.#marginTracker.stoppedAt(node, now)\n',
+    replacement: '    const untilMs = 0 * this.#marginTracker.stoppedAt(node, now)\n',
     tests: singletons,
     simulation: singletonEnds,
   },
@@ -42,7 +42,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'a singleton of a node in the minority lives on',
     file: 'packages/cluster/src/singleton/singleton-manager-actor.ts',
-    search: '        if (this.#isolation.mustPause) this.#pause()\n',
+    search: '        if (this.#isolation.mustPause) this.#stopForPartition()\n',
     replacement: '',
     tests: singletons,
     simulation: singletonEnds,
@@ -163,7 +163,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
     name: 'the age of a member that is gone is given again',
     file: 'packages/cluster/src/membership/membership.ts',
     search: '      this.#digest = digestOf(after)\n',
-    replacement: '      this.#youngest = 0\n      this.#digest = digestOf(after)\n',
+    replacement: '      this.#highestUpNumber = 0\n      this.#digest = digestOf(after)\n',
     tests: ['packages/cluster/src/membership/membership.test', 'test/cluster/singleton.test'],
   },
   {
@@ -183,7 +183,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'a second cluster is not noticed',
     file: 'packages/cluster/src/membership/joining-driver.ts',
-    search: '    this.#ask(absent)\n',
+    search: '    this.#sendInitJoin(absent)\n',
     replacement: '',
     tests: ['test/cluster/membership.test'],
   },

@@ -11,14 +11,14 @@ export const storeCopyMutants: readonly Mutant[] = [
   {
     name: 'the nodes in a copied roster need no proof',
     file: arbitration,
-    search: 'isProven: this.#readAt > -Infinity,',
+    search: 'isProven: this.#rosterReadAt > -Infinity,',
     replacement: 'isProven: true,',
     tests: simulated,
   },
   {
     name: 'a member admits a node that its roster lacks',
     file: gate,
-    search: "(arbiter.machine.lists(uid) ? 'Admit' : 'Ignore')",
+    search: "(arbiter.machine.isInRoster(uid) ? 'Admit' : 'Ignore')",
     replacement: "'Admit'",
     tests: simulated,
   },
@@ -32,7 +32,7 @@ export const storeCopyMutants: readonly Mutant[] = [
   {
     name: 'an older roster goes unnoticed',
     file: arbitration,
-    search: 'if (version >= this.#last.version)',
+    search: 'if (version >= this.#lastRead.version)',
     replacement: 'if (version >= 0)',
     tests: simulated,
   },

@@ -35,14 +35,14 @@ export const subscriberMutants: readonly Mutant[] = [
     file: 'packages/actor/src/receptionist/subscription-claims.ts',
     search: ' || (held.at === at && this.#self > node)',
     replacement: '',
-    tests: ['src/receptionist/claim-table'],
+    tests: ['src/receptionist/subscription-claims'],
   },
   {
     name: 'a claim from a slow clock loses against one that came before it',
     file: 'packages/actor/src/receptionist/subscription-claims.ts',
     search: '    this.#latestTimestamp = Math.max(this.#latestTimestamp, at)\n',
     replacement: '',
-    tests: ['src/receptionist/claim-table'],
+    tests: ['src/receptionist/subscription-claims'],
   },
   {
     name: 'a node that is listed late gets no earlier claims',
@@ -75,22 +75,22 @@ export const subscriberMutants: readonly Mutant[] = [
   {
     name: 'an acknowledgement sends no waiting watch message',
     file: 'packages/cluster/src/remote/association.ts',
-    search: '    this.#sendMore(channel, from.uid)\n',
+    search: '    this.#sendWatchMessages(channel, from.uid)\n',
     replacement: '',
     tests: ['test/cluster/link-edge-cases'],
   },
   {
     name: 'a node has caught up before the services have arrived',
     file: 'packages/cluster/src/services/catch-up.ts',
-    search: ' && !known.lacks(reply)',
+    search: ' && !known.isBehind(reply)',
     replacement: '',
     tests: ['src/services/catch-up'],
   },
   {
     name: 'a node that has joined asks no peer for its services',
     file: 'packages/cluster/src/services/cluster-receptionist-actor.ts',
-    search: 'this.#some(CATCH_UP_PEERS)',
-    replacement: 'this.#some(0)',
+    search: 'this.#randomPeers(CATCH_UP_PEERS)',
+    replacement: 'this.#randomPeers(0)',
     tests: ['test/troupe/app/sharded-subscribers'],
   },
 ]

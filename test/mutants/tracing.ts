@@ -33,7 +33,7 @@ const TABLE = [
   [
     'a simulated link loses the sender',
     'cluster/src/links/inbound-link',
-    'sendersBeside.get(frame)',
+    'sendersByFrame.get(frame)',
     'undefined',
     KIT,
   ],

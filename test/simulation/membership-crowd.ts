@@ -196,7 +196,7 @@ export class CrowdNode {
   }
 
   answered(by: UniqueAddress): void {
-    if (this.isRunning) this.#heartbeats.answered(by, this.#crowd.now)
+    if (this.isRunning) this.#heartbeats.onHeartbeatReply(by, this.#crowd.now)
   }
 
   #join(): void {
@@ -219,7 +219,7 @@ export class CrowdNode {
   }
 
   #gossipLater(): void {
-    this.#isHasty = this.membership.isUrgent
+    this.#isHasty = this.membership.needsFastGossip
     const delayMs = Math.round(INTERVAL_MS / (this.#isHasty ? HASTE : 1))
     this.#gossipAt = this.#crowd.now + delayMs
     this.#crowd.after(delayMs, this.#gossip)
@@ -246,11 +246,13 @@ export class CrowdNode {
       this.#isRingStale = false
       const { gossip } = this.membership
       const nodes = membersOf(gossip).map(({ node }) => node)
-      this.#heartbeats.membersChanged(nodes, unreachableOf(gossip, this.self), now)
+      this.#heartbeats.onMembersChanged(nodes, unreachableOf(gossip, this.self), now)
     }
     const { to } = this.#heartbeats.tick(now)
     this.#crowd.beat(this, to)
-    this.#perform(this.membership.observedAll(this.#heartbeats.check(now)))
+    this.#perform(
+      this.membership.observeReachabilities(this.#heartbeats.takeReachabilityChanges(now)),
+    )
   }
 
   #perform(effects: readonly MembershipEffect[]): void {
@@ -261,8 +263,8 @@ export class CrowdNode {
         const { before, after } = effect
         if (before.members !== after.members || before.reachability !== after.reachability)
           this.#isRingStale = true
-        this.#downing?.viewed(after, this.#crowd.now)
-        if (this.membership.isUrgent && !this.#isHasty) this.#gossipLater()
+        this.#downing?.onGossip(after, this.#crowd.now)
+        if (this.membership.needsFastGossip && !this.#isHasty) this.#gossipLater()
       }
     }
   }

@@ -19,13 +19,13 @@ describe('the heartbeat failure detector', () => {
       monitoredBy: 9,
     }
     const heartbeats = new Heartbeats(self, settings)
-    heartbeats.membersChanged(nodes, new Set(), 0)
+    heartbeats.onMembersChanged(nodes, new Set(), 0)
 
     // Twenty times slower than it should be: each tick comes after 20 s, before the answers.
     for (let now = 0; now < 600_000; now += 20_000) {
       heartbeats.tick(now)
-      expect(heartbeats.check(now)).toEqual([])
-      for (const node of nodes) heartbeats.answered(node, now + 1)
+      expect(heartbeats.takeReachabilityChanges(now)).toEqual([])
+      for (const node of nodes) heartbeats.onHeartbeatReply(node, now + 1)
     }
   })
 })

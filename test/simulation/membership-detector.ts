@@ -22,7 +22,7 @@ function observe(
   virtualHours: number,
 ): number {
   const heartbeats = new Heartbeats(self, SETTINGS)
-  heartbeats.membersChanged(nodes, new Set(), 0)
+  heartbeats.onMembersChanged(nodes, new Set(), 0)
   /** What is under way, and the moment before which nothing later on the same link arrives. */
   const underWay: { readonly from: UniqueAddress; readonly at: number }[] = []
   const lastOn = new Map<string, number>()
@@ -38,9 +38,11 @@ function observe(
       lastOn.set(node.uid, at)
       underWay.push({ from: node, at })
     }
-    suspicions += heartbeats.check(now).filter(({ isReachable }) => !isReachable).length
+    suspicions += heartbeats
+      .takeReachabilityChanges(now)
+      .filter(({ isReachable }) => !isReachable).length
     const arrived = underWay.filter(({ at }) => at <= now + INTERVAL_MS).sort((a, b) => a.at - b.at)
-    for (const { from, at } of arrived) heartbeats.answered(from, Math.max(at, now))
+    for (const { from, at } of arrived) heartbeats.onHeartbeatReply(from, Math.max(at, now))
     const left = underWay.filter(({ at }) => at > now + INTERVAL_MS)
     underWay.splice(0, underWay.length, ...left)
   }

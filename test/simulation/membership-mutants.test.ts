@@ -52,7 +52,7 @@ describe('the membership simulations with an injected bug', () => {
   it('detect a failure detector that never marks a node reachable again', async () => {
     plant(
       Heartbeats.prototype,
-      'check',
+      'takeReachabilityChanges',
       (real) =>
         function (this: Heartbeats, now) {
           return real.call(this, now).filter(({ isReachable }) => !isReachable)
@@ -76,7 +76,7 @@ describe('the membership simulations with an injected bug', () => {
   })
 
   it('detect a node that keeps running after it was removed', async () => {
-    plant(Membership.prototype, 'toldRemoved', () => () => [])
+    plant(Membership.prototype, 'onRemovalNotice', () => () => [])
     plant(
       Membership.prototype,
       'receive',
@@ -129,7 +129,7 @@ describe('the membership simulations with an injected bug', () => {
           const first = since.get(this) ?? now
           since.set(this, first)
           if (this.isDone || now - first < 10_000) return real.call(this, now)
-          this.welcomed()
+          this.onWelcome()
           return [{ type: 'StartCluster', silent: [] }]
         },
     )
@@ -146,7 +146,7 @@ describe('the membership simulations with an injected bug', () => {
   })
 
   it('detect a leaving node that does not notify the other members that it has exited', async () => {
-    plant(Membership.prototype, 'exitingDone', () => () => [])
+    plant(Membership.prototype, 'onExitingDone', () => () => [])
     // A leader tells those who lead next of its step besides.
     plant(
       Membership.prototype,

@@ -36,7 +36,7 @@ afterEach(() => {
 })
 
 /** Puts a method in the place of the one of the manager for the duration of one test. */
-function plant<K extends 'viewed' | 'receive'>(
+function plant<K extends 'onMembersChanged' | 'receive'>(
   name: K,
   bug: (real: SingletonManager[K]) => SingletonManager[K],
 ): void {
@@ -73,7 +73,7 @@ it('the singleton simulation detects two instances when a manager treats HandOve
 
 it('the singleton simulation detects two instances when a manager does not wait for removed members to stop', async () => {
   plant(
-    'viewed',
+    'onMembersChanged',
     (real) =>
       function hasty(this: SingletonManager, members, now) {
         const safe = members.filter(({ status }) => status !== 'Down')

@@ -43,15 +43,15 @@ describe.each(SEEDS)(
     it('members refuse a node on a copy of the store that, like a node on release 0.2, does not detect the copy itself', async () => {
       using run = await arbitrated(5, seed, 3)
       // Nodes that appear after the first read count as proven.
-      const propose = Reflect.get(Arbitration.prototype, 'propose')
+      const propose = Reflect.get(Arbitration.prototype, 'proposeRoster')
       const primed = new WeakSet<Arbitration>()
-      using _ = vi.spyOn(Arbitration.prototype, 'propose').mockImplementation(function (
+      using _ = vi.spyOn(Arbitration.prototype, 'proposeRoster').mockImplementation(function (
         this: Arbitration,
         read,
         round,
         now,
       ) {
-        if (this.own === undefined && !primed.has(this))
+        if (this.ownEntry === undefined && !primed.has(this))
           propose.call(this, { ...read, nodes: [] }, round, now)
         primed.add(this)
         return propose.call(this, read, round, now)
@@ -83,7 +83,7 @@ describe.each(SEEDS)(
     it('all members shut down when one member reports that the store has reverted to older data', async () => {
       using run = await arbitrated(3, seed)
       const systems = run.byAge.map(({ system }) => system)
-      SharedStore.get(systems[seed % 3]!).wentBack('a revision')
+      SharedStore.get(systems[seed % 3]!).onRollback('a revision')
       await run.clock.advance(100)
       for (const { coordinatedShutdown } of systems)
         expect(coordinatedShutdown.reason).toContain('(a revision)')

@@ -62,7 +62,7 @@ describe('eventsBetween', () => {
 
   it('emits UnreachableMember and ReachableMember only when the reachability of a member changes', () => {
     const members = [member('a', 'Up'), member('b', 'Up')]
-    const away = Reachability.none.observed(nodeKey(self), nodeKey(node('b')), false)
+    const away = Reachability.none.withObservation(nodeKey(self), nodeKey(node('b')), false)
 
     expect(types(view(members), view(members, away))).toEqual(['UnreachableMember'])
     expect(types(view(members, away), view(members))).toEqual(['ReachableMember'])
@@ -70,7 +70,7 @@ describe('eventsBetween', () => {
   })
 
   it('does not emit ReachableMember for an unreachable peer when this node is downed', () => {
-    const away = Reachability.none.observed(nodeKey(self), nodeKey(node('b')), false)
+    const away = Reachability.none.withObservation(nodeKey(self), nodeKey(node('b')), false)
     const before = view([member('a', 'Up'), member('b', 'Up')], away)
     const after = view([member('a', 'Down'), member('b', 'Up')], away)
 
@@ -79,7 +79,7 @@ describe('eventsBetween', () => {
 })
 
 it('stateOf returns the members sorted by address, the unreachable members and the leader', () => {
-  const away = Reachability.none.observed(nodeKey(self), nodeKey(node('b')), false)
+  const away = Reachability.none.withObservation(nodeKey(self), nodeKey(node('b')), false)
 
   const state = stateOf(view([member('b', 'Up'), member('a', 'Up')], away), self)
 

@@ -90,7 +90,7 @@ export function eventsBetween(
 ): readonly ClusterEvent[] {
   // A change of `seen` alone matters only to the leader.
   if (before.members === after.members && before.reachability === after.reachability) return []
-  const events = [...removals(before, after), ...steps(before, after)]
+  const events = [...removalEvents(before, after), ...statusEvents(before, after)]
   events.push(...reachabilityEvents(before, after, self))
   const leader = leaderOf(after, self)
   if (leader?.uid !== leaderOf(before, self)?.uid) events.push({ type: 'LeaderChanged', leader })
@@ -99,11 +99,11 @@ export function eventsBetween(
 }
 
 /** Lists the events from an empty cluster to `gossip`. */
-export function eventsUntil(gossip: Gossip, self: UniqueAddress): readonly ClusterEvent[] {
+export function initialEvents(gossip: Gossip, self: UniqueAddress): readonly ClusterEvent[] {
   return eventsBetween(emptyGossip, gossip, self)
 }
 
-function removals(before: Gossip, after: Gossip): readonly ClusterEvent[] {
+function removalEvents(before: Gossip, after: Gossip): readonly ClusterEvent[] {
   const events: ClusterEvent[] = []
   for (const [key, member] of before.members) {
     if (after.members.has(key)) continue
@@ -118,7 +118,7 @@ function removals(before: Gossip, after: Gossip): readonly ClusterEvent[] {
   return events
 }
 
-function steps(before: Gossip, after: Gossip): readonly ClusterEvent[] {
+function statusEvents(before: Gossip, after: Gossip): readonly ClusterEvent[] {
   const events: ClusterEvent[] = []
   for (const [key, member] of after.members) {
     if (before.members.get(key)?.status !== member.status) events.push(memberEvent(member))

@@ -12,9 +12,9 @@ export interface Lease {
 }
 
 /** Calls a lease operation, turning a synchronous throw into a rejection. */
-export function leaseAnswer(question: () => Promise<boolean>): Promise<boolean> {
+export function callLease(call: () => Promise<boolean>): Promise<boolean> {
   try {
-    return Promise.resolve(question())
+    return Promise.resolve(call())
   } catch (cause) {
     return Promise.reject(cause as Error)
   }

@@ -21,9 +21,9 @@ export class LocalNode {
   readonly features: MemberFeatures
   readonly #system: ActorSystem
   readonly #fence: Fence
-  #guard: StallGuard | undefined
-  #whenValidated: (() => void)[] = []
-  readonly #waiting = new Set<{ readonly reached: () => boolean; readonly resolve: () => void }>()
+  #stallGuard: StallGuard | undefined
+  #unfencedCallbacks: (() => void)[] = []
+  readonly #waiters = new Set<{ readonly reached: () => boolean; readonly resolve: () => void }>()
 
   constructor(system: ActorSystem, fence: Fence, features: MemberFeatures) {
     this.features = features
@@ -31,29 +31,29 @@ export class LocalNode {
     this.#fence = fence
   }
 
-  moved(state: ClusterState, status: MemberStatus | undefined): void {
+  onStateChanged(state: ClusterState, status: MemberStatus | undefined): void {
     this.state = state
     this.status = status
-    this.#wake()
+    this.#wakeWaiters()
   }
 
   shutDown(reason: string): void {
     this.isShutDown = true
-    this.#wake()
+    this.#wakeWaiters()
     void this.#system.coordinatedShutdown.fail(reason)
   }
 
   // ---- fencing ----
 
-  guard(guard: StallGuard): void {
-    this.#guard = guard
-    this.#fence.guard(guard)
+  setStallGuard(guard: StallGuard): void {
+    this.#stallGuard = guard
+    this.#fence.setGuard(guard)
   }
 
   get isFenced(): boolean {
     if (this.isShutDown) return true
     const now = livenessMs(this.#system.platform.clock)
-    return this.#guard?.isFenced(now) === true || this.#lacksLease(now)
+    return this.#stallGuard?.isFenced(now) === true || this.#lacksLease(now)
   }
 
   get isCutOff(): boolean {
@@ -68,36 +68,36 @@ export class LocalNode {
   isFencedFor(actor: ActorContext<never>): boolean {
     return (
       this.isShutDown ||
-      this.#fence.isClosedIn((actor as ActorCell).dispatcher) ||
-      this.#lacksLease(this.#fence.lookedAt)
+      this.#fence.isClosedForNextMessage((actor as ActorCell).dispatcher) ||
+      this.#lacksLease(this.#fence.clockReadAt)
     )
   }
 
   whenNotFenced(callback: () => void): void {
-    if (this.isFenced) this.#whenValidated.push(callback)
+    if (this.isFenced) this.#unfencedCallbacks.push(callback)
     else callback()
   }
 
   /** Wakes waiting callers after an arbiter round, which may have registered the node or renewed its lease. */
-  arbitrated(): void {
-    this.#wake()
-    if (!this.isFenced) this.#resume()
+  onArbiterRound(): void {
+    this.#wakeWaiters()
+    if (!this.isFenced) this.#runUnfencedCallbacks()
   }
 
   /** Lifts the fence once a majority has confirmed the node's membership after a process pause. */
-  validated(): void {
+  onMembershipConfirmed(): void {
     this.#fence.open()
-    if (!this.#lacksLease(livenessMs(this.#system.platform.clock))) this.#resume()
+    if (!this.#lacksLease(livenessMs(this.#system.platform.clock))) this.#runUnfencedCallbacks()
   }
 
-  #resume(): void {
-    const waiting = this.#whenValidated
-    this.#whenValidated = []
+  #runUnfencedCallbacks(): void {
+    const waiting = this.#unfencedCallbacks
+    this.#unfencedCallbacks = []
     const failed = (err: unknown): void =>
       this.#system.log.error({ err }, 'whenNotFenced callback failed')
     for (const each of waiting) {
       // The lease may end while earlier callbacks run.
-      if (this.arbitration !== undefined && this.isFenced) this.#whenValidated.push(each)
+      if (this.arbitration !== undefined && this.isFenced) this.#unfencedCallbacks.push(each)
       else new Promise((resolve) => resolve(each())).catch(failed)
     }
   }
@@ -105,12 +105,12 @@ export class LocalNode {
   // ---- waiting ----
 
   /** Resolves with true once `reached` holds, or with false after the timeout. */
-  reached(reached: () => boolean, timeoutMs: number): Promise<boolean> {
+  waitUntil(reached: () => boolean, timeoutMs: number): Promise<boolean> {
     if (reached()) return Promise.resolve(true)
     return new Promise((resolve) => {
       const { timers } = this.#system.platform
       const timer = timerTask(() => {
-        this.#waiting.delete(waiting)
+        this.#waiters.delete(waiting)
         resolve(false)
       })
       const waiting = {
@@ -120,13 +120,13 @@ export class LocalNode {
           resolve(true)
         },
       }
-      this.#waiting.add(waiting)
+      this.#waiters.add(waiting)
       timers.start(timer, timeoutMs)
     })
   }
 
-  #wake(): void {
-    for (const each of this.#waiting)
-      if (each.reached() && this.#waiting.delete(each)) each.resolve()
+  #wakeWaiters(): void {
+    for (const each of this.#waiters)
+      if (each.reached() && this.#waiters.delete(each)) each.resolve()
   }
 }

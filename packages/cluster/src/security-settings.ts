@@ -50,9 +50,9 @@ export function checkSecurity({ secret, tls }: SecuritySettings): void {
 }
 
 function checkTls({ key, cert, ca }: TlsSettings): void {
-  const certificate = parsed('cert', () => new X509Certificate(cert))
-  parsed('ca', () => new X509Certificate(ca))
-  const privateKey = parsed('key', () => createPrivateKey(key))
+  const certificate = parseTlsSetting('cert', () => new X509Certificate(cert))
+  parseTlsSetting('ca', () => new X509Certificate(ca))
+  const privateKey = parseTlsSetting('key', () => createPrivateKey(key))
   if (!certificate.checkPrivateKey(privateKey)) {
     throw clusterError('INVALID_SETTING', 'tls.key is not the key of the certificate in tls.cert')
   }
@@ -65,7 +65,7 @@ function checkTls({ key, cert, ca }: TlsSettings): void {
 }
 
 /** Parses a TLS setting. The error names the setting, but never its content. */
-function parsed<T>(name: string, parse: () => T): T {
+function parseTlsSetting<T>(name: string, parse: () => T): T {
   try {
     return parse()
   } catch {

@@ -10,7 +10,7 @@ it.each([
 ])(
   'cluster nodes busy-poll only if busyPollMs is set (polling is $name)',
   async ({ settings, isAwake }) => {
-    const arrived = vi.spyOn(BusyPoll.prototype, 'arrived')
+    const arrived = vi.spyOn(BusyPoll.prototype, 'onFrameReceived')
 
     const nodes = await startCluster(2, settings)
 

@@ -17,7 +17,7 @@ it("PayloadCodec keeps allocating decoded messages in V8's young generation, eve
     import { PayloadCodec } from './packages/cluster/dist/serialization/payload-codec.js'
     const [sender, receiver] = [new PayloadCodec({}), new PayloadCodec({})]
     const bytes = sender.pack({ type: 'Order', short: [1], long: [1, 2, 3, 4, 5] }).slice()
-    receiver.learn(sender.takeNewRecords())
+    receiver.addPeerRecords(sender.takeNewRecords())
     const mailbox = []
     for (let i = 0; i < 2_000; i++) {
       mailbox.push(receiver.unpack(bytes))
@@ -39,7 +39,7 @@ it('PayloadCodec decodes a field named constructor while Object.prototype is fro
     import { PayloadCodec } from './packages/cluster/dist/serialization/payload-codec.js'
     const [sender, receiver] = [new PayloadCodec({}), new PayloadCodec({})]
     const bytes = sender.pack({ constructor: 'Ferrari' }).slice()
-    receiver.learn(sender.takeNewRecords())
+    receiver.addPeerRecords(sender.takeNewRecords())
     Object.freeze(Object.prototype)
     console.log(JSON.stringify(Array.from({ length: 20 }, () => receiver.unpack(bytes).constructor)))`
   expect(await run(program)).toEqual(Array.from({ length: 20 }, () => 'Ferrari'))

@@ -16,7 +16,7 @@ it('ChildTable finds children by name, lists them in insertion order, and delete
   expect(table.size).toBe(2)
 })
 
-// `numberOf` makes the same of both.
+// `hashName` makes the same of both.
 it.each([
   ['aj.xg', 'ape.e'],
   ['ape.e', 'aj.xg'],

@@ -27,7 +27,7 @@ export class ResourceLayer {
   }
 
   /**
-   * Opens the resource, and then resumes the cell with the behavior or the failure. `wait` identifies the suspension.
+   * Opens the resource, and then resumes the cell with the behavior or the failure. `suspensionId` identifies the suspension.
    */
   open(suspensionId: number): void {
     const cell = this.#cell

@@ -80,7 +80,7 @@ export type SystemMessageType =
   /** A stop or restart no longer has to wait for a resource. */
   | 'ResourceEnded'
 
-/** A control message to a cell. It is also a node of the cell's `signals` list. */
+/** A control message to a cell. It is also a node of the cell's `systemMessages` list. */
 export class SystemMessage {
   readonly type: SystemMessageType
   readonly ref: InternalRef | undefined

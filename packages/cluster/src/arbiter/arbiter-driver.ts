@@ -16,21 +16,21 @@ export class ArbiterDriver {
   readonly #system: ActorSystem
   readonly #remoting: Remoting
   readonly #store: Arbiter
-  readonly #shared: SharedStore
+  readonly #sharedStore: SharedStore
   readonly #node: LocalNode
   readonly #leaseMs: number
   readonly #timer: TimerTask = timerTask(() => this.#tick(), 'Postpone')
   #membership: ActorRef<ArbiterEffect> | undefined
-  #running: Promise<void> | undefined
+  #runningRound: Promise<void> | undefined
   #phase: 'New' | 'Active' | 'Stopped' = 'New'
   #hasWritten = false
-  #failure: string | undefined
-  #isLapsed = false
+  #storeFailure: string | undefined
+  #hasLeaseExpired = false
   /** Consecutive ticks at which the node was cut off. */
   #cutOffTicks = 0
   #ticks = 0
   /** The times of the latest ticks, oldest first. */
-  #tickedAt: readonly number[] = []
+  #recentTickTimes: readonly number[] = []
 
   constructor(remoting: Remoting, store: Arbiter, leaseMs: number, node: LocalNode) {
     this.machine = new Arbitration(remoting.self, leaseMs, store)
@@ -38,20 +38,20 @@ export class ArbiterDriver {
     this.#remoting = remoting
     this.#store = store
     this.#leaseMs = leaseMs
-    this.#shared = SharedStore.get(remoting.system)
+    this.#sharedStore = SharedStore.get(remoting.system)
     this.#node = node
     node.arbitration = this.machine
-    remoting.register(beatProtocol, (from, { hasStore, wantsReply }) => {
-      const isFirst = this.machine.heard(from, hasStore, this.#now())
-      if (wantsReply) this.#beat(from, false)
-      if (isFirst) this.hurry()
+    remoting.register(arbiterHeartbeatProtocol, (from, { hasStore, wantsReply }) => {
+      const isFirst = this.machine.onHeartbeat(from, hasStore, this.#now())
+      if (wantsReply) this.#sendHeartbeat(from, false)
+      if (isFirst) this.startRoundIfJoining()
     })
   }
 
   /** Why this node has not joined yet. */
-  get obstacle(): string {
-    if (this.#failure !== undefined) return `the store is unavailable: ${this.#failure}`
-    const [peer] = this.machine.unheard(this.#now())
+  get joinProblem(): string {
+    if (this.#storeFailure !== undefined) return `the store is unavailable: ${this.#storeFailure}`
+    const [peer] = this.machine.silentLivePeers(this.#now())
     if (peer === undefined) return 'it is waiting for the other nodes that use the store'
     const failure =
       this.#remoting.failureOf(peer.address) ?? `it cannot reach ${this.#remoting.self.address}`
@@ -73,36 +73,36 @@ export class ArbiterDriver {
   }
 
   /** Starts a round ahead of the timer while this node is joining. */
-  hurry(): void {
-    if (this.machine.own?.isMember !== true) this.#run()
+  startRoundIfJoining(): void {
+    if (this.machine.ownEntry?.isMember !== true) this.#startRound()
   }
 
   /** Resolves after a round that started after this call, whether it succeeded or not. */
-  async refresh(): Promise<void> {
-    await this.#running
-    this.#run()
-    await this.#running
+  async awaitFreshRound(): Promise<void> {
+    await this.#runningRound
+    this.#startRound()
+    await this.#runningRound
   }
 
   /**
    * Removes this node's roster entry, so that no peer waits for its lease. The node must already be fenced permanently.
    */
-  async release(): Promise<void> {
+  async releaseLease(): Promise<void> {
     this.#phase = 'Stopped'
     this.#system.platform.timers.cancel(this.#timer)
-    if (this.#shared.stopReason !== undefined) return
+    if (this.#sharedStore.stopReason !== undefined) return
     const { uid } = this.#remoting.self
     const remove = async (): Promise<void> => {
-      await this.#running
+      await this.#runningRound
       for (let attempt = 0; this.#hasWritten && attempt < ATTEMPTS_MAX; attempt++) {
         const read = decodeRoster(await this.#store.read())
-        if (this.machine.wentBack(read) !== undefined) return
+        if (this.machine.describeRollback(read) !== undefined) return
         const next = withoutNodes(read, (entry) => entry.uid === uid)
         if (next.nodes.length === read.nodes.length) return
         if (await this.#store.swap(read.version, encodeRoster(next))) return
       }
     }
-    await this.#limited(remove()).catch((error: unknown) =>
+    await this.#withTimeout(remove()).catch((error: unknown) =>
       this.#system.log.warn(
         { reason: reasonOf(error) },
         'node lease not released; other nodes will wait for it to expire',
@@ -111,31 +111,31 @@ export class ArbiterDriver {
   }
 
   #tick(): void {
-    const { own, leaseUntil } = this.machine
+    const { ownEntry, leaseUntil } = this.machine
     const { log, platform } = this.#system
     platform.timers.start(this.#timer, ROUND_MS)
-    this.#tickedAt = [...this.#tickedAt.slice(-3), this.#now()]
-    for (const { address } of this.machine.toRedial(this.#now()))
+    this.#recentTickTimes = [...this.#recentTickTimes.slice(-3), this.#now()]
+    for (const { address } of this.machine.peersToRedial(this.#now()))
       this.#remoting.redial(address, this.#leaseMs)
-    this.#beatAll()
+    this.#sendHeartbeats()
     this.#reportCutOff()
-    if (own === undefined && ++this.#ticks % WARN_EVERY_TICKS === 0)
-      log.warn({ reason: this.obstacle }, 'node cannot register in the store yet; retrying')
-    if (own?.isMember && this.#now() >= leaseUntil && !this.#isLapsed) {
-      this.#isLapsed = true
-      const lateMs = this.#lateMs
+    if (ownEntry === undefined && ++this.#ticks % WARN_EVERY_TICKS === 0)
+      log.warn({ reason: this.joinProblem }, 'node cannot register in the store yet; retrying')
+    if (ownEntry?.isMember && this.#now() >= leaseUntil && !this.#hasLeaseExpired) {
+      this.#hasLeaseExpired = true
+      const lateMs = this.#tickDelayMs
       if (lateMs >= LATE_MS)
         log.warn(
-          { lateMs, reason: this.#failure ?? 'the process was paused or the store is slow' },
+          { lateMs, reason: this.#storeFailure ?? 'the process was paused or the store is slow' },
           "node lease expired; entities and singletons wait until it is renewed. The node's own timers are late: check its CPU limit, and code that blocks the event loop",
         )
       else
         log.warn(
-          { reason: this.#failure ?? 'the process was paused or the store is slow' },
+          { reason: this.#storeFailure ?? 'the process was paused or the store is slow' },
           'node lease expired; entities and singletons wait until it is renewed. Check the store',
         )
     }
-    this.#run()
+    this.#startRound()
   }
 
   /**
@@ -149,7 +149,10 @@ export class ArbiterDriver {
         log.info({}, 'node is no longer cut off; majority writes and reads resume')
       this.#cutOffTicks = 0
     } else if (++this.#cutOffTicks === 2) {
-      const [lateMs, reason] = [this.#lateMs, this.#failure ?? 'the store does not reply or commit']
+      const [lateMs, reason] = [
+        this.#tickDelayMs,
+        this.#storeFailure ?? 'the store does not reply or commit',
+      ]
       if (lateMs >= LATE_MS)
         log.warn(
           { lateMs, reason },
@@ -164,47 +167,50 @@ export class ArbiterDriver {
   }
 
   /** The total delay of the latest ticks. */
-  get #lateMs(): number {
-    const [first = 0, ...later] = this.#tickedAt
+  get #tickDelayMs(): number {
+    const [first = 0, ...later] = this.#recentTickTimes
     return Math.round((later.at(-1) ?? first) - first - later.length * ROUND_MS)
   }
 
-  #beatAll(): void {
-    for (const peer of this.machine.peers) this.#beat(peer, this.machine.own === undefined)
+  #sendHeartbeats(): void {
+    for (const peer of this.machine.peers)
+      this.#sendHeartbeat(peer, this.machine.ownEntry === undefined)
   }
 
-  #beat({ address, uid }: UniqueAddress, wantsReply: boolean): void {
+  #sendHeartbeat({ address, uid }: UniqueAddress, wantsReply: boolean): void {
     if (address === this.#remoting.self.address) return
-    const hasStore = this.machine.hasStore(this.#now())
-    this.#remoting.post({ address, uid }, beatProtocol, { hasStore, wantsReply })
+    const hasStore = this.machine.canReachStore(this.#now())
+    this.#remoting.post({ address, uid }, arbiterHeartbeatProtocol, { hasStore, wantsReply })
   }
 
-  #run(): void {
+  #startRound(): void {
     if (this.#phase !== 'Active') return
-    this.#running ??= this.#round()
-      .catch((error: unknown) => void (this.#failure = reasonOf(error)))
-      .finally(() => (this.#running = undefined))
+    this.#runningRound ??= this.#runRound()
+      .catch((error: unknown) => void (this.#storeFailure = reasonOf(error)))
+      .finally(() => (this.#runningRound = undefined))
   }
 
-  async #round(): Promise<void> {
+  async #runRound(): Promise<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const round = { startedAt: this.#now(), members: this.#node.state.members }
-      const read = decodeRoster(await this.#limited(this.#store.read()))
+      const read = decodeRoster(await this.#withTimeout(this.#store.read()))
       if (this.#phase !== 'Active') return
-      const evidence = this.machine.wentBack(read)
-      if (evidence !== undefined) this.#shared.wentBack(evidence)
-      if (this.#shared.stopReason !== undefined) return
-      const next = this.machine.propose(read, round, this.#now())
-      const isStored = next === read || (await this.#write(read, next))
+      const evidence = this.machine.describeRollback(read)
+      if (evidence !== undefined) this.#sharedStore.onRollback(evidence)
+      if (this.#sharedStore.stopReason !== undefined) return
+      const next = this.machine.proposeRoster(read, round, this.#now())
+      const isStored = next === read || (await this.#writeRoster(read, next))
       if (this.#phase !== 'Active') return
       if (isStored)
-        return this.#confirmed(this.machine.confirmed(next, next !== read, round, this.#now()))
+        return this.#onRoundCompleted(
+          this.machine.onRoundCompleted(next, next !== read, round, this.#now()),
+        )
     }
   }
 
-  async #write(read: Roster, next: Roster): Promise<boolean> {
+  async #writeRoster(read: Roster, next: Roster): Promise<boolean> {
     this.#hasWritten = true
-    if (!(await this.#limited(this.#store.swap(read.version, encodeRoster(next))))) return false
+    if (!(await this.#withTimeout(this.#store.swap(read.version, encodeRoster(next))))) return false
     const { log } = this.#system
     for (const { address: node, uid, isExpelled } of read.nodes) {
       const after = next.nodes.find((each) => each.uid === uid)
@@ -215,29 +221,29 @@ export class ArbiterDriver {
     return true
   }
 
-  #confirmed(effects: readonly ArbiterEffect[]): void {
-    this.#failure = undefined
-    if (this.#isLapsed && this.#now() < this.machine.leaseUntil) {
-      this.#isLapsed = false
+  #onRoundCompleted(effects: readonly ArbiterEffect[]): void {
+    this.#storeFailure = undefined
+    if (this.#hasLeaseExpired && this.#now() < this.machine.leaseUntil) {
+      this.#hasLeaseExpired = false
       this.#system.log.info({}, 'node lease renewed; entities and singletons resume')
     }
     const all = [...effects]
-    if (this.machine.own === undefined) {
-      this.#beatAll()
+    if (this.machine.ownEntry === undefined) {
+      this.#sendHeartbeats()
       // Only a running peer counts: the address of a crashed one may now belong to another cluster.
-      const [peer] = this.machine.unheard(this.#now())
+      const [peer] = this.machine.silentLivePeers(this.#now())
       if (peer !== undefined && REFUSAL.test(this.#remoting.failureOf(peer.address) ?? ''))
-        all.push({ type: 'ShutDown', reason: this.obstacle })
+        all.push({ type: 'ShutDown', reason: this.joinProblem })
     }
     if (all.some(({ type }) => type === 'ShutDown')) {
       this.#phase = 'Stopped'
       this.#system.platform.timers.cancel(this.#timer)
     }
     for (const effect of all) this.#membership?.tell(effect)
-    this.#node.arbitrated()
+    this.#node.onArbiterRound()
   }
 
-  #limited<T>(call: Promise<T>): Promise<T> {
+  #withTimeout<T>(call: Promise<T>): Promise<T> {
     const { timers } = this.#system.platform
     return new Promise((resolve, reject) => {
       const timer = timerTask(() => reject(new Error(`no reply within ${CALL_TIMEOUT_MS} ms`)))
@@ -252,7 +258,10 @@ export class ArbiterDriver {
 }
 
 /** Heartbeats between the roster's nodes. An unregistered node receives no regular ones, so it sets `wantsReply`. */
-const beatProtocol: Protocol<{ readonly hasStore: boolean; readonly wantsReply: boolean }> = {
+const arbiterHeartbeatProtocol: Protocol<{
+  readonly hasStore: boolean
+  readonly wantsReply: boolean
+}> = {
   name: 'arbiter',
   stream: 'control',
   codec: () => record({ hasStore: boolean(), wantsReply: boolean() }),

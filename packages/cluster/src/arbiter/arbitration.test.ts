@@ -29,10 +29,11 @@ function pair() {
   const round = (now: number, { commits = true, b = entry('b') } = {}) => {
     const read: Roster = { version: 1, founder: 'a', nodes: [entry('a'), b], vacant: [] }
     const started = { startedAt: now, members: [] }
-    machine.propose(read, started, now)
-    if (commits) machine.confirmed(read, true, started, now)
+    machine.proposeRoster(read, started, now)
+    if (commits) machine.onRoundCompleted(read, true, started, now)
   }
-  const beat = (...times: number[]) => times.forEach((at) => machine.heard(nodeOf('b'), true, at))
+  const beat = (...times: number[]) =>
+    times.forEach((at) => machine.onHeartbeat(nodeOf('b'), true, at))
   round(0)
   beat(0)
   return { machine, round, beat }
@@ -98,10 +99,10 @@ it.each<[string, number, Partial<Entry>, string[]]>([
   ['silent, with no sign in the store that it is running', 4_001, {}, []],
   ['sending heartbeats, but missing those of this node', 100, { cutFrom: ['a'] }, ['b']],
 ])(
-  'Arbitration.toRedial decides whether to reconnect to a peer that is %s',
+  'Arbitration.peersToRedial decides whether to reconnect to a peer that is %s',
   (_, now, changes, uids) => {
     const { machine, round } = pair()
     round(now, { b: entry('b', changes) })
-    expect(machine.toRedial(now).map(({ uid }) => uid)).toEqual(uids)
+    expect(machine.peersToRedial(now).map(({ uid }) => uid)).toEqual(uids)
   },
 )

@@ -30,8 +30,8 @@ interface Peer {
   entry: Entry
   /** Whether the peer has written to this store since this node started. Its entry alone may come from a backup. */
   isProven: boolean
-  isHeard: boolean
-  heardAt: number
+  hasHeartbeat: boolean
+  lastHeartbeatAt: number
   /** When the peer's heartbeats resumed after its last silence. */
   resumedAt: number
   hadStoreAt: number
@@ -62,25 +62,25 @@ export class Arbitration {
   readonly #peers = new Map<string, Peer>()
   readonly #toExpel = new Set<string>()
   /** The occupied and vacant node slots in the last roster read. */
-  slots: readonly string[] = []
-  #own: Entry | undefined
+  nodeSlots: readonly string[] = []
+  #ownEntry: Entry | undefined
   #leaseUntil = -Infinity
-  #confirmedAt = -Infinity
+  #lastRoundAt = -Infinity
   /** The roster version of the last completed round. */
-  #confirmedVersion = 0
+  #lastRoundVersion = 0
   /** The last roster version seen, even in a round whose write lost a race, and that round's start time. */
-  #last = { version: 0, startedAt: -Infinity }
+  #lastRead = { version: 0, startedAt: -Infinity }
   /** The store has committed a write after this time. */
-  #committedAt = -Infinity
+  #lastKnownCommitAt = -Infinity
   /** Whether a write has been proposed since the last completed round. */
   #hasProposed = false
-  #readAt = -Infinity
+  #rosterReadAt = -Infinity
   /** Since when rounds have succeeded without a gap, so that a store outage is not counted against peers. */
-  #contactSince = 0
-  #losers = { uids: '', since: 0 }
-  #seeds = ''
+  #storeReachableSince = 0
+  #partitionLosers = { uids: '', since: 0 }
+  #lastSeedList = ''
   /** When the roster last listed every member. */
-  #completeAt = 0
+  #allMembersListedAt = 0
 
   constructor(self: UniqueAddress, leaseMs: number, store: Store = {}) {
     this.#self = self
@@ -94,8 +94,8 @@ export class Arbitration {
   }
 
   /** This node's entry, once it has registered. */
-  get own(): Entry | undefined {
-    return this.#own
+  get ownEntry(): Entry | undefined {
+    return this.#ownEntry
   }
 
   get peers(): readonly Entry[] {
@@ -103,18 +103,18 @@ export class Arbitration {
   }
 
   /** Whether the last roster read lists this peer. */
-  lists(uid: string): boolean {
+  isInRoster(uid: string): boolean {
     return this.#peers.has(uid)
   }
 
   /** Describes the rollback if the given roster is older than one already seen. */
-  wentBack({ version }: Roster): string | undefined {
-    if (version >= this.#last.version) return undefined
-    return `the roster was at version ${this.#last.version}, and is now at ${version}`
+  describeRollback({ version }: Roster): string | undefined {
+    if (version >= this.#lastRead.version) return undefined
+    return `the roster was at version ${this.#lastRead.version}, and is now at ${version}`
   }
 
-  hasStore(now: number): boolean {
-    return now - this.#confirmedAt < this.#leaseMs
+  canReachStore(now: number): boolean {
+    return now - this.#lastRoundAt < this.#leaseMs
   }
 
   /**
@@ -122,43 +122,46 @@ export class Arbitration {
    * roster cannot be read or has not renewed the lease.
    */
   isCutOff(members: readonly Member[], now: number): boolean {
-    const hasLease = this.#own?.isMember !== true || now < this.#leaseUntil
-    if (hasLease && now - this.#readAt <= SILENT_MS) return false
+    const hasLease = this.#ownEntry?.isMember !== true || now < this.#leaseUntil
+    if (hasLease && now - this.#rosterReadAt <= SILENT_MS) return false
     return members.some((member) => {
       if (!isVoting(member) || member.node.uid === this.#self.uid) return false
       const peer = this.#peers.get(member.node.uid)
       // A healed link first delivers heartbeats that may predate an eviction. Only a later one proves contact.
       return (
         peer === undefined ||
-        now - peer.heardAt > SILENT_MS ||
-        peer.heardAt - peer.resumedAt < ROUND_MS
+        now - peer.lastHeartbeatAt > SILENT_MS ||
+        peer.lastHeartbeatAt - peer.resumedAt < ROUND_MS
       )
     })
   }
 
   /** Lists running peers whose links may be dead: they are silent, or report this node as silent. */
-  toRedial(now: number): readonly Entry[] {
-    const silent = this.unheard(now, this.#leaseMs)
+  peersToRedial(now: number): readonly Entry[] {
+    const silent = this.silentLivePeers(now, this.#leaseMs)
     return this.peers.filter(
       (entry) => silent.includes(entry) || entry.cutFrom.includes(this.#self.uid),
     )
   }
 
   /** Lists peers that keep refuting suspicions, but whose heartbeats have been missing for `silentMs`. */
-  unheard(now: number, silentMs: number = SILENT_MS): readonly Entry[] {
+  silentLivePeers(now: number, silentMs: number = SILENT_MS): readonly Entry[] {
     return [...this.#peers.values()]
-      .filter(({ heardAt, refutedAt }) => now - heardAt > silentMs && now - refutedAt < ALIVE_MS)
+      .filter(
+        ({ lastHeartbeatAt, refutedAt }) =>
+          now - lastHeartbeatAt > silentMs && now - refutedAt < ALIVE_MS,
+      )
       .map(({ entry }) => entry)
   }
 
   /** Records a heartbeat. Returns true for the peer's first. */
-  heard({ uid }: UniqueAddress, hasStore: boolean, now: number): boolean {
+  onHeartbeat({ uid }: UniqueAddress, hasStore: boolean, now: number): boolean {
     const peer = this.#peers.get(uid)
     if (peer === undefined) return false
-    const isFirst = !peer.isHeard
-    peer.isHeard = true
-    if (now - peer.heardAt > SILENT_MS) peer.resumedAt = now
-    peer.heardAt = now
+    const isFirst = !peer.hasHeartbeat
+    peer.hasHeartbeat = true
+    if (now - peer.lastHeartbeatAt > SILENT_MS) peer.resumedAt = now
+    peer.lastHeartbeatAt = now
     if (hasStore) peer.hadStoreAt = now
     return isFirst
   }
@@ -169,62 +172,62 @@ export class Arbitration {
   }
 
   /** Returns the roster to write, or `read` itself if no write is needed. */
-  propose(read: Roster, round: Round, now: number): Roster {
-    if (round.startedAt - this.#confirmedAt > GAP_MS) this.#contactSince = now
-    this.#committedAt = this.#committedAfter(read, round)
-    this.#last = { version: read.version, startedAt: round.startedAt }
-    this.#observe(read, now)
-    this.#readAt = now
-    if (this.#whyOut(read) !== undefined) return read
+  proposeRoster(read: Roster, round: Round, now: number): Roster {
+    if (round.startedAt - this.#lastRoundAt > GAP_MS) this.#storeReachableSince = now
+    this.#lastKnownCommitAt = this.#provenCommitTime(read, round)
+    this.#lastRead = { version: read.version, startedAt: round.startedAt }
+    this.#updatePeers(read, now)
+    this.#rosterReadAt = now
+    if (this.#evictionReason(read) !== undefined) return read
     const version = read.version + 1
-    const losers = this.#settledLosers(read, now)
+    const losers = this.#stablePartitionLosers(read, now)
     const alive = withoutNodes(read, (entry) => this.#hasExpired(entry, now))
     const nodes = alive.nodes.map((entry): Entry => {
       const suspected = { ...entry, suspectedIn: entry.suspectedIn || version }
       if (losers.includes(entry.uid) || this.#toExpel.has(entry.uid))
         return { ...suspected, isExpelled: true }
-      if (entry.uid === this.#self.uid) return this.#renewed(entry, now)
-      return this.#isSuspect(entry, now) || this.#mustProve(entry) ? suspected : entry
+      if (entry.uid === this.#self.uid) return this.#renewEntry(entry, now)
+      return this.#isSuspect(entry, now) || this.#mustProveSharedStore(entry) ? suspected : entry
     })
-    const next = this.#admitted({ ...alive, nodes, version }, round, now)
+    const next = this.#withSelfAdmitted({ ...alive, nodes, version }, round, now)
     if (encodeRoster(next) === encodeRoster(read) && !this.#needsCommit(read, round)) return read
     this.#hasProposed = true
     return next
   }
 
-  /** Completes a round during which the store held `roster`, the result of `propose`. */
-  confirmed(
+  /** Completes a round during which the store held `roster`, the result of `proposeRoster`. */
+  onRoundCompleted(
     roster: Roster,
     isWritten: boolean,
     round: Round,
     now: number,
   ): readonly ArbiterEffect[] {
-    if (isWritten) this.#committedAt = round.startedAt
-    this.#confirmedVersion = roster.version
-    this.#last = { version: roster.version, startedAt: round.startedAt }
+    if (isWritten) this.#lastKnownCommitAt = round.startedAt
+    this.#lastRoundVersion = roster.version
+    this.#lastRead = { version: roster.version, startedAt: round.startedAt }
     this.#hasProposed = false
-    this.#confirmedAt = now
-    this.#observe(roster, now)
-    const reason = this.#whyOut(roster)
+    this.#lastRoundAt = now
+    this.#updatePeers(roster, now)
+    const reason = this.#evictionReason(roster)
     if (reason !== undefined) {
       this.#leaseUntil = -Infinity
       return [{ type: 'ShutDown', reason }]
     }
-    const wasMember = this.#own?.isMember === true
-    const own = (this.#own = this.#ownIn(roster))
+    const wasMember = this.#ownEntry?.isMember === true
+    const own = (this.#ownEntry = this.#ownEntryIn(roster))
     if (own === undefined) return []
-    const effects = this.#evicted(round, roster, now).map(({ node }): ArbiterEffect => ({
+    const effects = this.#evictedMembers(round, roster, now).map(({ node }): ArbiterEffect => ({
       type: 'Evicted',
       node,
     }))
     if (own.isMember) {
-      this.#leaseUntil = this.#committedAt + this.#leaseMs
+      this.#leaseUntil = this.#lastKnownCommitAt + this.#leaseMs
       if (!wasMember && roster.founder === own.uid) effects.push({ type: 'FormCluster' })
     } else {
       const seeds = roster.nodes.filter(({ isMember }) => isMember).map(({ address }) => address)
-      if (seeds.length > 0 && seeds.join() !== this.#seeds)
+      if (seeds.length > 0 && seeds.join() !== this.#lastSeedList)
         effects.push({ type: 'JoinThrough', seeds })
-      this.#seeds = seeds.join()
+      this.#lastSeedList = seeds.join()
     }
     return effects
   }
@@ -233,48 +236,48 @@ export class Arbitration {
    * Returns a time after which the store has provably committed. A newer version was written after the previous round
    * started.
    */
-  #committedAfter({ version }: Roster, { startedAt }: Round): number {
+  #provenCommitTime({ version }: Roster, { startedAt }: Round): number {
     if (this.#store.cannotFailOver === true) return startedAt
-    return version > this.#last.version ? this.#last.startedAt : this.#committedAt
+    return version > this.#lastRead.version ? this.#lastRead.startedAt : this.#lastKnownCommitAt
   }
 
   #needsCommit(read: Roster, round: Round): boolean {
-    if (this.#own?.isMember !== true) return false
+    if (this.#ownEntry?.isMember !== true) return false
     // A slow node may lose every write race, but the winners' commits renew its lease too.
-    if (this.#hasProposed && read.version > this.#confirmedVersion) return false
+    if (this.#hasProposed && read.version > this.#lastRoundVersion) return false
     // Fewer writes give a slow node the time to refute a suspicion.
     const isRefuting = read.nodes.some(({ suspectedIn }) => suspectedIn !== 0)
-    const ageMs = round.startedAt - this.#committedAt
-    const patientMs = Math.min(this.#leaseMs / 2, this.#leaseMs - RENEWAL_MS)
-    return ageMs > (isRefuting ? patientMs : COMMIT_AGE_MS)
+    const ageMs = round.startedAt - this.#lastKnownCommitAt
+    const relaxedAgeMs = Math.min(this.#leaseMs / 2, this.#leaseMs - RENEWAL_MS)
+    return ageMs > (isRefuting ? relaxedAgeMs : COMMIT_AGE_MS)
   }
 
   /**
    * Whether to suspect a peer, to make it prove that it shares this store. A peer without a store connection gets the
    * usual time to reconnect.
    */
-  #mustProve({ uid }: Entry): boolean {
-    const { isProven, isHeard, heardAt, hadStoreAt } = this.#peers.get(uid) as Peer
-    return !isProven && isHeard && hadStoreAt === heardAt
+  #mustProveSharedStore({ uid }: Entry): boolean {
+    const { isProven, hasHeartbeat, lastHeartbeatAt, hadStoreAt } = this.#peers.get(uid) as Peer
+    return !isProven && hasHeartbeat && hadStoreAt === lastHeartbeatAt
   }
 
   /**
    * Lists the members that were known before the roster was read, but are missing from it. They were evicted, because a
    * node registers before it joins.
    */
-  #evicted({ members }: Round, { nodes }: Roster, now: number): readonly Member[] {
+  #evictedMembers({ members }: Round, { nodes }: Roster, now: number): readonly Member[] {
     const absent = members.filter(
       ({ node, isReplaced }) => !isReplaced && !nodes.some(({ uid }) => uid === node.uid),
     )
-    if (absent.length === 0) this.#completeAt = now
+    if (absent.length === 0) this.#allMembersListedAt = now
     // Gossip gets time to finish a graceful leave, which would otherwise be reported as a downing.
     // A node that exits tells only its successors, so the other members may still see it as Leaving.
-    if (now - this.#completeAt > SETTLE_MS) return absent
+    if (now - this.#allMembersListedAt > SETTLE_MS) return absent
     return absent.filter(({ status }) => status !== 'Leaving' && status !== 'Exiting')
   }
 
-  #observe({ nodes, vacant }: Roster, now: number): void {
-    this.slots = [...nodes.map(({ slot }) => slot), ...vacant]
+  #updatePeers({ nodes, vacant }: Roster, now: number): void {
+    this.nodeSlots = [...nodes.map(({ slot }) => slot), ...vacant]
     const uids = new Set(nodes.map(({ uid }) => uid))
     for (const known of [this.#peers, this.#toExpel])
       for (const uid of known.keys()) if (!uids.has(uid)) known.delete(uid)
@@ -282,9 +285,9 @@ export class Arbitration {
       if (entry.uid === this.#self.uid) continue
       const peer = this.#peers.get(entry.uid) ?? {
         entry,
-        isProven: this.#readAt > -Infinity,
-        isHeard: false,
-        heardAt: now,
+        isProven: this.#rosterReadAt > -Infinity,
+        hasHeartbeat: false,
+        lastHeartbeatAt: now,
         resumedAt: -Infinity,
         hadStoreAt: now,
         suspectedAt: now,
@@ -300,60 +303,64 @@ export class Arbitration {
     }
   }
 
-  #ownIn({ nodes }: Roster): Entry | undefined {
+  #ownEntryIn({ nodes }: Roster): Entry | undefined {
     return nodes.find(({ uid }) => uid === this.#self.uid)
   }
 
-  #whyOut(roster: Roster): string | undefined {
-    const own = this.#ownIn(roster)
+  #evictionReason(roster: Roster): string | undefined {
+    const own = this.#ownEntryIn(roster)
     if (own?.isExpelled) return 'expelled after a network partition or a manual down'
-    if (own !== undefined || this.#own === undefined) return undefined
-    return this.#own.isMember
+    if (own !== undefined || this.#ownEntry === undefined) return undefined
+    return this.#ownEntry.isMember
       ? 'evicted because it did not renew its lease in time'
       : 'evicted before it had joined'
   }
 
   #isSuspect({ uid }: Entry, now: number): boolean {
-    const { heardAt, hadStoreAt } = this.#peers.get(uid) as Peer
+    const { lastHeartbeatAt, hadStoreAt } = this.#peers.get(uid) as Peer
     return (
-      now - heardAt > SILENT_MS || now - Math.max(hadStoreAt, this.#contactSince) > RECONNECT_MS
+      now - lastHeartbeatAt > SILENT_MS ||
+      now - Math.max(hadStoreAt, this.#storeReachableSince) > RECONNECT_MS
     )
   }
 
   #hasExpired({ uid, suspectedIn, leaseMs }: Entry, now: number): boolean {
     const peer = this.#peers.get(uid)
     if (peer === undefined || suspectedIn === 0) return false
-    return now - Math.max(peer.suspectedAt, this.#contactSince) >= leaseMs * DRIFT
+    return now - Math.max(peer.suspectedAt, this.#storeReachableSince) >= leaseMs * DRIFT
   }
 
-  #renewed(own: Entry, now: number): Entry {
+  #renewEntry(own: Entry, now: number): Entry {
     return {
       ...own,
       suspectedIn: 0,
       refutations: own.refutations + (own.suspectedIn === 0 ? 0 : 1),
-      cutFrom: this.unheard(now, this.#leaseMs).map(({ uid }) => uid),
+      cutFrom: this.silentLivePeers(now, this.#leaseMs).map(({ uid }) => uid),
     }
   }
 
   /** Lists the uids to expel, once all nodes have had time to report their broken links or to repair them. */
-  #settledLosers(roster: Roster, now: number): readonly string[] {
+  #stablePartitionLosers(roster: Roster, now: number): readonly string[] {
     const losers = partitionLosers(roster)
-    if (losers.join() !== this.#losers.uids) this.#losers = { uids: losers.join(), since: now }
-    return now - Math.max(this.#losers.since, this.#contactSince) >= EXPEL_MS ? losers : []
+    if (losers.join() !== this.#partitionLosers.uids)
+      this.#partitionLosers = { uids: losers.join(), since: now }
+    return now - Math.max(this.#partitionLosers.since, this.#storeReachableSince) >= EXPEL_MS
+      ? losers
+      : []
   }
 
   /**
    * Registers this node once all peers are reachable and proven to share the store. Marks it as a member once it is Up
    * or no member remains.
    */
-  #admitted(before: Roster, { members }: Round, now: number): Roster {
+  #withSelfAdmitted(before: Roster, { members }: Round, now: number): Roster {
     const self = this.#self
     const isLinked = (entry: Entry): boolean => {
-      const { isHeard, isProven } = this.#peers.get(entry.uid) as Peer
-      return isHeard && isProven && !this.#isSuspect(entry, now)
+      const { hasHeartbeat, isProven } = this.#peers.get(entry.uid) as Peer
+      return hasHeartbeat && isProven && !this.#isSuspect(entry, now)
     }
     let roster = before
-    if (this.#ownIn(roster) === undefined) {
+    if (this.#ownEntryIn(roster) === undefined) {
       if (!roster.nodes.every(isLinked)) return roster
       roster = withNode(roster, self, this.#leaseMs, this.#store.newSlot)
     }

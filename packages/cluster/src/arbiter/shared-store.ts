@@ -18,7 +18,7 @@ export class SharedStore {
   /** Verifies that joining nodes use the same store. The store's owner sets it before the cluster starts. */
   proof: StoreProof | undefined
   #stopReason: string | undefined
-  #stop: ((evidence: string) => void) | undefined
+  #stopAllNodes: ((evidence: string) => void) | undefined
 
   static get(system: ActorSystem): SharedStore {
     return system.extension(extension)
@@ -30,26 +30,27 @@ export class SharedStore {
   }
 
   /** Stops all members, because any of them may hold state that the store has lost. */
-  wentBack(evidence: string): void {
+  onRollback(evidence: string): void {
     if (this.#stopReason !== undefined) return
     this.#stopReason = `the store has gone back in time (${evidence}); it was restored, or a failover lost commits. After a restore under running nodes, stop all nodes and restore again`
-    this.#stop?.(evidence)
+    this.#stopAllNodes?.(evidence)
   }
 
   /** Connects to the cluster, to send and receive rollback reports. `shutDown` stops this node without a handoff. */
   attach(remoting: Remoting, node: LocalNode, shutDown: (reason: string) => void): void {
     const { self, system } = remoting
-    remoting.register(wentBackProtocol, (from, { evidence }) => {
-      if (node.state.members.some((member) => sameNode(member.node, from))) this.wentBack(evidence)
+    remoting.register(rollbackProtocol, (from, { evidence }) => {
+      if (node.state.members.some((member) => sameNode(member.node, from)))
+        this.onRollback(evidence)
     })
-    this.#stop = (evidence) => {
+    this.#stopAllNodes = (evidence) => {
       system.log.error(
         { evidence },
         'the store has gone back in time; stopping all nodes. After a restore under running nodes, restore again while they are stopped',
       )
       const message = { evidence: evidence.slice(0, EVIDENCE_MAX) }
       for (const member of node.state.members)
-        if (!sameNode(member.node, self)) remoting.post(member.node, wentBackProtocol, message)
+        if (!sameNode(member.node, self)) remoting.post(member.node, rollbackProtocol, message)
       shutDown(this.#stopReason as string)
     }
   }
@@ -60,7 +61,7 @@ const extension: Extension<SharedStore> = { name: 'shared-store', create: () => 
 /** The longest rollback description sent to peers, in UTF-16 code units. */
 const EVIDENCE_MAX = 2_000
 
-const wentBackProtocol: Protocol<{ readonly evidence: string }> = {
+const rollbackProtocol: Protocol<{ readonly evidence: string }> = {
   name: 'store-went-back',
   stream: 'control',
   codec: () => record({ evidence: string({ maxBytes: 3 * EVIDENCE_MAX }) }),

@@ -31,9 +31,9 @@ describe('RemoteWatch with local watchers of remote actors', () => {
     watch.add(one.ref, remote())
     watch.add(two.ref, remote())
 
-    watch.terminated(remote())
-    watch.terminated(remote())
-    watch.nodeRemoved(B)
+    watch.onRemoteTerminated(remote())
+    watch.onRemoteTerminated(remote())
+    watch.onNodeRemoved(B)
 
     expect(one.heard).toEqual(['DeathNotice troupe://b:1/user/x#1'])
     expect(two.heard).toEqual(one.heard)
@@ -46,7 +46,7 @@ describe('RemoteWatch with local watchers of remote actors', () => {
     watch.add(two.ref, remote())
 
     watch.remove(one.ref, remote())
-    watch.terminated(remote())
+    watch.onRemoteTerminated(remote())
 
     expect(one.heard).toEqual([])
     expect(two.heard).toHaveLength(1)
@@ -60,7 +60,7 @@ describe('RemoteWatch with local watchers of remote actors', () => {
     watch.add(one.ref, remote(B, 2))
     watch.add(one.ref, elsewhere)
 
-    watch.nodeRemoved(B)
+    watch.onNodeRemoved(B)
 
     expect(one.heard).toEqual([
       'DeathNotice troupe://b:1/user/x#1',
@@ -74,10 +74,10 @@ describe('RemoteWatch with local watchers of remote actors', () => {
     watch.add(one.ref, remote(B))
     watch.add(one.ref, remote(AGAIN))
 
-    watch.nodeStarted(AGAIN)
+    watch.onNodeStarted(AGAIN)
 
     expect(one.heard).toHaveLength(1)
-    watch.nodeRemoved(AGAIN)
+    watch.onNodeRemoved(AGAIN)
     expect(one.heard).toHaveLength(2)
   })
 })
@@ -86,10 +86,10 @@ describe('RemoteWatch with remote watchers of local actors', () => {
   it('sends Unwatch to the local actor for each watcher on a removed node', () => {
     const watch = new RemoteWatch()
     const target = actor('target')
-    watch.watchedBy(remote(B, 1), target.ref)
-    watch.watchedBy(remote(B, 2), target.ref)
+    watch.addRemoteWatcher(remote(B, 1), target.ref)
+    watch.addRemoteWatcher(remote(B, 2), target.ref)
 
-    watch.nodeRemoved(B)
+    watch.onNodeRemoved(B)
 
     expect(target.heard).toEqual([
       'Watch troupe://b:1/user/x#1',
@@ -102,13 +102,13 @@ describe('RemoteWatch with remote watchers of local actors', () => {
   it('forgets a watcher after it unwatches or after the watched actor stops', () => {
     const watch = new RemoteWatch()
     const target = actor('target')
-    watch.watchedBy(remote(B, 1), target.ref)
-    watch.watchedBy(remote(B, 2), target.ref)
-    watch.unwatchedBy(remote(B, 1), target.ref)
-    watch.ended(remote(B, 2), target.ref)
+    watch.addRemoteWatcher(remote(B, 1), target.ref)
+    watch.addRemoteWatcher(remote(B, 2), target.ref)
+    watch.removeRemoteWatcher(remote(B, 1), target.ref)
+    watch.onLocalTerminated(remote(B, 2), target.ref)
     target.heard.length = 0
 
-    watch.nodeRemoved(B)
+    watch.onNodeRemoved(B)
 
     expect(target.heard).toEqual([])
   })

@@ -35,8 +35,8 @@ describe('SystemOutbox', () => {
     for (const path of 'abcd') outbox.add(watch(path), 0)
     outbox.takeSendable()
 
-    outbox.acknowledged(3)
-    outbox.acknowledged(1)
+    outbox.onAcknowledged(3)
+    outbox.onAcknowledged(1)
 
     expect(numbers(outbox.unacknowledged())).toEqual([4])
     expect(outbox.size).toBe(1)
@@ -46,7 +46,7 @@ describe('SystemOutbox', () => {
     const outbox = new SystemOutbox()
     outbox.add(watch('a'), 0)
 
-    outbox.acknowledged(99)
+    outbox.onAcknowledged(99)
 
     expect(outbox.size).toBe(1)
   })
@@ -59,7 +59,7 @@ describe('SystemOutbox', () => {
 
     expect(outbox.add(watch('one too many'), now)).toBeUndefined()
     expect(outbox.size).toBe(max)
-    outbox.acknowledged(1)
+    outbox.onAcknowledged(1)
     expect(outbox.add(watch('fits'), now)?.number).toBe(max + 1)
   }
 
@@ -79,21 +79,21 @@ describe('SystemOutbox', () => {
     expect(outbox.takeSendable()).toHaveLength(WINDOW)
     expect(outbox.takeSendable()).toEqual([])
     expect(outbox.unacknowledged()).toHaveLength(WINDOW)
-    outbox.acknowledged(2)
+    outbox.onAcknowledged(2)
     expect(numbers(outbox.takeSendable())).toEqual([WINDOW + 1, WINDOW + 2])
   })
 
-  it('sets oldestAt to the time when its oldest unacknowledged message was added', () => {
+  it('sets oldestAddedAt to the time when its oldest unacknowledged message was added', () => {
     const outbox = new SystemOutbox()
-    expect(outbox.oldestAt).toBeUndefined()
+    expect(outbox.oldestAddedAt).toBeUndefined()
     outbox.add(watch('a'), 100)
     outbox.add(watch('b'), 200)
     outbox.takeSendable()
-    expect(outbox.oldestAt).toBe(100)
+    expect(outbox.oldestAddedAt).toBe(100)
 
-    outbox.acknowledged(1)
+    outbox.onAcknowledged(1)
 
-    expect(outbox.oldestAt).toBe(200)
+    expect(outbox.oldestAddedAt).toBe(200)
   })
 
   it('unacknowledged(n) returns only the messages with a sequence number below n', () => {
@@ -125,11 +125,11 @@ describe('SystemOutbox and SystemInbox over a link that loses and duplicates mes
           sent.push(message.targetPath)
           if (fate === 'deliver' || fate === 'double') arrive(message)
           if (fate === 'double') arrive(message)
-          if (fate === 'ack') outbox.acknowledged(inbox.received)
+          if (fate === 'ack') outbox.onAcknowledged(inbox.receivedUpTo)
         }
         while (outbox.size > 0) {
           for (const message of outbox.unacknowledged()) arrive(message)
-          outbox.acknowledged(inbox.received)
+          outbox.onAcknowledged(inbox.receivedUpTo)
         }
 
         expect(handedOver).toEqual(sent)

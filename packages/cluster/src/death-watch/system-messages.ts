@@ -24,49 +24,50 @@ export interface WatchMessage {
  */
 export class SystemOutbox {
   /** Unacknowledged messages, by sequence number. */
-  readonly #kept = new Map<number, Kept>()
-  #acknowledged = 0
-  #sent = 0
+  readonly #unacknowledged = new Map<number, Kept>()
+  #acknowledgedUpTo = 0
+  #sentUpTo = 0
 
   get size(): number {
-    return this.#kept.size
+    return this.#unacknowledged.size
   }
 
   /** When the oldest unacknowledged message was added; undefined when there is none. */
-  get oldestAt(): number | undefined {
-    return this.#kept.get(this.#acknowledged + 1)?.at
+  get oldestAddedAt(): number | undefined {
+    return this.#unacknowledged.get(this.#acknowledgedUpTo + 1)?.at
   }
 
   /** Gives the message its number and keeps it; undefined when the peer is too far behind. */
   add(message: Omit<WatchMessage, 'number'>, now: number): WatchMessage | undefined {
-    const isSlow = now - (this.oldestAt ?? now) > BURST_MS
+    const isSlow = now - (this.oldestAddedAt ?? now) > BURST_MS
     if (this.size >= (isSlow ? UNACKNOWLEDGED_MAX : BURST_MAX)) return undefined
-    const numbered = { number: this.#acknowledged + this.size + 1, ...message }
-    this.#kept.set(numbered.number, { message: numbered, at: now })
+    const numbered = { number: this.#acknowledgedUpTo + this.size + 1, ...message }
+    this.#unacknowledged.set(numbered.number, { message: numbered, at: now })
     return numbered
   }
 
   /** Returns the unsent messages that fit the window, and marks them as sent. */
   takeSendable(): readonly WatchMessage[] {
-    const before = this.#sent
-    this.#sent = this.#acknowledged + Math.min(this.size, WINDOW)
-    return this.#between(before, this.#sent)
+    const before = this.#sentUpTo
+    this.#sentUpTo = this.#acknowledgedUpTo + Math.min(this.size, WINDOW)
+    return this.#messagesBetween(before, this.#sentUpTo)
   }
 
   /** Discards acknowledged messages. Ignores a number that was never sent. */
-  acknowledged(upTo: number): void {
-    if (upTo > this.#sent) return
-    while (this.#acknowledged < upTo) this.#kept.delete(++this.#acknowledged)
+  onAcknowledged(upTo: number): void {
+    if (upTo > this.#sentUpTo) return
+    while (this.#acknowledgedUpTo < upTo) this.#unacknowledged.delete(++this.#acknowledgedUpTo)
   }
 
   /** Lists the sent but unacknowledged messages numbered below `before`, in order. */
   unacknowledged(before: number = Infinity): readonly WatchMessage[] {
-    return this.#between(this.#acknowledged, Math.min(this.#sent, before - 1))
+    return this.#messagesBetween(this.#acknowledgedUpTo, Math.min(this.#sentUpTo, before - 1))
   }
 
-  #between(after: number, upTo: number): readonly WatchMessage[] {
+  #messagesBetween(after: number, upTo: number): readonly WatchMessage[] {
     const messages: WatchMessage[] = []
-    for (let n = after + 1; n <= upTo; n++) messages.push((this.#kept.get(n) as Kept).message)
+    for (let n = after + 1; n <= upTo; n++)
+      messages.push((this.#unacknowledged.get(n) as Kept).message)
     return messages
   }
 }
@@ -78,17 +79,17 @@ interface Kept {
 
 /** Accepts each watch message once, in order, without gaps. */
 export class SystemInbox {
-  #expected = 1
+  #nextSeqNr = 1
 
   /** The number up to which everything has arrived. */
-  get received(): number {
-    return this.#expected - 1
+  get receivedUpTo(): number {
+    return this.#nextSeqNr - 1
   }
 
   /** Accepts only the next expected message. Returns false for a duplicate or after a gap. */
   accept(message: WatchMessage): boolean {
-    if (message.number !== this.#expected) return false
-    this.#expected++
+    if (message.number !== this.#nextSeqNr) return false
+    this.#nextSeqNr++
     return true
   }
 }

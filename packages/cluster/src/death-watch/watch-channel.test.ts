@@ -16,25 +16,25 @@ const paths = (channel: WatchChannel, uid: string): readonly string[] =>
 describe('WatchChannel', () => {
   it('ignores an acknowledgment from the previous incarnation of the peer (pekko #3175)', () => {
     const channel = new WatchChannel('ordinary')
-    channel.met(node('first'))
+    channel.onHandshake(node('first'))
     for (const path of 'abc') channel.add(watch(path), 'first', 0)
-    channel.met(node('second'))
+    channel.onHandshake(node('second'))
     for (const path of 'vwxyz') channel.add(watch(path), 'second', 0)
 
     expect(paths(channel, 'second')).toEqual(['v', 'w', 'x', 'y', 'z'])
 
-    channel.acknowledged('first', 3)
+    channel.onAcknowledged('first', 3)
 
-    expect(channel.unacknowledged).toBe(5)
+    expect(channel.unacknowledgedCount).toBe(5)
   })
 
   it('restarts its sequence numbers at 1 in both directions for a new incarnation of the peer (akka #24847)', () => {
     const channel = new WatchChannel('ordinary')
-    channel.met(node('first'))
+    channel.onHandshake(node('first'))
     expect(channel.add(watch('a'), 'first', 0)?.number).toBe(1)
     expect(channel.accept({ ...watch('b'), number: 1 })).toEqual({ isNext: true, upTo: 1 })
 
-    channel.met(node('second'))
+    channel.onHandshake(node('second'))
 
     expect(channel.add(watch('c'), 'second', 0)?.number).toBe(1)
     expect(channel.accept({ ...watch('d'), number: 2 })).toEqual({ isNext: false, upTo: 0 })
@@ -45,12 +45,12 @@ describe('WatchChannel', () => {
     const channel = new WatchChannel('large')
     channel.add(watch('a'), 'meant', 5)
     channel.add(watch('b'), 'another', 3)
-    expect([channel.overdue(3), channel.overdue(4)]).toEqual([[], ['another']])
+    expect([channel.overduePeers(3), channel.overduePeers(4)]).toEqual([[], ['another']])
 
-    channel.met(node('meant'))
+    channel.onHandshake(node('meant'))
 
     expect(paths(channel, 'meant')).toEqual(['a'])
-    expect([channel.overdue(5), channel.overdue(6)]).toEqual([[], ['meant']])
+    expect([channel.overduePeers(5), channel.overduePeers(6)]).toEqual([[], ['meant']])
   })
 
   it('uses the stream passed to its constructor for watch messages, and the control stream for acknowledgments', () => {

@@ -28,26 +28,26 @@ export class WatchChannel {
     this.acknowledgeProtocol = stream === 'large' ? acknowledgeLargeProtocol : acknowledgeProtocol
   }
 
-  get unacknowledged(): number {
+  get unacknowledgedCount(): number {
     let sum = 0
     for (const outbox of this.#outboxes.values()) sum += outbox.size
     return sum
   }
 
   /** Lists the uids of peers with an unacknowledged message older than `since`. */
-  overdue(since: number): readonly string[] {
-    return [...this.#outboxes].flatMap(([uid, { oldestAt = Infinity }]) =>
-      oldestAt < since ? [uid] : [],
+  overduePeers(since: number): readonly string[] {
+    return [...this.#outboxes].flatMap(([uid, { oldestAddedAt = Infinity }]) =>
+      oldestAddedAt < since ? [uid] : [],
     )
   }
 
   /** Whether no watch message was sent or received. */
   get isUnused(): boolean {
-    return this.#outboxes.size === 0 && this.#inbox.received === 0
+    return this.#outboxes.size === 0 && this.#inbox.receivedUpTo === 0
   }
 
   /** Resets the inbox for a new peer incarnation, and discards other incarnations' outboxes. */
-  met({ uid }: UniqueAddress): void {
+  onHandshake({ uid }: UniqueAddress): void {
     this.#inbox = new SystemInbox()
     const outbox = this.#outboxes.get(uid)
     this.#outboxes = new Map(outbox === undefined ? [] : [[uid, outbox]])
@@ -68,14 +68,14 @@ export class WatchChannel {
     return this.#outboxes.get(uid)?.unacknowledged(before) ?? []
   }
 
-  acknowledged(uid: string, upTo: number): void {
-    this.#outboxes.get(uid)?.acknowledged(upTo)
+  onAcknowledged(uid: string, upTo: number): void {
+    this.#outboxes.get(uid)?.onAcknowledged(upTo)
   }
 
   /** Returns whether the message is next in sequence, and the number to acknowledge. */
   accept(message: WatchMessage): { readonly isNext: boolean; readonly upTo: number } {
     const isNext = this.#inbox.accept(message)
-    return { isNext, upTo: this.#inbox.received }
+    return { isNext, upTo: this.#inbox.receivedUpTo }
   }
 
   clear(): void {

@@ -40,22 +40,22 @@ export async function bootstrapSeeds(
   const { subject = '' } = discovery
   let failure = ''
   while (clock.monotonicMs() - start < timeoutMs) {
-    const addresses = await inTime(system, discovery, lookupTimeoutMs)
+    const addresses = await lookupWithTimeout(system, discovery, lookupTimeoutMs)
     if (typeof addresses === 'string') {
       failure = addresses
       system.log.warn({ failure, subject }, 'seed discovery failed; retrying')
     } else {
       failure = ''
-      const seeds = contacts.found(addresses, clock.monotonicMs())
+      const seeds = contacts.onLookupResult(addresses, clock.monotonicMs())
       if (seeds !== undefined) {
         const ipv6 = ipv6Lookups.get(addresses)
         if (ipv6 !== undefined) ipv6Lookups.set(seeds, ipv6)
         return seeds
       }
     }
-    await pause(system, intervalMs)
+    await sleep(system, intervalMs)
   }
-  const { known } = contacts
+  const { addresses: known } = contacts
   const shown = known.slice(0, SHOWN_MAX).join(', ') + (known.length > SHOWN_MAX ? ', …' : '')
   throw clusterError(
     'JOIN_TIMED_OUT',
@@ -70,7 +70,7 @@ export async function withMoreSeeds(
   seeds: readonly string[],
   discovery: Discovery,
 ): Promise<readonly string[]> {
-  const found = await inTime(system, discovery, LOOKUP_TIMEOUT_MS)
+  const found = await lookupWithTimeout(system, discovery, LOOKUP_TIMEOUT_MS)
   if (typeof found !== 'string') return [...seeds, ...found.filter(isAddress)]
   const fields = { failure: found, subject: discovery.subject }
   system.log.warn(fields, 'seed discovery failed; continuing with the known seeds')
@@ -78,7 +78,7 @@ export async function withMoreSeeds(
 }
 
 /** Resolves with a lookup's addresses, or its failure message. */
-function inTime(
+function lookupWithTimeout(
   system: ActorSystem,
   discovery: Discovery,
   timeoutMs: number,
@@ -97,7 +97,7 @@ function inTime(
   })
 }
 
-function pause({ platform }: ActorSystem, ms: number): Promise<void> {
+function sleep({ platform }: ActorSystem, ms: number): Promise<void> {
   return new Promise((resolve) => platform.timers.start(timerTask(resolve), ms))
 }
 

@@ -7,25 +7,25 @@ describe('ContactPoints', () => {
 
   it('returns the discovered addresses as sorted seeds once they have been unchanged for stableMs', () => {
     const contacts = points()
-    expect(contacts.found(['b:1', 'a:1'], 0)).toBe(undefined)
-    expect(contacts.found(['a:1', 'b:1', 'a:1'], 4_999)).toBe(undefined)
-    expect(contacts.found(['b:1', 'a:1'], 5_000)).toEqual(['a:1', 'b:1'])
+    expect(contacts.onLookupResult(['b:1', 'a:1'], 0)).toBe(undefined)
+    expect(contacts.onLookupResult(['a:1', 'b:1', 'a:1'], 4_999)).toBe(undefined)
+    expect(contacts.onLookupResult(['b:1', 'a:1'], 5_000)).toEqual(['a:1', 'b:1'])
   })
 
   it('restarts the stableMs wait when the discovered addresses change', () => {
     const contacts = points()
-    contacts.found(['a:1', 'b:1'], 0)
-    expect(contacts.found(['a:1', 'b:1', 'c:1'], 4_000)).toBe(undefined)
-    expect(contacts.found(['a:1', 'b:1', 'c:1'], 8_999)).toBe(undefined)
-    expect(contacts.found(['a:1', 'b:1', 'c:1'], 9_000)).toEqual(['a:1', 'b:1', 'c:1'])
+    contacts.onLookupResult(['a:1', 'b:1'], 0)
+    expect(contacts.onLookupResult(['a:1', 'b:1', 'c:1'], 4_000)).toBe(undefined)
+    expect(contacts.onLookupResult(['a:1', 'b:1', 'c:1'], 8_999)).toBe(undefined)
+    expect(contacts.onLookupResult(['a:1', 'b:1', 'c:1'], 9_000)).toEqual(['a:1', 'b:1', 'c:1'])
   })
 
   it('returns no seeds while there are fewer valid addresses than requiredContactPoints', () => {
     const contacts = points()
     for (let now = 0; now < 60_000; now += 1_000) {
-      expect(contacts.found(['a:1', 'nonsense'], now)).toBe(undefined)
+      expect(contacts.onLookupResult(['a:1', 'nonsense'], now)).toBe(undefined)
     }
-    expect(contacts.known).toEqual(['a:1'])
+    expect(contacts.addresses).toEqual(['a:1'])
   })
 })
 

@@ -7,8 +7,8 @@ import { compareText, isAddress } from '../node-address.ts'
 export class ContactPoints {
   readonly #requiredContactPoints: number
   readonly #stableMs: number
-  #known = ''
-  #since: number | undefined
+  #addressList = ''
+  #unchangedSince: number | undefined
 
   constructor(rules: { readonly requiredContactPoints: number; readonly stableMs: number }) {
     this.#requiredContactPoints = rules.requiredContactPoints
@@ -16,19 +16,19 @@ export class ContactPoints {
   }
 
   /** The valid addresses from the last lookup. */
-  get known(): readonly string[] {
-    return this.#known === '' ? [] : this.#known.split(' ')
+  get addresses(): readonly string[] {
+    return this.#addressList === '' ? [] : this.#addressList.split(' ')
   }
 
   /** Records a lookup's result. Returns the seeds once enough addresses are stable. */
-  found(addresses: readonly string[], now: number): readonly string[] | undefined {
+  onLookupResult(addresses: readonly string[], now: number): readonly string[] | undefined {
     const seeds = [...new Set(addresses)].filter(isAddress).sort(compareText)
     const known = seeds.join(' ')
-    if (known !== this.#known || this.#since === undefined) {
-      this.#known = known
-      this.#since = now
+    if (known !== this.#addressList || this.#unchangedSince === undefined) {
+      this.#addressList = known
+      this.#unchangedSince = now
     }
     const isEnough = seeds.length >= this.#requiredContactPoints
-    return isEnough && now - this.#since >= this.#stableMs ? seeds : undefined
+    return isEnough && now - this.#unchangedSince >= this.#stableMs ? seeds : undefined
   }
 }

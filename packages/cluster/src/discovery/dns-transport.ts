@@ -44,11 +44,11 @@ export function dnsDiscovery(options: DnsDiscoveryOptions): Discovery {
   }
   const resolve = async (fullName: string): Promise<readonly string[]> => {
     if (port === undefined) {
-      const services = await orNone(servers.resolveSrv(fullName))
+      const services = await emptyIfNotFound(servers.resolveSrv(fullName))
       return services.map((each) => formatAddress(each.name, each.port))
     }
     const addressesOf = async (hosts: Promise<readonly string[]>): Promise<readonly string[]> =>
-      (await orNone(hosts)).map((host) => formatAddress(host, port))
+      (await emptyIfNotFound(hosts)).map((host) => formatAddress(host, port))
     const lookupIpv6 = (): Promise<readonly string[]> => addressesOf(servers.resolve6(fullName))
     if (family === 6) return lookupIpv6()
     const found = await addressesOf(servers.resolve4(fullName))
@@ -83,14 +83,14 @@ export function dnsDiscovery(options: DnsDiscoveryOptions): Discovery {
   }
 }
 
-async function orNone<T>(answer: Promise<readonly T[]>): Promise<readonly T[]> {
+async function emptyIfNotFound<T>(answer: Promise<readonly T[]>): Promise<readonly T[]> {
   try {
     return await answer
   } catch (error) {
-    if (NOBODY.includes((error as { readonly code?: string }).code ?? '')) return []
+    if (NOT_FOUND_CODES.includes((error as { readonly code?: string }).code ?? '')) return []
     throw error
   }
 }
 
 /** DNS error codes for missing records. */
-const NOBODY: readonly string[] = ['ENOTFOUND', 'ENODATA']
+const NOT_FOUND_CODES: readonly string[] = ['ENOTFOUND', 'ENODATA']

@@ -27,7 +27,7 @@ export function view(
 ): Gossip {
   let reachability = Reachability.none
   for (const [observer = '', subject = ''] of complaints) {
-    reachability = reachability.observed(keyOf(observer), keyOf(subject), false)
+    reachability = reachability.withObservation(keyOf(observer), keyOf(subject), false)
   }
   const members = (seen + unseen).split('').map((name) => member(name, statuses[name]))
   return {

@@ -211,7 +211,7 @@ describe('Downing with a broken link between two members', () => {
 
     for (const self of ['a', 'b', 'c']) {
       const report = newDowning(self)
-      report.viewed(gossip, 0)
+      report.onGossip(gossip, 0)
       expect(letters(report.explain(gossip, STABLE_MS).nodes)).toBe('ab')
     }
     expect(decided('c', gossip)?.reason).toBe(
@@ -320,7 +320,7 @@ describe('Downing.explain', () => {
   it('reports the pending verdict, the members and votes on each side of the partition, and the time until the decision', () => {
     const downing = newDowning('d')
     const gossip = split('cde', 'ab', { e: 'Leaving' })
-    downing.viewed(gossip, 0)
+    downing.onGossip(gossip, 0)
 
     const report = downing.explain(gossip, 400)
 
@@ -342,7 +342,7 @@ describe('Downing.explain', () => {
   it('formats the pending decision as readable text', () => {
     const downing = newDowning('a')
     const gossip = view('abc', 'de', ['ad', 'be', 'bc'])
-    downing.viewed(gossip, 0)
+    downing.onGossip(gossip, 0)
 
     expect(downing.explain(gossip, 400).text).toBe(
       [
@@ -359,7 +359,7 @@ describe('Downing.explain', () => {
 
   it('reports the verdict Nothing while all members are reachable', () => {
     const downing = newDowning('a')
-    downing.viewed(split('abc', ''), 0)
+    downing.onGossip(split('abc', ''), 0)
 
     expect(downing.explain(split('abc', ''), 400)).toMatchObject({
       verdict: 'Nothing',
@@ -371,7 +371,7 @@ describe('Downing.explain', () => {
 
   it('reports the unreachable members but no pending decision with the Manual strategy', () => {
     const downing = newDowning('a', { strategy: 'Manual' })
-    downing.viewed(split('ab', 'c'), 0)
+    downing.onGossip(split('ab', 'c'), 0)
 
     expect(downing.explain(split('ab', 'c'), 9_999)).toMatchObject({
       verdict: 'Nothing',

@@ -1,9 +1,9 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import { isWhole, mayDecide, type Picture, pictureOf } from './picture.ts'
+import { isFullyConnected, mayDecide, type Partition, partitionOf } from './partition.ts'
 import { type DowningReport, reportOf } from './report.ts'
 import type { DowningRules } from './settings.ts'
 import { Stability } from './stability.ts'
-import { ruleOn, type Ruling } from './strategies.ts'
+import { decideOnPartition, type Ruling } from './strategies.ts'
 import type { Gossip } from '../membership/gossip.ts'
 
 /**
@@ -27,14 +27,14 @@ export class Downing {
   }
 
   /** Records a membership view. Call this or `tick` for every new view. */
-  viewed(gossip: Gossip, now: number): void {
-    this.#stability.viewed(gossip, now)
+  onGossip(gossip: Gossip, now: number): void {
+    this.#stability.onGossip(gossip, now)
   }
 
   /** Restarts the stability period without deciding. Called instead of `tick`. */
   postpone(gossip: Gossip, now: number): void {
     this.#stability = new Stability()
-    this.viewed(gossip, now)
+    this.onGossip(gossip, now)
   }
 
   /**
@@ -44,32 +44,34 @@ export class Downing {
   tick(
     gossip: Gossip,
     now: number,
-    confirmed: ReadonlySet<string> = NOBODY,
+    confirmed: ReadonlySet<string> = NO_KEYS,
   ): DowningReport | undefined {
-    this.#stability.viewed(gossip, now)
+    this.#stability.onGossip(gossip, now)
     if (gossip.reachability.isAllReachable) return undefined
     const isStable = this.#stability.stableForMs(now) >= this.#rules.stableAfterMs
     if (!isStable && !this.#isUnstable) return undefined
-    const picture = pictureOf(gossip, this.#stability.heard, confirmed)
-    if (isWhole(picture) || this.#rules.strategy === 'Manual') return undefined
-    const report = this.#reportOn(picture, now)
-    if (report.rule === 'Unstable') return this.#mayAct(gossip) ? report : undefined
+    const partition = partitionOf(gossip, this.#stability.seenBy, confirmed)
+    if (isFullyConnected(partition) || this.#rules.strategy === 'Manual') return undefined
+    const report = this.#buildReport(partition, now)
+    if (report.rule === 'Unstable') return this.#mayDecide(gossip) ? report : undefined
     return report.isDecider && isStable ? report : undefined
   }
 
   /** Reports the decision that this view would lead to, without side effects. */
-  explain(gossip: Gossip, now: number, confirmed: ReadonlySet<string> = NOBODY): DowningReport {
-    return this.#reportOn(pictureOf(gossip, this.#stability.heard, confirmed), now)
+  explain(gossip: Gossip, now: number, confirmed: ReadonlySet<string> = NO_KEYS): DowningReport {
+    return this.#buildReport(partitionOf(gossip, this.#stability.seenBy, confirmed), now)
   }
 
-  #reportOn(picture: Picture, now: number): DowningReport {
-    const isNothing = isWhole(picture) || this.#rules.strategy === 'Manual'
+  #buildReport(partition: Partition, now: number): DowningReport {
+    const isNothing = isFullyConnected(partition) || this.#rules.strategy === 'Manual'
     return reportOf({
       self: this.#self,
       rules: this.#rules,
-      picture,
-      heard: this.#stability.heard,
-      ruling: isNothing ? undefined : (this.#unstable() ?? ruleOn(picture, this.#rules)),
+      partition,
+      seenBy: this.#stability.seenBy,
+      ruling: isNothing
+        ? undefined
+        : (this.#rulingIfUnstable() ?? decideOnPartition(partition, this.#rules)),
       stableForMs: Math.round(this.#stability.stableForMs(now)),
       unstableForMs: Math.round(this.#stability.unstableForMs),
     })
@@ -85,7 +87,7 @@ export class Downing {
     return this.#rules.stableAfterMs + this.#rules.downAllWhenUnstableMs
   }
 
-  #unstable(): Ruling | undefined {
+  #rulingIfUnstable(): Ruling | undefined {
     if (!this.#isUnstable) return undefined
     const forMs = Math.round(this.#stability.unstableForMs)
     const reason = `reachability has been unstable for ${forMs} ms, more than ${this.#unstableAfterMs}`
@@ -93,10 +95,10 @@ export class Downing {
   }
 
   /** Whether this node may decide: it is not Joining, Exiting or Down. */
-  #mayAct(gossip: Gossip): boolean {
+  #mayDecide(gossip: Gossip): boolean {
     const self = gossip.members.get(nodeKey(this.#self))
     return self !== undefined && mayDecide(self)
   }
 }
 
-const NOBODY: ReadonlySet<string> = new Set()
+const NO_KEYS: ReadonlySet<string> = new Set()

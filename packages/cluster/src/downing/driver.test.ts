@@ -22,14 +22,14 @@ it('DowningDriver delays downing the other side until all members of its own sid
       perform: () => {},
       publish: (events: unknown[]) => decisions.push(...events),
     } as never,
-    { hasHeardAll: (silenceMaxMs: number) => silenceMs <= silenceMaxMs } as never,
+    { haveAllReplied: (silenceMaxMs: number) => silenceMs <= silenceMaxMs } as never,
   )
   const decidedAt = (at: number): number => {
     now = at
     driver.tick()
     return decisions.length
   }
-  driver.viewed(split('abc', 'de'))
+  driver.onGossip(split('abc', 'de'))
 
   expect([1_000, 1_400, 1_600].map(decidedAt)).toEqual([0, 0, 0])
   // Somebody who fell silent before it was due is never taken for one of ours.

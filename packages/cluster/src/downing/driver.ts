@@ -1,5 +1,5 @@
 import type { HeartbeatsDriver } from '../failure-detection/heartbeats-driver.ts'
-import { isLeaseHeld, type Lease, leaseAnswer } from '../lease.ts'
+import { isLeaseHeld, type Lease, callLease } from '../lease.ts'
 import type { MembershipEnvironment } from '../membership/environment.ts'
 import { LeaseKeeper } from './lease-keeper.ts'
 import type { DowningReport } from './report.ts'
@@ -14,7 +14,7 @@ export class DowningDriver {
   readonly #heartbeats: HeartbeatsDriver
   readonly #downing: Downing
   readonly #lease: Lease | undefined
-  readonly #keeper: LeaseKeeper
+  readonly #leaseKeeper: LeaseKeeper
 
   constructor(env: MembershipEnvironment, heartbeats: HeartbeatsDriver) {
     const rules = downingRules(env.settings.downing, env.settings.stableAfterMs)
@@ -22,11 +22,11 @@ export class DowningDriver {
     this.#heartbeats = heartbeats
     this.#downing = new Downing(env.self, rules)
     this.#lease = rules.strategy === 'LeaseMajority' ? rules.lease?.(env.self) : undefined
-    this.#keeper = new LeaseKeeper(rules.leaseTimeoutMs, rules.leaseReleaseAfterMs)
+    this.#leaseKeeper = new LeaseKeeper(rules.leaseTimeoutMs, rules.leaseReleaseAfterMs)
   }
 
-  viewed(gossip: Gossip): void {
-    this.#downing.viewed(gossip, this.#env.now())
+  onGossip(gossip: Gossip): void {
+    this.#downing.onGossip(gossip, this.#env.now())
   }
 
   /** Reports the pending decision and when it is due. */
@@ -41,20 +41,20 @@ export class DowningDriver {
     const now = this.#env.now()
     if (downingSuspended.has(this.#env.remoting)) return this.#downing.postpone(gossip, now)
     const report = this.#downing.tick(gossip, now, confirmedExits)
-    if (report !== undefined && this.#isOutdated(report)) return
+    if (report !== undefined && this.#mustAwaitHeartbeats(report)) return
     if (report?.lease === undefined || this.#lease === undefined) {
-      this.#leaseUnused(now)
+      this.#releaseLeaseIfUnused(now)
       if (report !== undefined) this.#perform(report)
       return
     }
     const lease = this.#lease
     const { delayMs, nodesIfRefused } = report.lease
-    const step = this.#keeper.wanted(now, delayMs, () => isLeaseHeld(lease))
+    const step = this.#leaseKeeper.nextStep(now, delayMs, () => isLeaseHeld(lease))
     switch (step) {
       case 'Wait':
         return
       case 'Acquire':
-        this.#acquire(lease)
+        this.#acquireLease(lease)
         return
       case 'Held':
         this.#perform({ ...report, reason: `${report.reason}; lease acquired` })
@@ -78,10 +78,10 @@ export class DowningDriver {
    * it would now down for a broken link. Other verdicts are safe regardless. So that a slow member cannot block the
    * decision, after a while any reply since it fell due suffices.
    */
-  #isOutdated({ verdict, stableForMs, stableAfterMs }: DowningReport): boolean {
+  #mustAwaitHeartbeats({ verdict, stableForMs, stableAfterMs }: DowningReport): boolean {
     const lateMs = stableForMs - stableAfterMs
-    const silenceMaxMs = lateMs > stableAfterMs * PATIENCE ? lateMs : 0
-    return verdict === 'Stay' && !this.#heartbeats.hasHeardAll(silenceMaxMs)
+    const silenceMaxMs = lateMs > stableAfterMs * HEARTBEAT_WAIT_SHARE ? lateMs : 0
+    return verdict === 'Stay' && !this.#heartbeats.haveAllReplied(silenceMaxMs)
   }
 
   #perform(report: DowningReport): void {
@@ -95,27 +95,28 @@ export class DowningDriver {
 
   // ---- the lease ----
 
-  #acquire(lease: Lease): void {
-    const { question } = this.#keeper
+  #acquireLease(lease: Lease): void {
+    const { latestRequestId: requestId } = this.#leaseKeeper
     this.#env.log.info({}, 'acquiring the downing lease')
-    this.#request(
+    this.#callLeaseAndPipe(
       () => lease.acquire(),
       (isOurs) => {
-        const isLate = this.#keeper.answered(question, isOurs)
+        const isLate = this.#leaseKeeper.onAcquireReply(requestId, isOurs)
         this.#env.log.info({ isOurs, isLate }, 'downing lease request completed')
-        if (isLate) this.#release(lease)
+        if (isLate) this.#releaseLease(lease)
         else this.tick()
       },
     )
   }
 
-  #leaseUnused(now: number): void {
+  #releaseLeaseIfUnused(now: number): void {
     const isQuiet = this.#env.membership.gossip.reachability.isAllReachable
-    if (this.#keeper.unused(now, isQuiet) && this.#lease !== undefined) this.#release(this.#lease)
+    if (this.#leaseKeeper.onLeaseNotNeeded(now, isQuiet) && this.#lease !== undefined)
+      this.#releaseLease(this.#lease)
   }
 
-  #release(lease: Lease): void {
-    this.#request(
+  #releaseLease(lease: Lease): void {
+    this.#callLeaseAndPipe(
       () => lease.release(),
       (isFree) => {
         this.#env.log.info({ isFree }, 'released the downing lease')
@@ -124,9 +125,9 @@ export class DowningDriver {
   }
 
   /** Calls `then` in the actor's turn with the outcome, false if the request fails. */
-  #request(call: () => Promise<boolean>, then: (isYes: boolean) => void): void {
+  #callLeaseAndPipe(call: () => Promise<boolean>, then: (isYes: boolean) => void): void {
     this.#env.context.pipeToSelf(
-      leaseAnswer(call),
+      callLease(call),
       (isYes) => ({ type: 'LeaseAnswered', resume: () => then(isYes) }),
       () => ({ type: 'LeaseAnswered', resume: () => then(false) }),
     )
@@ -134,4 +135,4 @@ export class DowningDriver {
 }
 
 /** How long an overdue decision insists on fresh heartbeats, as a fraction of `stableAfterMs`. */
-const PATIENCE = 0.5
+const HEARTBEAT_WAIT_SHARE = 0.5

@@ -2,7 +2,7 @@
 export type LeaseStep =
   /** Wait for the next tick. */
   | 'Wait'
-  /** Request the lease, then call `answered`. */
+  /** Request the lease, then call `onAcquireReply`. */
   | 'Acquire'
   /** This side holds the lease and survives. */
   | 'Held'
@@ -21,7 +21,7 @@ export class LeaseKeeper {
   readonly #timeoutMs: number
   readonly #releaseAfterMs: number
   #state: LeaseState = { at: 'Idle' }
-  #questions = 0
+  #requestCount = 0
 
   /** A request without a reply within `timeoutMs` counts as refused. */
   constructor(timeoutMs: number, releaseAfterMs: number) {
@@ -30,20 +30,20 @@ export class LeaseKeeper {
   }
 
   /** The sequence number of the latest request. */
-  get question(): number {
-    return this.#questions
+  get latestRequestId(): number {
+    return this.#requestCount
   }
 
   /** Returns the next step while a decision needs the lease. `isStillHeld` calls `Lease.check`. */
-  wanted(now: number, delayMs: number, isStillHeld: () => boolean): LeaseStep {
+  nextStep(now: number, delayMs: number, isStillHeld: () => boolean): LeaseStep {
     const state = this.#state
     switch (state.at) {
       case 'Idle':
-        if (delayMs === 0) return this.#ask(now)
+        if (delayMs === 0) return this.#startRequest(now)
         this.#state = { at: 'Delayed', until: now + delayMs }
         return 'Wait'
       case 'Delayed':
-        return now < state.until ? 'Wait' : this.#ask(now)
+        return now < state.until ? 'Wait' : this.#startRequest(now)
       case 'Asked':
         if (now < state.until) return 'Wait'
         this.#state = { at: 'Refused' }
@@ -52,15 +52,15 @@ export class LeaseKeeper {
         return 'Refused'
       case 'Held':
         this.#state = { at: 'Held', unusedSince: undefined }
-        return isStillHeld() ? 'Held' : this.#ask(now)
+        return isStillHeld() ? 'Held' : this.#startRequest(now)
       default:
         return state satisfies never
     }
   }
 
-  #ask(now: number): LeaseStep {
+  #startRequest(now: number): LeaseStep {
     this.#state = { at: 'Asked', until: now + this.#timeoutMs }
-    this.#questions++
+    this.#requestCount++
     return 'Acquire'
   }
 
@@ -68,8 +68,8 @@ export class LeaseKeeper {
    * Records a request's result; a failure counts as refusal. Returns true if the lease was granted too late and must be
    * released.
    */
-  answered(question: number, isHeld: boolean): boolean {
-    if (this.#state.at !== 'Asked' || question !== this.#questions) return isHeld
+  onAcquireReply(requestId: number, isHeld: boolean): boolean {
+    if (this.#state.at !== 'Asked' || requestId !== this.#requestCount) return isHeld
     this.#state = isHeld ? { at: 'Held', unusedSince: undefined } : { at: 'Refused' }
     return false
   }
@@ -78,7 +78,7 @@ export class LeaseKeeper {
    * Records that no decision needs the lease. Returns true once, to release it, when all members have been reachable
    * (`isQuiet`) for long enough.
    */
-  unused(now: number, isQuiet: boolean): boolean {
+  onLeaseNotNeeded(now: number, isQuiet: boolean): boolean {
     const state = this.#state
     const isOver = state.at === 'Asked' && now >= state.until
     if (state.at === 'Refused' || state.at === 'Delayed' || isOver) this.#state = { at: 'Idle' }

@@ -1,5 +1,5 @@
 import { compareText, nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
-import { deciderOf, isWhole, type Picture } from './picture.ts'
+import { deciderOf, isFullyConnected, type Partition } from './partition.ts'
 import type { DowningRules, DowningStrategy } from './settings.ts'
 import type { DowningRule, DowningVerdict, Ruling } from './strategies.ts'
 import { isNotUpYet, type Member } from '../membership/member.ts'
@@ -50,9 +50,9 @@ export interface DowningReport {
 export interface ReportInput {
   readonly self: UniqueAddress
   readonly rules: DowningRules
-  readonly picture: Picture
+  readonly partition: Partition
   /** Keys of the members certainly connected to this side. */
-  readonly heard: ReadonlySet<string>
+  readonly seenBy: ReadonlySet<string>
   /** Undefined when there is nothing to decide. */
   readonly ruling: Ruling | undefined
   readonly stableForMs: number
@@ -60,26 +60,29 @@ export interface ReportInput {
 }
 
 export function reportOf(input: ReportInput): DowningReport {
-  const { self, rules, picture, heard, ruling, stableForMs, unstableForMs } = input
+  const { self, rules, partition, seenBy, ruling, stableForMs, unstableForMs } = input
   const { stableAfterMs, strategy } = rules
-  const decider = deciderOf(picture, heard)
+  const decider = deciderOf(partition, seenBy)
   const isManual = strategy === 'Manual'
   const willDecide = ruling !== undefined && (decider !== undefined || ruling.rule === 'Unstable')
   const waitMs = ruling?.rule === 'Unstable' ? 0 : Math.max(0, stableAfterMs - stableForMs)
-  const nodes = ruling === undefined ? [] : downedBy(ruling.verdict, picture, self)
+  const nodes = ruling === undefined ? [] : nodesToDown(ruling.verdict, partition, self)
   const delayMs = ruling?.leaseDelayMs
-  const nodesIfRefused = delayMs === undefined ? [] : downedBy('Go', picture, self)
+  const nodesIfRefused = delayMs === undefined ? [] : nodesToDown('Go', partition, self)
   // The side that delays its lease request will probably be refused.
   const expected = delayMs === undefined || delayMs === 0 ? nodes : nodesIfRefused
   const report = {
     strategy,
     verdict: ruling?.verdict ?? ('Nothing' as const),
     rule: ruling?.rule ?? (isManual ? ('Manual' as const) : ('NothingUnreachable' as const)),
-    reason: reasonOf(ruling, picture, isManual),
-    here: addresses(picture.here),
-    there: addresses(picture.there),
-    indirect: addresses(picture.indirect),
-    votes: { here: votes(picture.here, rules.role), there: votes(picture.there, rules.role) },
+    reason: reasonOf(ruling, partition, isManual),
+    here: addresses(partition.here),
+    there: addresses(partition.there),
+    indirect: addresses(partition.indirect),
+    votes: {
+      here: countVotes(partition.here, rules.role),
+      there: countVotes(partition.there, rules.role),
+    },
     nodes,
     isSelfDowned: expected.some((node) => sameNode(node, self)),
     ...(delayMs === undefined ? {} : { lease: { delayMs, nodesIfRefused } }),
@@ -90,20 +93,20 @@ export function reportOf(input: ReportInput): DowningReport {
     dueInMs: willDecide ? waitMs : undefined,
     unstableForMs,
   }
-  return { ...report, text: textOf(report, picture, self) }
+  return { ...report, text: formatReport(report, partition, self) }
 }
 
 /** Creates an empty report, for a node that has not joined. */
-export function noReport(self: UniqueAddress, rules: DowningRules): DowningReport {
-  const picture = { here: [], there: [], indirect: [], downed: [] }
+export function emptyReport(self: UniqueAddress, rules: DowningRules): DowningReport {
+  const partition = { here: [], there: [], indirect: [], downed: [] }
   const times = { stableForMs: 0, unstableForMs: 0 }
-  return reportOf({ self, rules, picture, heard: new Set(), ruling: undefined, ...times })
+  return reportOf({ self, rules, partition, seenBy: new Set(), ruling: undefined, ...times })
 }
 
 /** Lists the nodes that a verdict downs. */
-function downedBy(
+function nodesToDown(
   verdict: DowningVerdict,
-  { here, there, indirect }: Picture,
+  { here, there, indirect }: Partition,
   self: UniqueAddress,
 ): readonly UniqueAddress[] {
   const members =
@@ -123,29 +126,30 @@ function downedBy(
   ]
 }
 
-function reasonOf(ruling: Ruling | undefined, picture: Picture, isManual: boolean): string {
+function reasonOf(ruling: Ruling | undefined, partition: Partition, isManual: boolean): string {
   if (ruling === undefined) {
-    if (!isManual || isWhole(picture)) return 'all members are reachable'
+    if (!isManual || isFullyConnected(partition)) return 'all members are reachable'
     return 'members are unreachable; with the strategy Manual it is up to you to down them'
   }
-  const { indirect } = picture
+  const { indirect } = partition
   const cut =
     indirect.length === 0 ? '' : `; ${indirect.length} reach each other only through others`
   return `${OUTCOMES[ruling.verdict]}: ${ruling.reason}${cut}`
 }
 
-function textOf(
+function formatReport(
   report: Omit<DowningReport, 'text'>,
-  picture: Picture,
+  partition: Partition,
   self: UniqueAddress,
 ): string {
   const { decider, dueInMs, isDecider, stableForMs, stableAfterMs } = report
   const head = `${self.address} (${report.strategy}): ${report.reason}`
-  if (isWhole(picture)) return head
+  if (isFullyConnected(partition)) return head
   const lines = [head]
-  lines.push(`  this side (${report.votes.here} votes): ${listed(picture.here)}`)
-  lines.push(`  cut off (${report.votes.there} votes): ${listed(picture.there)}`)
-  if (picture.indirect.length > 0) lines.push(`  broken links: ${listed(picture.indirect)}`)
+  lines.push(`  this side (${report.votes.here} votes): ${formatMembers(partition.here)}`)
+  lines.push(`  cut off (${report.votes.there} votes): ${formatMembers(partition.there)}`)
+  if (partition.indirect.length > 0)
+    lines.push(`  broken links: ${formatMembers(partition.indirect)}`)
   if (report.verdict === 'Nothing') return lines.join('\n')
   lines.push(`  to be downed: ${report.nodes.map(({ address }) => address).join(', ')}`)
   const { lease } = report
@@ -163,7 +167,7 @@ function textOf(
   return lines.join('\n')
 }
 
-function listed(members: readonly Member[]): string {
+function formatMembers(members: readonly Member[]): string {
   if (members.length === 0) return 'nobody'
   return members.map(({ node, status }) => `${node.address} ${status}`).join(', ')
 }
@@ -172,7 +176,7 @@ function addresses(members: readonly Member[]): readonly string[] {
   return members.map(({ node }) => node.address)
 }
 
-function votes(members: readonly Member[], role: string | undefined): number {
+function countVotes(members: readonly Member[], role: string | undefined): number {
   return members.filter(
     (member) => !isNotUpYet(member) && (role === undefined || member.roles.includes(role)),
   ).length

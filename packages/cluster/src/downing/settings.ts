@@ -81,40 +81,41 @@ export function downingRules(settings: DowningSettings, stableAfterMs: number): 
   }
   // The keys of `rules` are the valid setting names.
   checkNames(settings, rules, ClusterError)
-  check(rules)
+  checkRules(rules)
   return rules
 }
 
-function check(rules: DowningRules): void {
+function checkRules(rules: DowningRules): void {
   const { strategy, quorumSize } = rules
   if (!DOWNING_STRATEGIES.includes(strategy)) {
-    refuse(
+    throwInvalidSetting(
       `downing.strategy must be one of ${DOWNING_STRATEGIES.join(', ')}, got ${JSON.stringify(strategy)}`,
     )
   }
-  if (rules.role === '') refuse('downing.role must not be empty; leave it out if all members vote')
+  if (rules.role === '')
+    throwInvalidSetting('downing.role must not be empty; leave it out if all members vote')
   if (strategy === 'StaticQuorum' && !(Number.isSafeInteger(quorumSize) && quorumSize >= 1)) {
-    refuse(
+    throwInvalidSetting(
       `downing.quorumSize must be a whole number >= 1 with StaticQuorum, got ${quorumSize}; ` +
         'more than half of the nodes that there will ever be',
     )
   }
   if (strategy === 'LeaseMajority' && rules.lease === undefined) {
-    refuse('downing.lease is required with LeaseMajority')
+    throwInvalidSetting('downing.lease is required with LeaseMajority')
   }
   for (const name of ['stableAfterMs', 'leaseTimeoutMs'] as const) {
-    if (!(rules[name] > 0)) refuse(`downing.${name} must be > 0, got ${rules[name]}`)
+    if (!(rules[name] > 0)) throwInvalidSetting(`downing.${name} must be > 0, got ${rules[name]}`)
   }
   for (const name of [
     'downAllWhenUnstableMs',
     'leaseMinorityDelayMs',
     'leaseReleaseAfterMs',
   ] as const) {
-    if (!(rules[name] >= 0)) refuse(`downing.${name} must be >= 0, got ${rules[name]}`)
+    if (!(rules[name] >= 0)) throwInvalidSetting(`downing.${name} must be >= 0, got ${rules[name]}`)
   }
 }
 
-function refuse(message: string): never {
+function throwInvalidSetting(message: string): never {
   throw clusterError('INVALID_SETTING', message)
 }
 

@@ -1,5 +1,5 @@
 import { type Gossip, withSeen } from '../membership/gossip.ts'
-import { isLeavingForGood, isNotUpYet, isVoting, type Member } from '../membership/member.ts'
+import { isDownOrExiting, isNotUpYet, isVoting, type Member } from '../membership/member.ts'
 
 /**
  * Tracks how long a partition has been stable, and which members have seen its current state.
@@ -10,54 +10,54 @@ import { isLeavingForGood, isNotUpYet, isVoting, type Member } from '../membersh
 export class Stability {
   /** The last view; undefined if all its members were reachable. */
   #gossip: Gossip | undefined
-  #heard: ReadonlySet<string> = NOBODY
-  #since = 0
-  #firstChange: number | undefined
-  #lastChange = 0
+  #seenBy: ReadonlySet<string> = NO_KEYS
+  #stableSince = 0
+  #firstChangeAt: number | undefined
+  #lastChangeAt = 0
 
   /** Keys of the members that have seen the partition's current state. */
-  get heard(): ReadonlySet<string> {
-    return this.#heard
+  get seenBy(): ReadonlySet<string> {
+    return this.#seenBy
   }
 
   stableForMs(now: number): number {
-    return now - this.#since
+    return now - this.#stableSince
   }
 
   /** The time between the first and last reachability change of the current partition. */
   get unstableForMs(): number {
-    return this.#firstChange === undefined ? 0 : this.#lastChange - this.#firstChange
+    return this.#firstChangeAt === undefined ? 0 : this.#lastChangeAt - this.#firstChangeAt
   }
 
   /** Records a view; call it for each. It is cheap while all members are reachable. */
-  viewed(gossip: Gossip, now: number): void {
+  onGossip(gossip: Gossip, now: number): void {
     const before = this.#gossip
     if (before === gossip) return
     if (gossip.reachability.isAllReachable) {
       this.#gossip = undefined
-      this.#since = now
-      this.#heard = NOBODY
-      this.#firstChange = undefined
+      this.#stableSince = now
+      this.#seenBy = NO_KEYS
+      this.#firstChangeAt = undefined
       return
     }
     this.#gossip = gossip
-    const isReachabilityChanged = before === undefined || isOtherReachability(before, gossip)
+    const isReachabilityChanged = before === undefined || hasReachabilityChanged(before, gossip)
     if (isReachabilityChanged) {
-      this.#firstChange ??= now
-      this.#lastChange = now
+      this.#firstChangeAt ??= now
+      this.#lastChangeAt = now
     }
     // Every unreachable member has recovered, or was downed or removed, so the instability has ended.
-    if (!hasComplaints(gossip)) this.#firstChange = undefined
-    if (isReachabilityChanged || hasMoved(before, gossip)) {
-      this.#since = now
-      this.#heard = NOBODY
+    if (!hasUnreachableMembers(gossip)) this.#firstChangeAt = undefined
+    if (isReachabilityChanged || hasStatusChanged(before, gossip)) {
+      this.#stableSince = now
+      this.#seenBy = NO_KEYS
     }
-    this.#heard = withSeen(gossip, this.#heard).seen
+    this.#seenBy = withSeen(gossip, this.#seenBy).seen
   }
 }
 
 /** Whether a member has become Up, Exiting or Down. */
-function hasMoved({ members: before }: Gossip, { members }: Gossip): boolean {
+function hasStatusChanged({ members: before }: Gossip, { members }: Gossip): boolean {
   if (before === members) return false
   for (const [key, member] of members) {
     const known = before.get(key)
@@ -73,46 +73,47 @@ function phaseOf(member: Member): string {
 }
 
 /** Whether reachability has changed between members that are neither Exiting nor Down. */
-function isOtherReachability(before: Gossip, after: Gossip): boolean {
+function hasReachabilityChanged(before: Gossip, after: Gossip): boolean {
   if (before.reachability === after.reachability) return false
   const [old, rows] = [before.reachability.rows, after.reachability.rows]
   for (const [observer, row] of rows) {
     const known = old.get(observer)
     if (known === row || (known === undefined && row.unreachable.size === 0)) continue
-    if (!isOfInterest(after, observer)) continue
-    if (hasMore(after, row.unreachable, known?.unreachable)) return true
-    if (known !== undefined && hasMore(after, known.unreachable, row.unreachable)) return true
+    if (!countsForReachability(after, observer)) continue
+    if (hasExtraSubject(after, row.unreachable, known?.unreachable)) return true
+    if (known !== undefined && hasExtraSubject(after, known.unreachable, row.unreachable))
+      return true
   }
   for (const [observer, { unreachable }] of old) {
-    if (rows.has(observer) || !isOfInterest(after, observer)) continue
-    if (hasMore(after, unreachable, undefined)) return true
+    if (rows.has(observer) || !countsForReachability(after, observer)) continue
+    if (hasExtraSubject(after, unreachable, undefined)) return true
   }
   return false
 }
 
-function hasMore(
+function hasExtraSubject(
   gossip: Gossip,
   subjects: ReadonlySet<string>,
   others: ReadonlySet<string> | undefined,
 ): boolean {
   for (const subject of subjects) {
-    if (others?.has(subject) !== true && isOfInterest(gossip, subject)) return true
+    if (others?.has(subject) !== true && countsForReachability(gossip, subject)) return true
   }
   return false
 }
 
-function hasComplaints(gossip: Gossip): boolean {
+function hasUnreachableMembers(gossip: Gossip): boolean {
   for (const [observer, { unreachable }] of gossip.reachability.rows) {
-    if (unreachable.size === 0 || !isOfInterest(gossip, observer)) continue
-    if (hasMore(gossip, unreachable, undefined)) return true
+    if (unreachable.size === 0 || !countsForReachability(gossip, observer)) continue
+    if (hasExtraSubject(gossip, unreachable, undefined)) return true
   }
   return false
 }
 
 /** Whether reachability reports by and about this member count. */
-function isOfInterest({ members }: Gossip, key: string): boolean {
+function countsForReachability({ members }: Gossip, key: string): boolean {
   const member = members.get(key)
-  return member !== undefined && !isLeavingForGood(member)
+  return member !== undefined && !isDownOrExiting(member)
 }
 
-const NOBODY: ReadonlySet<string> = new Set()
+const NO_KEYS: ReadonlySet<string> = new Set()

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type DowningSettings, downingRules } from './settings.ts'
-import { ruleOn, type Ruling } from './strategies.ts'
+import { decideOnPartition, type Ruling } from './strategies.ts'
 import { member } from './downing.test-support.ts'
 import type { Member, MemberStatus } from '../membership/member.ts'
 
@@ -17,8 +17,8 @@ function side(text: string): Member[] {
 /** `there`: who is cut off, and behind a bar who was downed before and is not removed yet. */
 function ruled(here: string, there: string, settings: DowningSettings = {}): Ruling {
   const [cutOff = '', downed = ''] = there.split('|')
-  const picture = { here: side(here), there: side(cutOff), indirect: [], downed: side(downed) }
-  return ruleOn(picture, downingRules(settings, 1_000))
+  const partition = { here: side(here), there: side(cutOff), indirect: [], downed: side(downed) }
+  return decideOnPartition(partition, downingRules(settings, 1_000))
 }
 
 const outcome = (here: string, there: string, settings?: DowningSettings): string => {

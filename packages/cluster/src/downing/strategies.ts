@@ -1,5 +1,5 @@
 import { compareText, nodeKey, sameNode } from '../node-address.ts'
-import type { Picture } from './picture.ts'
+import type { Partition } from './partition.ts'
 import type { DowningRules } from './settings.ts'
 import { compareAge, isNotUpYet, type Member } from '../membership/member.ts'
 
@@ -37,7 +37,7 @@ export interface Ruling {
 }
 
 /** The voters on each side of a partition, in address order. */
-export interface Count {
+export interface Voters {
   readonly here: readonly Member[]
   readonly there: readonly Member[]
 }
@@ -46,28 +46,28 @@ export interface Count {
  * Decides whether this side survives. Each side decides from its own view, and at most one gets `Stay`. The views may
  * differ by one leader action, such as a member becoming Up or Exiting. So a winning side recounts under the least
  * favorable assumptions, and downs all members if the outcome changes. The strategies follow Akka's split brain
- * resolver, but are stricter where both sides could survive (see `cautiously`).
+ * resolver, but are stricter where both sides could survive (see `worstCaseVoters`).
  */
-export function ruleOn(picture: Picture, rules: DowningRules): Ruling {
+export function decideOnPartition(partition: Partition, rules: DowningRules): Ruling {
   const { strategy, role } = rules
   if (strategy === 'DownAll') return ruling('DownAll', 'DownAll', 'the strategy is to down all')
-  if (picture.there.length === 0) {
+  if (partition.there.length === 0) {
     return ruling(
       'Stay',
       'OnlyBrokenLinks',
       'no member is partitioned away; only links within this side are broken',
     )
   }
-  const count = usual(picture, role)
+  const count = votersOf(partition, role)
   if (count.here.length + count.there.length === 0) {
     const whose = role === undefined ? 'a vote' : `a vote (role ${role})`
     return ruling('DownAll', 'NoVoters', `no member has ${whose}`)
   }
-  if (strategy === 'LeaseMajority') return lease(count, rules)
-  const first = judge(count, rules)
+  if (strategy === 'LeaseMajority') return leaseMajority(count, rules)
+  const first = applyStrategy(count, rules)
   if (first.verdict !== 'Stay') return first
-  for (const recount of recounts(picture, rules)) {
-    const again = judge(recount.count, rules)
+  for (const recount of alternativeCounts(partition, rules)) {
+    const again = applyStrategy(recount.count, rules)
     if (again.verdict !== 'Stay') {
       const why = `${first.reason}, but not ${recount.when}: ${again.reason}`
       return ruling('DownAll', 'EdgeCheck', why)
@@ -76,23 +76,23 @@ export function ruleOn(picture: Picture, rules: DowningRules): Ruling {
   return first
 }
 
-function judge(count: Count, rules: DowningRules): Ruling {
+function applyStrategy(count: Voters, rules: DowningRules): Ruling {
   switch (rules.strategy) {
     case 'StaticQuorum':
-      return quorum(count, rules.quorumSize)
+      return staticQuorum(count, rules.quorumSize)
     case 'KeepOldest':
-      return oldest(count, rules.downIfAlone)
+      return keepOldest(count, rules.downIfAlone)
     case 'KeepMajority':
     case 'LeaseMajority':
     case 'DownAll':
     case 'Manual':
-      return majority(count)
+      return keepMajority(count)
   }
 }
 
 // ---- the strategies ----
 
-function majority({ here, there }: Count): Ruling {
+function keepMajority({ here, there }: Voters): Ruling {
   const all = here.length + there.length
   const why = `${here.length} of ${all} voting members are on this side`
   if (here.length !== there.length) {
@@ -109,7 +109,7 @@ function majority({ here, there }: Count): Ruling {
   )
 }
 
-function quorum({ here, there }: Count, size: number): Ruling {
+function staticQuorum({ here, there }: Voters, size: number): Ruling {
   const all = here.length + there.length
   const most = 2 * size - 1
   if (all > most) {
@@ -120,7 +120,7 @@ function quorum({ here, there }: Count, size: number): Ruling {
   return ruling(here.length >= size ? 'Stay' : 'Go', 'Quorum', why)
 }
 
-function oldest({ here, there }: Count, downIfAlone: boolean): Ruling {
+function keepOldest({ here, there }: Voters, downIfAlone: boolean): Ruling {
   const [eldest] = [...here, ...there].sort(compareAge)
   if (eldest === undefined) return ruling('Go', 'NoVoters', 'no member has a vote')
   const isHere = here.some(({ node }) => sameNode(node, eldest.node))
@@ -133,8 +133,8 @@ function oldest({ here, there }: Count, downIfAlone: boolean): Ruling {
   return ruling(isHere ? 'Stay' : 'Go', 'Oldest', who)
 }
 
-function lease(count: Count, { leaseMinorityDelayMs }: DowningRules): Ruling {
-  const { verdict, reason } = majority(count)
+function leaseMajority(count: Voters, { leaseMinorityDelayMs }: DowningRules): Ruling {
+  const { verdict, reason } = keepMajority(count)
   const leaseDelayMs = verdict === 'Stay' ? 0 : leaseMinorityDelayMs
   return {
     ...ruling('Stay', 'Lease', `${reason}; the side that acquires the lease survives`),
@@ -145,26 +145,33 @@ function lease(count: Count, { leaseMinorityDelayMs }: DowningRules): Ruling {
 // ---- counting ----
 
 /** Members that are Up, Leaving or preparing for shutdown vote, if they have the role. */
-function usual({ here, there }: Picture, role: string | undefined): Count {
+function votersOf({ here, there }: Partition, role: string | undefined): Voters {
   const votes = (member: Member): boolean => hasRole(member, role) && !isNotUpYet(member)
   return { here: here.filter(votes), there: there.filter(votes) }
 }
 
 interface Recount {
-  readonly count: Count
+  readonly count: Voters
   readonly when: string
 }
 
 /** Lists other counts that the other side might use. */
-function recounts(picture: Picture, { strategy, role }: DowningRules): readonly Recount[] {
-  const cautious = { count: cautiously(picture, role), when: CAUTIOUSLY }
-  const unheard = { count: withDowned(picture, role), when: WITH_DOWNED }
+function alternativeCounts(
+  partition: Partition,
+  { strategy, role }: DowningRules,
+): readonly Recount[] {
+  const cautious = { count: worstCaseVoters(partition, role), when: WORST_CASE }
+  const unheard = { count: votersWithDowned(partition, role), when: WITH_DOWNED }
   if (strategy === 'KeepOldest') {
-    return [cautious, unheard, { count: withoutLeaving(picture, role), when: WITHOUT_LEAVING }]
+    return [
+      cautious,
+      unheard,
+      { count: votersWithoutLeaving(partition, role), when: WITHOUT_LEAVING },
+    ]
   }
   if (strategy !== 'StaticQuorum') return [cautious, unheard]
   // This side's Leaving members must still count toward the `TooManyMembers` limit.
-  const count = { here: usual(picture, role).here, there: cautious.count.there }
+  const count = { here: votersOf(partition, role).here, there: cautious.count.there }
   return [cautious, { count, when: 'with those that join there' }]
 }
 
@@ -172,7 +179,7 @@ function recounts(picture: Picture, { strategy, role }: DowningRules): readonly 
  * Counts the worst case: the other side may see this side's Leaving members as gone, and its own Joining members as Up.
  * The lowest address and the oldest member are also chosen from this count, or both sides could win a tie.
  */
-function cautiously({ here, there }: Picture, role: string | undefined): Count {
+function worstCaseVoters({ here, there }: Partition, role: string | undefined): Voters {
   return {
     here: here.filter(
       (each) => hasRole(each, role) && !isNotUpYet(each) && each.status !== 'Leaving',
@@ -182,15 +189,15 @@ function cautiously({ here, there }: Picture, role: string | undefined): Count {
 }
 
 /** Adds the downed members to the other side, which may not know of their downing and may still count their votes. */
-function withDowned(picture: Picture, role: string | undefined): Count {
-  const { here, there } = cautiously(picture, role)
-  const all = [...there, ...picture.downed.filter((each) => hasRole(each, role))]
+function votersWithDowned(partition: Partition, role: string | undefined): Voters {
+  const { here, there } = worstCaseVoters(partition, role)
+  const all = [...there, ...partition.downed.filter((each) => hasRole(each, role))]
   return { here, there: all.sort(compareAddress) }
 }
 
 /** Counts without Leaving members. The other side may see them as gone, and so pick another oldest member. */
-function withoutLeaving(picture: Picture, role: string | undefined): Count {
-  const { here, there } = usual(picture, role)
+function votersWithoutLeaving(partition: Partition, role: string | undefined): Voters {
+  const { here, there } = votersOf(partition, role)
   const stays = ({ status }: Member): boolean => status !== 'Leaving'
   return { here: here.filter(stays), there: there.filter(stays) }
 }
@@ -207,6 +214,6 @@ function ruling(verdict: DowningVerdict, rule: DowningRule, reason: string): Rul
   return { verdict, rule, reason }
 }
 
-const CAUTIOUSLY = 'without those that leave here and with those that join there'
+const WORST_CASE = 'without those that leave here and with those that join there'
 const WITH_DOWNED = 'counting downed members that not every node knows about'
 const WITHOUT_LEAVING = 'without those that leave'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type DowningSettings, downingRules } from './settings.ts'
-import { ruleOn } from './strategies.ts'
+import { decideOnPartition } from './strategies.ts'
 import { Downing } from './downing.ts'
 import { letters, member, node, split } from './downing.test-support.ts'
 import { type Member, type MemberStatus, UP_NUMBER_NONE } from '../membership/member.ts'
@@ -197,7 +197,9 @@ function verdictOf(
       mayDecide ||= now !== 'J'
     }
   }
-  return mayDecide ? ruleOn({ here, there, indirect: [], downed: [] }, parsed).verdict : undefined
+  return mayDecide
+    ? decideOnPartition({ here, there, indirect: [], downed: [] }, parsed).verdict
+    : undefined
 }
 
 /** Shows the first few cases that should not be. */
@@ -362,7 +364,7 @@ function decidedBy(here: string, there: string): string {
   const gossip = split(here, there)
   const decisions = here.split('').flatMap((self) => {
     const downing = new Downing(node(self), downingRules({}, 1_000))
-    downing.viewed(gossip, 0)
+    downing.onGossip(gossip, 0)
     const decision = downing.tick(gossip, 1_000)
     return decision === undefined ? [] : [letters(decision.nodes)]
   })

@@ -96,11 +96,11 @@ describe('FailureDetector', () => {
     const detector = steady()
     expect(detector.isAvailable(106_000)).toBe(false)
 
-    detector.excuse(4_000, 106_000)
+    detector.deductOwnPause(4_000, 106_000)
 
     expect(detector.isAvailable(106_000)).toBe(true)
     expect(reactsAfter(detector, 106_000)).toBeLessThan(3_500)
-    detector.excuse(60_000, 106_000)
+    detector.deductOwnPause(60_000, 106_000)
     expect(reactsAfter(detector, 106_000)).toBeLessThan(5_500)
   })
 })

@@ -14,34 +14,34 @@ export interface FailureDetectorSettings {
 export class FailureDetector {
   readonly #settings: FailureDetectorSettings
   /** The mean heartbeat interval in milliseconds. Beyond `MEMORY` samples, old ones lose weight. */
-  #mean = 0
+  #meanIntervalMs = 0
   #variance = 0
-  #count = 0
-  #lastAt: number
+  #sampleCount = 0
+  #lastHeartbeatAt: number
 
   /** Assumes a first heartbeat at `now`, so that a peer that never sends one is detected. */
   constructor(settings: FailureDetectorSettings, now: number) {
     this.#settings = settings
-    this.#lastAt = now
+    this.#lastHeartbeatAt = now
     const usual = settings.heartbeatIntervalMs
-    this.#learn(usual - usual / 4)
-    this.#learn(usual + usual / 4)
+    this.#addInterval(usual - usual / 4)
+    this.#addInterval(usual + usual / 4)
   }
 
   heartbeat(now: number): void {
     // An outage would distort the interval statistics.
-    if (this.isAvailable(now)) this.#learn(now - this.#lastAt)
-    this.#lastAt = now
+    if (this.isAvailable(now)) this.#addInterval(now - this.#lastHeartbeatAt)
+    this.#lastHeartbeatAt = now
   }
 
   /** Deducts this node's own pause of `lostMs` from the peer's silence. */
-  excuse(lostMs: number, now: number): void {
-    this.#lastAt = Math.min(now, this.#lastAt + lostMs)
+  deductOwnPause(lostMs: number, now: number): void {
+    this.#lastHeartbeatAt = Math.min(now, this.#lastHeartbeatAt + lostMs)
   }
 
   /** Returns the time since the last heartbeat. */
   silenceMs(now: number): number {
-    return now - this.#lastAt
+    return now - this.#lastHeartbeatAt
   }
 
   isAvailable(now: number): boolean {
@@ -49,25 +49,25 @@ export class FailureDetector {
     // Cap the detection time regardless of variance. Otherwise one side of a partition could decide before detecting
     // all lost members, and wrongly count itself as the majority.
     const silenceMaxMs = acceptablePauseMs + MISSED_MAX * heartbeatIntervalMs
-    if (now - this.#lastAt > silenceMaxMs) return false
+    if (now - this.#lastHeartbeatAt > silenceMaxMs) return false
     return this.phi(now) < phiThreshold
   }
 
   phi(now: number): number {
-    const silence = now - this.#lastAt
+    const silence = now - this.#lastHeartbeatAt
     const deviation = Math.max(Math.sqrt(this.#variance), DEVIATION_MIN_MS)
-    const expected = this.#mean + this.#settings.acceptablePauseMs
+    const expected = this.#meanIntervalMs + this.#settings.acceptablePauseMs
     const y = (silence - expected) / deviation
     const e = Math.exp(-y * (1.5976 + 0.070566 * y * y))
     return silence > expected ? -Math.log10(e / (1 + e)) : -Math.log10(1 - 1 / (1 + e))
   }
 
   /** Updates the mean and variance with Welford's algorithm. */
-  #learn(interval: number): void {
-    this.#count = Math.min(this.#count + 1, MEMORY)
-    const weight = 1 / this.#count
-    const difference = interval - this.#mean
-    this.#mean += weight * difference
+  #addInterval(interval: number): void {
+    this.#sampleCount = Math.min(this.#sampleCount + 1, MEMORY)
+    const weight = 1 / this.#sampleCount
+    const difference = interval - this.#meanIntervalMs
+    this.#meanIntervalMs += weight * difference
     this.#variance = (1 - weight) * (this.#variance + weight * difference * difference)
   }
 }

@@ -35,23 +35,23 @@ export class HeartbeatsDriver {
     remoting.post(to, heartbeatProtocol, { isResponse: false, sequence: 0, node: self })
   }
 
-  answered(by: UniqueAddress, at: number): void {
-    this.#heartbeats.answered(by, at)
+  onHeartbeatReply(by: UniqueAddress, at: number): void {
+    this.#heartbeats.onHeartbeatReply(by, at)
   }
 
-  /** Whether all monitored, reachable nodes have replied recently; see `Heartbeats.hasHeardAll`. */
-  hasHeardAll(silenceMaxMs: number): boolean {
-    return this.#heartbeats.hasHeardAll(this.#env.now(), silenceMaxMs)
+  /** Whether all monitored, reachable nodes have replied recently; see `Heartbeats.haveAllReplied`. */
+  haveAllReplied(silenceMaxMs: number): boolean {
+    return this.#heartbeats.haveAllReplied(this.#env.now(), silenceMaxMs)
   }
 
-  /** When this node last had contact with the cluster; see `Heartbeats.heardAt`. */
-  heardAt(): number {
+  /** When this node last had contact with the cluster; see `Heartbeats.lastMajorityContactAt`. */
+  lastMajorityContactAt(): number {
     const voters = membersOf(this.#env.membership.gossip).filter(isVoting)
-    return this.#heartbeats.heardAt(voters.map(({ node }) => node))
+    return this.#heartbeats.lastMajorityContactAt(voters.map(({ node }) => node))
   }
 
   /** Records that the members or their reachability have changed. */
-  membersChanged(): void {
+  onMembersChanged(): void {
     this.#isRingStale = true
   }
 
@@ -63,7 +63,7 @@ export class HeartbeatsDriver {
     if (this.#isRingStale) {
       this.#isRingStale = false
       const unreachable = unreachableOf(gossip, this.#env.self)
-      this.#heartbeats.membersChanged(
+      this.#heartbeats.onMembersChanged(
         membersOf(gossip).map(({ node }) => node),
         unreachable,
         now,
@@ -79,6 +79,8 @@ export class HeartbeatsDriver {
     for (const node of to) {
       this.#env.remoting.post(node, heartbeatProtocol, { isResponse: false, sequence, node })
     }
-    this.#env.perform(membership.observedAll(this.#heartbeats.check(now)))
+    this.#env.perform(
+      membership.observeReachabilities(this.#heartbeats.takeReachabilityChanges(now)),
+    )
   }
 }

@@ -13,25 +13,25 @@ const NOBODY: ReadonlySet<string> = new Set()
 
 function monitor(names: readonly string[], monitoredBy = 9): Heartbeats {
   const heartbeats = new Heartbeats(node('self'), { ...SETTINGS, monitoredBy })
-  heartbeats.membersChanged([node('self'), ...names.map((name) => node(name))], NOBODY, 0)
+  heartbeats.onMembersChanged([node('self'), ...names.map((name) => node(name))], NOBODY, 0)
   return heartbeats
 }
 
 const addresses = (heartbeats: Heartbeats): readonly string[] =>
-  heartbeats.watched.map(({ address }) => address).sort()
+  heartbeats.monitoredNodes.map(({ address }) => address).sort()
 
-describe('Heartbeats.hasHeardAll', () => {
+describe('Heartbeats.haveAllReplied', () => {
   it('returns true only if every peer that is not suspected of failure has recently replied to a heartbeat', () => {
     const heartbeats = monitor(['a', 'b'])
-    heartbeats.answered(node('a'), 1_000)
-    expect(heartbeats.hasHeardAll(1_400)).toBe(true)
-    expect(heartbeats.hasHeardAll(1_600)).toBe(false)
-    expect(heartbeats.hasHeardAll(1_600, 1_700)).toBe(true)
+    heartbeats.onHeartbeatReply(node('a'), 1_000)
+    expect(heartbeats.haveAllReplied(1_400)).toBe(true)
+    expect(heartbeats.haveAllReplied(1_600)).toBe(false)
+    expect(heartbeats.haveAllReplied(1_600, 1_700)).toBe(true)
 
-    for (let now = 2_000; now <= 9_000; now += 1_000) heartbeats.answered(node('a'), now)
-    heartbeats.check(9_000)
+    for (let now = 2_000; now <= 9_000; now += 1_000) heartbeats.onHeartbeatReply(node('a'), now)
+    heartbeats.takeReachabilityChanges(9_000)
 
-    expect(heartbeats.hasHeardAll(9_100)).toBe(true)
+    expect(heartbeats.haveAllReplied(9_100)).toBe(true)
   })
 })
 
@@ -46,8 +46,8 @@ describe('the monitoring ring of Heartbeats', () => {
     const watchers = new Map<string, number>()
     for (const self of nodes) {
       const heartbeats = new Heartbeats(self, { ...SETTINGS, monitoredBy: 5 })
-      heartbeats.membersChanged(nodes, NOBODY, 0)
-      for (const { address } of heartbeats.watched) {
+      heartbeats.onMembersChanged(nodes, NOBODY, 0)
+      for (const { address } of heartbeats.monitoredNodes) {
         watchers.set(address, (watchers.get(address) ?? 0) + 1)
       }
     }
@@ -64,51 +64,53 @@ describe('the monitoring ring of Heartbeats', () => {
       if (!present.delete(number)) present.add(number)
       const names = [...present].map((each) => `n${each}`)
       const all = ['self', ...names].map((name) => node(name))
-      heartbeats.membersChanged(all, NOBODY, 0)
+      heartbeats.onMembersChanged(all, NOBODY, 0)
       expect(addresses(heartbeats)).toEqual(addresses(monitor(names, 4)))
     }
   })
 
   it('keeps monitoring unreachable peers, but does not count them toward the monitoredBy limit', () => {
     const heartbeats = monitor(['a', 'b', 'c', 'd', 'e', 'f'], 2)
-    const before = heartbeats.watched
+    const before = heartbeats.monitoredNodes
 
     const all = [node('self'), ...['a', 'b', 'c', 'd', 'e', 'f'].map((name) => node(name))]
-    heartbeats.membersChanged(all, new Set(before.map(nodeKey)), 0)
+    heartbeats.onMembersChanged(all, new Set(before.map(nodeKey)), 0)
 
-    expect(heartbeats.watched).toHaveLength(4)
-    expect(heartbeats.watched).toEqual(expect.arrayContaining([...before]))
+    expect(heartbeats.monitoredNodes).toHaveLength(4)
+    expect(heartbeats.monitoredNodes).toEqual(expect.arrayContaining([...before]))
   })
 
   it('keeps monitoring a suspected peer after a membership update', () => {
     const heartbeats = monitor(['a', 'b', 'c', 'd'], 1)
-    const [suspected] = heartbeats.watched
+    const [suspected] = heartbeats.monitoredNodes
     if (suspected === undefined) throw new Error('somebody is watched')
     const all = ['self', 'a', 'b', 'c', 'd'].map((name) => node(name))
     heartbeats.tick(9_000)
-    expect(heartbeats.check(9_000)).toEqual([{ node: suspected, isReachable: false }])
+    expect(heartbeats.takeReachabilityChanges(9_000)).toEqual([
+      { node: suspected, isReachable: false },
+    ])
 
-    heartbeats.membersChanged(all, new Set([nodeKey(suspected)]), 9_000)
+    heartbeats.onMembersChanged(all, new Set([nodeKey(suspected)]), 9_000)
 
-    expect(heartbeats.watched).toContainEqual(suspected)
-    expect(heartbeats.watched).toHaveLength(2)
+    expect(heartbeats.monitoredNodes).toContainEqual(suspected)
+    expect(heartbeats.monitoredNodes).toHaveLength(2)
   })
 
   it('stops monitoring a node that is no longer a member', () => {
     const heartbeats = monitor(['a', 'b'])
 
-    heartbeats.membersChanged([node('self'), node('b')], NOBODY, 0)
+    heartbeats.onMembersChanged([node('self'), node('b')], NOBODY, 0)
 
     expect(addresses(heartbeats)).toEqual(['b:1'])
   })
 })
 
-describe('Heartbeats.check', () => {
+describe('Heartbeats.takeReachabilityChanges', () => {
   /** Ticks and answers every second up to `until`. */
   function play(heartbeats: Heartbeats, until: number): void {
     for (let now = 1_000; now <= until; now += 1_000) {
-      for (const each of heartbeats.tick(now).to) heartbeats.answered(each, now)
-      expect(heartbeats.check(now)).toEqual([])
+      for (const each of heartbeats.tick(now).to) heartbeats.onHeartbeatReply(each, now)
+      expect(heartbeats.takeReachabilityChanges(now)).toEqual([])
     }
   }
 
@@ -119,10 +121,13 @@ describe('Heartbeats.check', () => {
     const reports: object[] = []
     for (let now = 11_000; now <= 20_000; now += 1_000) {
       heartbeats.tick(now)
-      reports.push(...heartbeats.check(now))
+      reports.push(...heartbeats.takeReachabilityChanges(now))
     }
-    heartbeats.answered(node('a'), 20_500)
-    reports.push(...heartbeats.check(21_000), ...heartbeats.check(21_500))
+    heartbeats.onHeartbeatReply(node('a'), 20_500)
+    reports.push(
+      ...heartbeats.takeReachabilityChanges(21_000),
+      ...heartbeats.takeReachabilityChanges(21_500),
+    )
 
     expect(reports).toEqual([
       { node: node('a'), isReachable: false },
@@ -132,13 +137,13 @@ describe('Heartbeats.check', () => {
 
   it('reports a node that joins a single-node cluster as unreachable if it never replies', () => {
     const heartbeats = monitor([])
-    expect(heartbeats.check(1_000)).toEqual([])
-    heartbeats.membersChanged([node('self'), node('a')], NOBODY, 2_000)
+    expect(heartbeats.takeReachabilityChanges(1_000)).toEqual([])
+    heartbeats.onMembersChanged([node('self'), node('a')], NOBODY, 2_000)
 
     const reports: object[] = []
     for (let now = 2_000; now <= 9_000; now += 1_000) {
       heartbeats.tick(now)
-      reports.push(...heartbeats.check(now))
+      reports.push(...heartbeats.takeReachabilityChanges(now))
     }
 
     expect(reports).toEqual([{ node: node('a'), isReachable: false }])
@@ -151,8 +156,8 @@ describe('Heartbeats.check', () => {
     const reports: object[] = []
     for (let now = 11_000; now <= 20_000; now += 1_000) {
       heartbeats.tick(now)
-      heartbeats.answered(node('a', 'another'), now)
-      reports.push(...heartbeats.check(now))
+      heartbeats.onHeartbeatReply(node('a', 'another'), now)
+      reports.push(...heartbeats.takeReachabilityChanges(now))
     }
 
     expect(reports).toEqual([{ node: node('a'), isReachable: false }])
@@ -164,9 +169,9 @@ describe('Heartbeats.check', () => {
 
     heartbeats.tick(40_000)
 
-    expect(heartbeats.check(40_000)).toEqual([])
+    expect(heartbeats.takeReachabilityChanges(40_000)).toEqual([])
     for (let now = 41_000; now <= 43_000; now += 1_000) heartbeats.tick(now)
-    expect(heartbeats.check(43_000)).toEqual([])
+    expect(heartbeats.takeReachabilityChanges(43_000)).toEqual([])
   })
 
   it('reports a peer as unreachable if it stays silent after a pause of the local process', () => {
@@ -177,7 +182,7 @@ describe('Heartbeats.check', () => {
     const reports: object[] = []
     for (let now = 41_000; now <= 46_000; now += 1_000) {
       heartbeats.tick(now)
-      reports.push(...heartbeats.check(now))
+      reports.push(...heartbeats.takeReachabilityChanges(now))
     }
 
     expect(reports).toEqual([{ node: node('a'), isReachable: false }])

@@ -18,8 +18,8 @@ export interface HeartbeatSettings extends FailureDetectorSettings {
 export class Heartbeats {
   readonly #self: UniqueAddress
   readonly #settings: HeartbeatSettings
-  readonly #watched = new Map<string, Watched>()
-  readonly #suspected = new Set<string>()
+  readonly #monitored = new Map<string, Watched>()
+  readonly #suspectedNodes = new Set<string>()
   #sequence = 0
   #lastTickAt: number | undefined
 
@@ -28,30 +28,30 @@ export class Heartbeats {
     this.#self = self
   }
 
-  get watched(): readonly UniqueAddress[] {
-    return [...this.#watched.values()].map(({ node }) => node)
+  get monitoredNodes(): readonly UniqueAddress[] {
+    return [...this.#monitored.values()].map(({ node }) => node)
   }
 
   /** Recomputes which of the cluster's `nodes` to monitor. */
-  membersChanged(
+  onMembersChanged(
     nodes: readonly UniqueAddress[],
     unreachable: ReadonlySet<string>,
     now: number,
   ): void {
     const members = new Set(nodes.map(nodeKey))
     const chosen = nextInRing(this.#self, nodes, this.#settings.monitoredBy, unreachable)
-    for (const key of this.#watched.keys()) {
+    for (const key of this.#monitored.keys()) {
       // Keep monitoring a suspected member, so that the suspicion can end.
-      if (chosen.has(key) || (this.#suspected.has(key) && members.has(key))) continue
-      this.#watched.delete(key)
-      this.#suspected.delete(key)
+      if (chosen.has(key) || (this.#suspectedNodes.has(key) && members.has(key))) continue
+      this.#monitored.delete(key)
+      this.#suspectedNodes.delete(key)
     }
     for (const key of chosen) {
       // An incarnation that is already monitored keeps its heartbeat history.
-      if (this.#watched.has(key)) continue
+      if (this.#monitored.has(key)) continue
       const detector = new FailureDetector(this.#settings, now)
-      const watched = { node: nodeOfKey(key), detector, heardAt: now }
-      this.#watched.set(key, watched)
+      const watched = { node: nodeOfKey(key), detector, repliedAt: now }
+      this.#monitored.set(key, watched)
     }
   }
 
@@ -68,26 +68,26 @@ export class Heartbeats {
         : now - this.#lastTickAt - this.#settings.heartbeatIntervalMs
     this.#lastTickAt = now
     if (lateMs > 0) {
-      for (const { detector } of this.#watched.values()) detector.excuse(lateMs, now)
+      for (const { detector } of this.#monitored.values()) detector.deductOwnPause(lateMs, now)
     }
-    return { sequence: ++this.#sequence, to: this.watched, lateMs }
+    return { sequence: ++this.#sequence, to: this.monitoredNodes, lateMs }
   }
 
-  answered(by: UniqueAddress, now: number): void {
-    const watched = this.#watched.get(nodeKey(by))
+  onHeartbeatReply(by: UniqueAddress, now: number): void {
+    const watched = this.#monitored.get(nodeKey(by))
     if (watched === undefined) return
     watched.detector.heartbeat(now)
-    watched.heardAt = now
+    watched.repliedAt = now
   }
 
   /**
    * The time since which a majority of `voters` has replied, or all monitored voters if those are fewer.
    * Own pauses are not deducted. Infinity if no voter is monitored.
    */
-  heardAt(voters: readonly UniqueAddress[]): number {
+  lastMajorityContactAt(voters: readonly UniqueAddress[]): number {
     const times = voters.flatMap((node) => {
       const key = nodeKey(node)
-      return key === nodeKey(this.#self) ? Infinity : (this.#watched.get(key)?.heardAt ?? [])
+      return key === nodeKey(this.#self) ? Infinity : (this.#monitored.get(key)?.repliedAt ?? [])
     })
     times.sort((a, b) => b - a)
     return times[Math.floor(voters.length / 2)] ?? times.at(-1) ?? Infinity
@@ -97,22 +97,24 @@ export class Heartbeats {
    * Whether every monitored, unsuspected node has replied within `RECENT` heartbeat intervals, or within `silenceMaxMs`
    * if that is longer.
    */
-  hasHeardAll(now: number, silenceMaxMs = 0): boolean {
+  haveAllReplied(now: number, silenceMaxMs = 0): boolean {
     const longest = Math.max(this.#settings.heartbeatIntervalMs * RECENT, silenceMaxMs)
-    for (const [key, { detector }] of this.#watched) {
-      if (!this.#suspected.has(key) && detector.silenceMs(now) > longest) return false
+    for (const [key, { detector }] of this.#monitored) {
+      if (!this.#suspectedNodes.has(key) && detector.silenceMs(now) > longest) return false
     }
     return true
   }
 
   /** Returns the reachability changes since the last check. */
-  check(now: number): readonly { readonly node: UniqueAddress; readonly isReachable: boolean }[] {
+  takeReachabilityChanges(
+    now: number,
+  ): readonly { readonly node: UniqueAddress; readonly isReachable: boolean }[] {
     const changes: { readonly node: UniqueAddress; readonly isReachable: boolean }[] = []
-    for (const [key, { node, detector }] of this.#watched) {
+    for (const [key, { node, detector }] of this.#monitored) {
       const isReachable = detector.isAvailable(now)
-      if (isReachable !== this.#suspected.has(key)) continue
-      if (isReachable) this.#suspected.delete(key)
-      else this.#suspected.add(key)
+      if (isReachable !== this.#suspectedNodes.has(key)) continue
+      if (isReachable) this.#suspectedNodes.delete(key)
+      else this.#suspectedNodes.add(key)
       changes.push({ node, isReachable })
     }
     return changes
@@ -122,7 +124,7 @@ export class Heartbeats {
 interface Watched {
   readonly node: UniqueAddress
   readonly detector: FailureDetector
-  heardAt: number
+  repliedAt: number
 }
 
 /** The keys of the next `count` reachable nodes after `self` in the ring, and of unreachable ones on the way. */

@@ -16,7 +16,7 @@ function fence(max = 10): {
     () => clock.now,
     (message) => dropped.push(message),
   )
-  made.guard({ isFenced: () => isFenced })
+  made.setGuard({ isFenced: () => isFenced })
   return { fence: made, close: (closed) => void (isFenced = closed), clock, dropped }
 }
 
@@ -40,11 +40,11 @@ const message = (value: string): RuntimeEntry => new RuntimeEntry('Observed', un
 describe('Fence', () => {
   it('closes at the next turn() call once its guard reports that the node is fenced', () => {
     const { fence: each, close } = fence()
-    each.turn()
+    each.onFrameArrived()
     expect(each.isClosed).toBe(false)
 
     close(true)
-    each.turn()
+    each.onFrameArrived()
 
     expect(each.isClosed).toBe(true)
   })
@@ -77,7 +77,7 @@ describe('Fence', () => {
     }
     expect(done).toEqual(['second dropped'])
 
-    each.discard()
+    each.dropHeldMessages()
 
     expect(done).toEqual(['second dropped', 'first dropped'])
   })
@@ -111,7 +111,7 @@ describe('Fence', () => {
       const { cell } = actor()
       const takeNext = (): boolean => {
         clock.now += tookMs
-        return each.isClosedIn(cell.dispatcher)
+        return each.isClosedForNextMessage(cell.dispatcher)
       }
       const passedAfter = (messages: number): number => {
         close(false)
@@ -131,11 +131,11 @@ describe('Fence', () => {
   it('closes at the start of the next dispatcher round after the node is fenced', () => {
     const { fence: each, close } = fence()
     const { cell, rounds } = actor()
-    for (let i = 0; i < 100; i++) each.isClosedIn(cell.dispatcher)
+    for (let i = 0; i < 100; i++) each.isClosedForNextMessage(cell.dispatcher)
     close(true)
     rounds.runCount++
 
-    expect(each.isClosedIn(cell.dispatcher)).toBe(true)
+    expect(each.isClosedForNextMessage(cell.dispatcher)).toBe(true)
   })
 
   it('drops the mailbox messages that it has withheld when discard() is called, and also any that arrive afterward', () => {
@@ -144,7 +144,7 @@ describe('Fence', () => {
     close(true)
     each.withholds(message('kept'), cell)
 
-    each.discard()
+    each.dropHeldMessages()
     each.withholds(message('late'), cell)
 
     expect(dropped).toEqual(['kept', 'late'])

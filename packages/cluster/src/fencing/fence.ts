@@ -12,37 +12,37 @@ export interface FenceGuard {
  * dropped.
  */
 export class Fence implements Gate {
-  readonly #max: number
+  readonly #heldMax: number
   readonly #now: () => number
   readonly #drop: (message: unknown, cell: ActorCell) => void
   #guard: FenceGuard | undefined
   #isClosed = false
-  #isOver = false
-  #held: { readonly handOver: () => void; readonly drop: () => void }[] = []
-  #kept: { readonly message: RuntimeEntry; readonly cell: ActorCell }[] = []
-  /** The clock is read again when the dispatcher leaves this round, or after `#looksIn` messages. */
-  #round = -1
-  #looksIn = 0
-  #stride = 1
-  #lookedAt = 0
+  #isShutDown = false
+  #heldFromLinks: { readonly handOver: () => void; readonly drop: () => void }[] = []
+  #heldFromMailboxes: { readonly message: RuntimeEntry; readonly cell: ActorCell }[] = []
+  /** The clock is read again when the dispatcher leaves this round, or after `#messagesUntilClockRead` messages. */
+  #dispatcherRun = -1
+  #messagesUntilClockRead = 0
+  #messagesPerClockRead = 1
+  #clockReadAt = 0
 
   /** `max` limits the messages held from links. `drop` receives the held mailbox messages at shutdown. */
   constructor(max: number, now: () => number, drop: (message: unknown, cell: ActorCell) => void) {
-    this.#max = max
+    this.#heldMax = max
     this.#now = now
     this.#drop = drop
   }
 
-  guard(guard: FenceGuard): void {
+  setGuard(guard: FenceGuard): void {
     this.#guard = guard
   }
 
   /** Consults the guard once for all messages of an arriving frame. */
-  turn(): void {
-    this.#look(this.#now())
+  onFrameArrived(): void {
+    this.#consultGuard(this.#now())
   }
 
-  #look(now: number): void {
+  #consultGuard(now: number): void {
     if (this.#guard !== undefined) this.#isClosed = this.#guard.isFenced(now)
   }
 
@@ -53,22 +53,22 @@ export class Fence implements Gate {
    * before which the process may have slept, and then every few messages while those are fast. After a process pause
    * within a round, up to 15 messages may still pass.
    */
-  isClosedIn({ runCount }: ActorCell['dispatcher']): boolean {
-    if (runCount !== this.#round || --this.#looksIn <= 0) {
-      this.#round = runCount
+  isClosedForNextMessage({ runCount }: ActorCell['dispatcher']): boolean {
+    if (runCount !== this.#dispatcherRun || --this.#messagesUntilClockRead <= 0) {
+      this.#dispatcherRun = runCount
       const now = this.#now()
-      const isSlow = now - this.#lookedAt > SHORT_MS
-      this.#lookedAt = now
-      this.#stride = isSlow ? 1 : Math.min(2 * this.#stride, STRIDE_MAX)
-      this.#looksIn = this.#stride
-      this.#look(now)
+      const isSlow = now - this.#clockReadAt > SHORT_MS
+      this.#clockReadAt = now
+      this.#messagesPerClockRead = isSlow ? 1 : Math.min(2 * this.#messagesPerClockRead, STRIDE_MAX)
+      this.#messagesUntilClockRead = this.#messagesPerClockRead
+      this.#consultGuard(now)
     }
     return this.#isClosed
   }
 
-  /** When `isClosedIn` last read the clock. */
-  get lookedAt(): number {
-    return this.#lookedAt
+  /** When `isClosedForNextMessage` last read the clock. */
+  get clockReadAt(): number {
+    return this.#clockReadAt
   }
 
   get isClosed(): boolean {
@@ -77,14 +77,14 @@ export class Fence implements Gate {
 
   /** Keeps a message until the fence opens; `drop` is called instead when there are too many. */
   hold(handOver: () => void, drop: () => void): void {
-    if (this.#held.length >= this.#max) drop()
-    else this.#held.push({ handOver, drop })
+    if (this.#heldFromLinks.length >= this.#heldMax) drop()
+    else this.#heldFromLinks.push({ handOver, drop })
   }
 
   withholds(message: RuntimeEntry, cell: ActorCell): boolean {
-    if (!this.isClosedIn(cell.dispatcher)) return false
-    if (this.#isOver) this.#lose(message, cell)
-    else this.#kept.push({ message, cell })
+    if (!this.isClosedForNextMessage(cell.dispatcher)) return false
+    if (this.#isShutDown) this.#dropIfUserMessage(message, cell)
+    else this.#heldFromMailboxes.push({ message, cell })
     return true
   }
 
@@ -92,19 +92,21 @@ export class Fence implements Gate {
   open(): void {
     this.#isClosed = false
     // Messages from mailboxes arrived before those held from links.
-    for (const { message, cell } of this.#kept.splice(0).reverse()) cell.giveBack(message)
-    for (const { handOver } of this.#held.splice(0)) handOver()
+    for (const { message, cell } of this.#heldFromMailboxes.splice(0).reverse())
+      cell.giveBack(message)
+    for (const { handOver } of this.#heldFromLinks.splice(0)) handOver()
   }
 
   /** Drops all held messages at shutdown. */
-  discard(): void {
-    this.#isOver = true
-    for (const { message, cell } of this.#kept.splice(0)) this.#lose(message, cell)
-    for (const { drop } of this.#held.splice(0)) drop()
+  dropHeldMessages(): void {
+    this.#isShutDown = true
+    for (const { message, cell } of this.#heldFromMailboxes.splice(0))
+      this.#dropIfUserMessage(message, cell)
+    for (const { drop } of this.#heldFromLinks.splice(0)) drop()
   }
 
   /** Reports a lost message. Death notices are skipped, because they do not matter at shutdown. */
-  #lose(message: RuntimeEntry, cell: ActorCell): void {
+  #dropIfUserMessage(message: RuntimeEntry, cell: ActorCell): void {
     if (isUserMessage(message)) this.#drop(message.value, cell)
   }
 }

@@ -3,7 +3,7 @@ import type { ActorContext, ActorRef, DeadLetters } from '@troupe/actor'
 import { type Gatekeeper, internal, limitHandlers, renewHandlerLimit } from '@troupe/actor/spi'
 
 /** The part of `Cluster` that reports fencing. */
-export interface Permission {
+export interface FenceStatus {
   readonly isFenced: boolean
   isFencedFor(actor: ActorContext<never>): boolean
   whenNotFenced(callback: () => void): void
@@ -20,25 +20,25 @@ export class HeldMessages<M> {
   readonly gatekeeper: Gatekeeper<M>
   readonly #deadLetters: Pick<DeadLetters, 'drop'>
   /** Each waiting actor's message, by actor identity. */
-  readonly #held = new Map<
+  readonly #messageByActor = new Map<
     unknown,
     { readonly message: unknown; readonly actor: ActorRef<never> }
   >()
 
-  constructor(permission: Permission, deadLetters: Pick<DeadLetters, 'drop'>) {
+  constructor(permission: FenceStatus, deadLetters: Pick<DeadLetters, 'drop'>) {
     this.#deadLetters = deadLetters
     this.gatekeeper = {
       letsPass: (context) => !permission.isFencedFor(context),
       keep: (message, context, receive) => {
         const { self } = context
         const { identity } = internal(self)
-        this.#held.set(identity, { message, actor: self })
+        this.#messageByActor.set(identity, { message, actor: self })
         // Raise the handler timeout while waiting, since it would fail the actor and lose its state.
         const limitMs = limitHandlers(context, HELD_MS_MAX)
         return new Promise((resolve, reject) => {
           const resume = (): void => {
             if (internal(self).isTerminated) return
-            this.#held.delete(identity)
+            this.#messageByActor.delete(identity)
             limitHandlers(context, limitMs)
             renewHandlerLimit(context)
             // This runs in the membership actor's turn, which a failing handler must not stop.
@@ -56,14 +56,14 @@ export class HeldMessages<M> {
 
   ended(actor: ActorRef<never>): void {
     const { identity } = internal(actor)
-    const held = this.#held.get(identity)
+    const held = this.#messageByActor.get(identity)
     if (held === undefined) return
-    this.#held.delete(identity)
+    this.#messageByActor.delete(identity)
     this.#deadLetters.drop(held.message, actor, 'ActorStopped')
   }
 
   allEnded(): void {
-    for (const { actor } of this.#held.values()) this.ended(actor)
+    for (const { actor } of this.#messageByActor.values()) this.ended(actor)
   }
 }
 

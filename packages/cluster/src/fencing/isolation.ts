@@ -33,7 +33,7 @@ export class Isolation {
   /** Starts or cancels the timer. Call it on every cluster event. */
   membersChanged(): void {
     const wasIsolated = this.#isIsolated
-    this.#isIsolated = this.#isGoing
+    this.#isIsolated = this.#wouldBeDowned
     if (this.#isIsolated === wasIsolated) return
     const { timers } = this.#context
     if (this.#isIsolated) {
@@ -54,11 +54,11 @@ export class Isolation {
       this.#isIsolated = false
       return this.membersChanged()
     }
-    this.#isIsolated = this.#isGoing
+    this.#isIsolated = this.#wouldBeDowned
     this.#mustPause = this.#isIsolated
   }
 
-  get #isGoing(): boolean {
+  get #wouldBeDowned(): boolean {
     return this.#cluster.explainDowning().isSelfDowned
   }
 }

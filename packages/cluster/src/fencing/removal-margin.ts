@@ -11,7 +11,7 @@ import type { Member } from '../membership/member.ts'
 export class RemovalMargin {
   readonly #marginMs: number
   /** When each member became unreachable, by node key. Includes recently removed members. */
-  readonly #silentSince = new Map<string, number>()
+  readonly #unreachableSince = new Map<string, number>()
 
   /** `marginMs` is the stability period before a downing decision. */
   constructor(marginMs: number) {
@@ -20,24 +20,24 @@ export class RemovalMargin {
 
   /** Records unreachable members. Call it for every view, before `stoppedAt`. */
   viewed(members: readonly Member[], unreachable: readonly Member[], now: number): void {
-    if (unreachable.length === 0 && this.#silentSince.size === 0) return
+    if (unreachable.length === 0 && this.#unreachableSince.size === 0) return
     const silent = new Set(unreachable.map(({ node }) => nodeKey(node)))
     for (const { node } of members) {
       const key = nodeKey(node)
-      if (!silent.has(key)) this.#silentSince.delete(key)
-      else if (!this.#silentSince.has(key)) this.#silentSince.set(key, now)
+      if (!silent.has(key)) this.#unreachableSince.delete(key)
+      else if (!this.#unreachableSince.has(key)) this.#unreachableSince.set(key, now)
     }
-    for (const [key, since] of this.#silentSince) {
-      if (!silent.has(key) && now - since > KEPT_MS) this.#silentSince.delete(key)
+    for (const [key, since] of this.#unreachableSince) {
+      if (!silent.has(key) && now - since > KEPT_MS) this.#unreachableSince.delete(key)
     }
   }
 
   /** Returns the time by which `node`, removed at `now`, has stopped. */
   stoppedAt(node: UniqueAddress, now: number): number {
-    const silentSince = this.#silentSince.get(nodeKey(node)) ?? now - this.#marginMs
+    const silentSince = this.#unreachableSince.get(nodeKey(node)) ?? now - this.#marginMs
     return Math.max(now + this.#marginMs, silentSince + 2 * this.#marginMs)
   }
 }
 
-/** How long `#silentSince` keeps a removed member. */
+/** How long `#unreachableSince` keeps a removed member. */
 const KEPT_MS = 600_000

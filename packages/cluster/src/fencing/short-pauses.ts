@@ -11,23 +11,23 @@
 export class ShortPauses {
   readonly #intervalMs: number
   readonly #silenceMaxMs: number
-  readonly #heardAt: () => number
+  readonly #lastContactAt: () => number
   /** The fewest recent pauses that add up to more than one interval, oldest first. */
   readonly #pauses: { readonly endedAt: number; readonly ms: number }[] = []
   #pausedMs = 0
   #tickDueAt = Infinity
-  #checkAt = Infinity
+  #nextCheckAt = Infinity
 
-  /** `heardAt` returns the time of the last contact with the cluster. */
-  constructor(stallLimitMs: number, heartbeatIntervalMs: number, heardAt: () => number) {
+  /** `lastContactAt` returns the time of the last contact with the cluster. */
+  constructor(stallLimitMs: number, heartbeatIntervalMs: number, lastContactAt: () => number) {
     this.#intervalMs = heartbeatIntervalMs
     // One pause below the limit must pass, and heartbeats around it take up to two intervals.
     this.#silenceMaxMs = stallLimitMs + 2 * heartbeatIntervalMs
-    this.#heardAt = heardAt
+    this.#lastContactAt = lastContactAt
   }
 
   /** Records a heartbeat tick. Pauses are measured by how late the next one is. */
-  ticked(now: number): void {
+  onTick(now: number): void {
     this.#tickDueAt = now + this.#intervalMs
   }
 
@@ -35,19 +35,19 @@ export class ShortPauses {
   reset(): void {
     this.#pauses.length = 0
     this.#pausedMs = 0
-    this.#checkAt = Infinity
+    this.#nextCheckAt = Infinity
   }
 
   isOutOfContact(now: number): boolean {
-    if (now - this.#tickDueAt > this.#intervalMs * JITTER) this.#paused(now)
-    if (now < this.#checkAt) return false
-    const heardAt = this.#heardAt()
-    const isHeardSince = heardAt >= (this.#pauses[0]?.endedAt ?? -Infinity)
-    this.#checkAt = isHeardSince ? Infinity : heardAt + this.#silenceMaxMs
-    return now >= this.#checkAt
+    if (now - this.#tickDueAt > this.#intervalMs * JITTER) this.#recordPause(now)
+    if (now < this.#nextCheckAt) return false
+    const lastContactAt = this.#lastContactAt()
+    const isHeardSince = lastContactAt >= (this.#pauses[0]?.endedAt ?? -Infinity)
+    this.#nextCheckAt = isHeardSince ? Infinity : lastContactAt + this.#silenceMaxMs
+    return now >= this.#nextCheckAt
   }
 
-  #paused(now: number): void {
+  #recordPause(now: number): void {
     const ms = now - this.#tickDueAt
     this.#tickDueAt = now
     this.#pauses.push({ endedAt: now, ms })
@@ -55,7 +55,7 @@ export class ShortPauses {
     while (this.#pausedMs - (this.#pauses[0]?.ms ?? Infinity) > this.#intervalMs) {
       this.#pausedMs -= this.#pauses.shift()?.ms ?? 0
     }
-    if (this.#pausedMs > this.#intervalMs) this.#checkAt = now
+    if (this.#pausedMs > this.#intervalMs) this.#nextCheckAt = now
   }
 }
 

@@ -18,20 +18,22 @@ export class StallDriver {
   constructor(env: MembershipEnvironment, heartbeats: HeartbeatsDriver) {
     const { stallLimitMs, heartbeatIntervalMs, downing, stableAfterMs } = env.settings
     const { strategy, role } = downingRules(downing, stableAfterMs)
-    const pauses = new ShortPauses(stallLimitMs, heartbeatIntervalMs, () => heartbeats.heardAt())
+    const pauses = new ShortPauses(stallLimitMs, heartbeatIntervalMs, () =>
+      heartbeats.lastMajorityContactAt(),
+    )
     this.#env = env
     this.#majorityDecides = strategy === 'KeepMajority' && role === undefined
     this.#guard = new StallGuard(env.self, stallLimitMs, env.now(), pauses)
-    this.#guard.isSuspended = () => downingSuspended.has(env.remoting)
-    env.node.guard(this.#guard)
+    this.#guard.isDowningSuspended = () => downingSuspended.has(env.remoting)
+    env.node.setStallGuard(this.#guard)
   }
 
   /** Handles a paused peer's request to confirm its membership. */
-  asked(from: UniqueAddress, round: number): void {
+  onConfirmationRequest(from: UniqueAddress, round: number): void {
     const { membership } = this.#env
     // A node outside the cluster cannot judge the peer's membership.
     if (!membership.isMember) return
-    const isMember = membership.counts(from)
+    const isMember = membership.isActiveMember(from)
     const { gossip } = membership
     const key = nodeKey(from)
     // News of a recent join may not have arrived yet, and a denial would shut the new node down.
@@ -42,17 +44,17 @@ export class StallDriver {
   }
 
   /** Records a peer's confirmation of this node's membership. */
-  confirmed(from: UniqueAddress, round: number): void {
-    this.#guard.confirmed(from, round)
-    this.#settle()
+  onConfirmation(from: UniqueAddress, round: number): void {
+    this.#guard.onConfirmation(from, round)
+    this.#unfenceIfConfirmed()
   }
 
   /** Requests the missing confirmations. Call it every heartbeat interval. */
   tick(): void {
     const ticks = this.#guard.tick(this.#env.now())
     if (ticks === 0) return
-    this.#settle()
-    const { round, to } = this.#guard.questions(this.#env.membership)
+    this.#unfenceIfConfirmed()
+    const { round, to } = this.#guard.pendingConfirmations(this.#env.membership)
     if (ticks % WARN_EVERY_TICKS === WARN_AFTER_TICKS && to.length > 0) {
       this.#env.log.warn(
         { waitingFor: to.map(({ address }) => address) },
@@ -65,19 +67,19 @@ export class StallDriver {
   }
 
   /** Rechecks the fence, because fewer confirmations may now suffice. */
-  membersChanged(gossip: Gossip): void {
-    this.#guard.membersChanged(gossip, this.#env.now())
-    this.#settle()
+  onMembersChanged(gossip: Gossip): void {
+    this.#guard.onMembersChanged(gossip, this.#env.now())
+    this.#unfenceIfConfirmed()
   }
 
-  #settle(): void {
+  #unfenceIfConfirmed(): void {
     const { isMember, gossip } = this.#env.membership
-    if (!isMember || !this.#guard.settle(gossip)) return
+    if (!isMember || !this.#guard.unfenceIfConfirmed(gossip)) return
     this.#env.log.warn(
-      { stalls: this.#guard.stalls },
+      { stalls: this.#guard.pauseCount },
       'process paused longer than stallLimitMs; membership confirmed, resuming',
     )
-    this.#env.node.validated()
+    this.#env.node.onMembershipConfirmed()
   }
 }
 

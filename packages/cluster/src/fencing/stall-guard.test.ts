@@ -14,7 +14,7 @@ describe('StallGuard', () => {
 
     expect(guard.isFenced(1_000)).toBe(false)
     expect(guard.isFenced(6_000)).toBe(false)
-    expect(guard.stalls).toBe(0)
+    expect(guard.pauseCount).toBe(0)
   })
 
   it('fences the node after a process pause beyond the limit, until a majority confirms that it is still a member', () => {
@@ -23,14 +23,14 @@ describe('StallGuard', () => {
     const { gossip } = town.at(a)
 
     expect(guard.isFenced(5_001)).toBe(true)
-    const { round, to } = guard.questions({ gossip })
+    const { round, to } = guard.pendingConfirmations({ gossip })
     expect(to).toEqual([b, c])
-    expect(guard.settle(gossip)).toBe(false)
-    guard.confirmed(b, round)
-    expect(guard.settle(gossip)).toBe(true)
+    expect(guard.unfenceIfConfirmed(gossip)).toBe(false)
+    guard.onConfirmation(b, round)
+    expect(guard.unfenceIfConfirmed(gossip)).toBe(true)
 
     expect(guard.isFenced(5_100)).toBe(false)
-    expect(guard.stalls).toBe(1)
+    expect(guard.pauseCount).toBe(1)
   })
 
   it('ignores membership confirmations that come from non-members or were requested before the latest process pause', () => {
@@ -38,13 +38,16 @@ describe('StallGuard', () => {
     const { gossip } = town.at(a)
     const guard = new StallGuard(a, LIMIT_MS, 0)
     guard.isFenced(10_000)
-    const { round } = guard.questions({ gossip })
+    const { round } = guard.pendingConfirmations({ gossip })
     guard.isFenced(20_000)
 
-    guard.confirmed(b, round)
-    guard.confirmed({ address: 'x:1', uid: 'uid-x' }, guard.questions({ gossip }).round)
+    guard.onConfirmation(b, round)
+    guard.onConfirmation(
+      { address: 'x:1', uid: 'uid-x' },
+      guard.pendingConfirmations({ gossip }).round,
+    )
 
-    expect(guard.settle(gossip)).toBe(false)
+    expect(guard.unfenceIfConfirmed(gossip)).toBe(false)
     expect(guard.isFenced(20_001)).toBe(true)
   })
 
@@ -54,12 +57,12 @@ describe('StallGuard', () => {
     guard.isFenced(10_000)
     for (const node of [b, c]) {
       town.kill(node)
-      town.do(a, (machine) => machine.observed(node, false))
+      town.do(a, (machine) => machine.observeReachability(node, false))
       town.do(a, (machine) => machine.down(node.address))
     }
     town.rounds(3)
 
-    expect(guard.settle(town.at(a).gossip)).toBe(true)
+    expect(guard.unfenceIfConfirmed(town.at(a).gossip)).toBe(true)
   })
 
   it('ignores a process pause in a single-node cluster, but fences the node after a pause once a second member has joined', () => {
@@ -67,13 +70,13 @@ describe('StallGuard', () => {
     const [a = nobody] = nodes
     const b = world.add('b')
     const guard = new StallGuard(a, LIMIT_MS, 0)
-    guard.membersChanged(world.at(a).gossip, 1_000)
+    guard.onMembersChanged(world.at(a).gossip, 1_000)
 
     expect(guard.isFenced(60_000)).toBe(false)
 
     world.send(b, a, JOIN)
     world.rounds(4)
-    guard.membersChanged(world.at(a).gossip, 120_000)
+    guard.onMembersChanged(world.at(a).gossip, 120_000)
 
     expect(guard.isFenced(121_000)).toBe(false)
     expect(guard.isFenced(180_000)).toBe(true)
@@ -90,15 +93,15 @@ it('StallDriver stops replying to membership checks after its own node has finis
     self: b,
     settings: defaultClusterSettings,
     remoting,
-    node: { guard: () => {} },
+    node: { setStallGuard: () => {} },
     membership: town.at(b),
     now: () => 0,
   }
   const driver = new StallDriver(env as never, {} as never)
 
-  driver.asked(a, 1)
-  town.at(b).exitingDone()
-  driver.asked(a, 2)
+  driver.onConfirmationRequest(a, 1)
+  town.at(b).onExitingDone()
+  driver.onConfirmationRequest(a, 2)
 
   expect(answers).toEqual([{ type: 'StillMemberAck', round: 1, isMember: true }])
 })

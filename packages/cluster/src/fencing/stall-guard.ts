@@ -15,42 +15,42 @@ import type { ShortPauses } from './short-pauses.ts'
  */
 export class StallGuard {
   /** Whether downing is suspended, in which case a pause does not fence the node. */
-  isSuspended: () => boolean = () => false
+  isDowningSuspended: () => boolean = () => false
   readonly #self: UniqueAddress
-  readonly #limitMs: number
+  readonly #pauseLimitMs: number
   readonly #shortPauses: ShortPauses | undefined
   /** Peers that have asked for confirmation since this node was fenced: they were paused too. */
-  readonly #askedBy = new Set<string>()
+  readonly #peersAlsoPaused = new Set<string>()
   #ticksFenced = 0
-  #lastTurnAt: number
-  #round = 0
+  #lastCheckAt: number
+  #confirmationRound = 0
   #confirmedBy: Set<string> | undefined
-  #isAlone = false
-  #stalls = 0
+  #isOnlyVoter = false
+  #pauseCount = 0
 
   /** `limitMs` must exceed the tick interval, and be less than the time needed to remove a node. */
   constructor(self: UniqueAddress, limitMs: number, now: number, shortPauses?: ShortPauses) {
     this.#self = self
     this.#shortPauses = shortPauses
-    this.#limitMs = limitMs
-    this.#lastTurnAt = now
+    this.#pauseLimitMs = limitMs
+    this.#lastCheckAt = now
   }
 
   /** How many times a pause has fenced the node. */
-  get stalls(): number {
-    return this.#stalls
+  get pauseCount(): number {
+    return this.#pauseCount
   }
 
   /** Updates whether this node is the only voter. `now` is in monotonic milliseconds. */
-  membersChanged(gossip: Gossip, now: number): void {
+  onMembersChanged(gossip: Gossip, now: number): void {
     const own = gossip.members.get(nodeKey(this.#self))
     const isAlone =
       own !== undefined &&
       isVoting(own) &&
       !membersOf(gossip).some((each) => isVoting(each) && !sameNode(each.node, this.#self))
     // This node has just admitted the other voters, so earlier pauses are harmless.
-    if (this.#isAlone && !isAlone) this.#lastTurnAt = now
-    this.#isAlone = isAlone
+    if (this.#isOnlyVoter && !isAlone) this.#lastCheckAt = now
+    this.#isOnlyVoter = isAlone
   }
 
   /**
@@ -58,17 +58,17 @@ export class StallGuard {
    * every tick, with monotonic milliseconds.
    */
   isFenced(now: number): boolean {
-    const stoodStillMs = now - this.#lastTurnAt
-    this.#lastTurnAt = now
+    const pausedMs = now - this.#lastCheckAt
+    this.#lastCheckAt = now
     const isOutOfContact = this.#shortPauses?.isOutOfContact(now) === true
-    if ((stoodStillMs > this.#limitMs || isOutOfContact) && !this.#isAlone) {
+    if ((pausedMs > this.#pauseLimitMs || isOutOfContact) && !this.#isOnlyVoter) {
       this.#shortPauses?.reset()
-      if (this.isSuspended()) return this.#confirmedBy !== undefined
-      this.#askedBy.clear()
+      if (this.isDowningSuspended()) return this.#confirmedBy !== undefined
+      this.#peersAlsoPaused.clear()
       this.#ticksFenced = 0
-      this.#stalls++
+      this.#pauseCount++
       // Replies to earlier requests may predate this pause.
-      this.#round++
+      this.#confirmationRound++
       this.#confirmedBy = new Set()
     }
     return this.#confirmedBy !== undefined
@@ -77,7 +77,7 @@ export class StallGuard {
   /** Records a heartbeat tick. Returns for how many ticks the node has been fenced, 0 if it is not. */
   tick(now: number): number {
     const isFenced = this.isFenced(now)
-    this.#shortPauses?.ticked(now)
+    this.#shortPauses?.onTick(now)
     return isFenced ? ++this.#ticksFenced : 0
   }
 
@@ -90,34 +90,36 @@ export class StallGuard {
    * get a short time to report a manual downing.
    */
   mayConfirm(peer: UniqueAddress, gossip: Gossip, majorityDecides: boolean): boolean {
-    this.#askedBy.add(nodeKey(peer))
-    const silent = this.questions({ gossip }).to.filter((node) => !this.#askedBy.has(nodeKey(node)))
+    this.#peersAlsoPaused.add(nodeKey(peer))
+    const silent = this.pendingConfirmations({ gossip }).to.filter(
+      (node) => !this.#peersAlsoPaused.has(nodeKey(node)),
+    )
     if (silent.length === 0) return true
     const voters = membersOf(gossip).filter(isVoting).length
     return majorityDecides && this.#ticksFenced > OBJECTION_TICKS && 2 * silent.length < voters
   }
 
   /** Returns the round number and, while fenced, the voters that have not confirmed. */
-  questions({ gossip }: { readonly gossip: Gossip }): {
+  pendingConfirmations({ gossip }: { readonly gossip: Gossip }): {
     readonly round: number
     readonly to: readonly UniqueAddress[]
   } {
     const confirmedBy = this.#confirmedBy
-    if (confirmedBy === undefined) return { round: this.#round, to: [] }
+    if (confirmedBy === undefined) return { round: this.#confirmationRound, to: [] }
     const to = membersOf(gossip)
       .filter((member) => isVoting(member) && !sameNode(member.node, this.#self))
       .map(({ node }) => node)
       .filter((node) => !confirmedBy.has(nodeKey(node)))
-    return { round: this.#round, to }
+    return { round: this.#confirmationRound, to }
   }
 
   /** Records a peer's confirmation, unless its round is stale. */
-  confirmed(by: UniqueAddress, round: number): void {
-    if (round === this.#round) this.#confirmedBy?.add(nodeKey(by))
+  onConfirmation(by: UniqueAddress, round: number): void {
+    if (round === this.#confirmationRound) this.#confirmedBy?.add(nodeKey(by))
   }
 
   /** Lifts the fence if a majority has confirmed. Returns whether it did. */
-  settle(gossip: Gossip): boolean {
+  unfenceIfConfirmed(gossip: Gossip): boolean {
     const confirmedBy = this.#confirmedBy
     if (confirmedBy === undefined) return false
     let [voters, confirmed] = [0, 0]

@@ -27,7 +27,7 @@ describe('BatchWriter and BatchReader', () => {
     const { delivered, read } = reader()
 
     expect(writer.count).toBe(3)
-    read(writer.take())
+    read(writer.takeFrame())
 
     expect(delivered).toEqual([
       ['x', [1]],
@@ -42,11 +42,11 @@ describe('BatchWriter and BatchReader', () => {
     const writer = new BatchWriter()
     const { delivered, resolved, read } = reader()
     writer.add('x', new Uint8Array(100_000))
-    writer.rest()
-    read(writer.take())
-    writer.rest()
+    writer.shrinkIfEmpty()
+    read(writer.takeFrame())
+    writer.shrinkIfEmpty()
     writer.add('x', bytes(1))
-    read(writer.take())
+    read(writer.takeFrame())
 
     expect(delivered.map(([, message]) => message.length)).toEqual([100_000, 1])
     expect(resolved).toEqual(['x'])
@@ -57,10 +57,10 @@ describe('BatchWriter and BatchReader', () => {
     const { resolved, delivered, read } = reader()
     const target = 'a/user/somebody-with-a-long-name#17'
     writer.add(target, bytes(1))
-    read(writer.take())
+    read(writer.takeFrame())
 
     writer.add(target, bytes(2))
-    const second = writer.take()
+    const second = writer.takeFrame()
     read(second)
 
     expect(second).toHaveLength(3)
@@ -68,12 +68,12 @@ describe('BatchWriter and BatchReader', () => {
     expect(delivered).toHaveLength(2)
   })
 
-  it('resolve a single-use target (addOnce) for every message instead of caching it', () => {
+  it('resolve a single-use target (addForSingleUseTarget) for every message instead of caching it', () => {
     const writer = new BatchWriter()
     const { resolved, read } = reader()
     for (let i = 0; i < 3; i++) {
-      writer.addOnce('a/temp/q1#0', bytes(i))
-      read(writer.take())
+      writer.addForSingleUseTarget('a/temp/q1#0', bytes(i))
+      read(writer.takeFrame())
     }
 
     expect(resolved).toHaveLength(3)
@@ -90,7 +90,7 @@ describe('BatchWriter and BatchReader', () => {
     writer.addRecords(bytes(9, 9))
     writer.add('x', bytes(2))
 
-    batch.read(writer.take())
+    batch.read(writer.takeFrame())
 
     expect(seen).toEqual(['message 1', 'records 9,9', 'message 2'])
   })
@@ -105,11 +105,11 @@ describe('BatchWriter and BatchReader', () => {
     const writer = new BatchWriter()
     writer.add('x', bytes(1))
     writer.add('x', bytes(2), bytes(7, 7))
-    writer.addOnce('a/temp/q', bytes(3))
-    writer.addOnce('a/temp/q', bytes(4), bytes(8))
+    writer.addForSingleUseTarget('a/temp/q', bytes(3))
+    writer.addForSingleUseTarget('a/temp/q', bytes(4), bytes(8))
     writer.add('y', bytes(5))
 
-    batch.read(writer.take())
+    batch.read(writer.takeFrame())
 
     expect(contexts).toEqual([undefined, [7, 7], undefined, [8], undefined])
   })
@@ -119,11 +119,11 @@ describe('BatchWriter and BatchReader', () => {
     const { delivered, read } = reader()
     for (let i = 0; i < 70_000; i++) {
       writer.add(`t${i}`, bytes(1))
-      if (i % 1_000 === 0) read(writer.take())
+      if (i % 1_000 === 0) read(writer.takeFrame())
     }
     writer.add('t69999', bytes(7))
     writer.add('t0', bytes(8))
-    read(writer.take())
+    read(writer.takeFrame())
 
     expect(delivered).toHaveLength(70_002)
     expect(delivered.at(-2)).toEqual(['t69999', [7]])
@@ -133,7 +133,7 @@ describe('BatchWriter and BatchReader', () => {
   it('do not modify a frame returned by take() when more messages are added', () => {
     const writer = new BatchWriter()
     writer.add('x', bytes(1))
-    const frame = writer.take()
+    const frame = writer.takeFrame()
     const before = [...frame]
 
     writer.add('y', bytes(2, 2, 2, 2, 2, 2))

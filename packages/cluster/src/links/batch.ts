@@ -1,11 +1,11 @@
 import { Traced } from '@troupe/actor/spi'
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
 
-/** A message's metadata: bytes in its frame or, in a simulation, its traced sender (see `sendersBeside`). */
+/** A message's metadata: bytes in its frame or, in a simulation, its traced sender (see `sendersByFrame`). */
 export type MessageContext = Uint8Array | Traced
 
 /** The senders of the messages in a frame, by position. A simulated link delivers the very object that was sent. */
-export const sendersBeside: WeakMap<Uint8Array, readonly Traced[]> = new WeakMap()
+export const sendersByFrame: WeakMap<Uint8Array, readonly Traced[]> = new WeakMap()
 
 /**
  * Packs many messages into one frame.
@@ -15,10 +15,10 @@ export const sendersBeside: WeakMap<Uint8Array, readonly Traced[]> = new WeakMap
  */
 export class BatchWriter {
   #writer = new ByteWriter()
-  #targets = new Map<string, number>()
+  #targetNumbers = new Map<string, number>()
   /** Messages in the batch so far. */
   count = 0
-  /** Each message's traced sender, for `sendersBeside`. */
+  /** Each message's traced sender, for `sendersByFrame`. */
   senders: Traced[] | undefined = undefined
 
   get bytes(): number {
@@ -28,12 +28,12 @@ export class BatchWriter {
   /** Appends a message. Pass `context` only if both ends of the link support it. */
   add(target: string, message: Uint8Array, context?: MessageContext): void {
     if (context !== undefined) this.#addContext(context)
-    this.#writer.uint(this.#numberOf(target))
+    this.#writer.uint(this.#targetNumber(target))
     this.#writer.bytes(message)
     this.count++
   }
 
-  addOnce(target: string, message: Uint8Array, context?: MessageContext): void {
+  addForSingleUseTarget(target: string, message: Uint8Array, context?: MessageContext): void {
     if (context !== undefined) this.#addContext(context)
     this.#writer.uint(IN_PLACE)
     this.#writer.string(target)
@@ -41,16 +41,16 @@ export class BatchWriter {
     this.count++
   }
 
-  #numberOf(target: string): number {
-    const known = this.#targets.get(target)
+  #targetNumber(target: string): number {
+    const known = this.#targetNumbers.get(target)
     if (known !== undefined) return known
     const writer = this.#writer
-    if (this.#targets.size >= TARGETS_MAX) {
-      this.#targets.clear()
+    if (this.#targetNumbers.size >= TARGETS_MAX) {
+      this.#targetNumbers.clear()
       writer.uint(FORGET_TARGETS)
     }
-    const number = this.#targets.size + FIRST_NUMBER
-    this.#targets.set(target, number)
+    const number = this.#targetNumbers.size + FIRST_NUMBER
+    this.#targetNumbers.set(target, number)
     writer.uint(TARGET)
     writer.string(target)
     return number
@@ -69,7 +69,7 @@ export class BatchWriter {
   }
 
   /** Returns the frame and empties the batch. */
-  take(): Uint8Array {
+  takeFrame(): Uint8Array {
     const frame = this.#writer.finish()
     this.#writer.reset()
     this.count = 0
@@ -78,7 +78,7 @@ export class BatchWriter {
   }
 
   /** Frees an oversized buffer if the batch is empty, for links that rarely send large frames. */
-  rest(): void {
+  shrinkIfEmpty(): void {
     if (this.bytes === 0 && this.#writer.capacity > BYTES_AT_REST) this.#writer = new ByteWriter()
   }
 }
@@ -95,16 +95,16 @@ export type Deliver = (
 ) => void
 
 export class BatchReader {
-  readonly #resolve: (target: string) => Deliver
-  readonly #learn: (news: Uint8Array) => void
+  readonly #resolveTarget: (target: string) => Deliver
+  readonly #addRecordDefinitions: (news: Uint8Array) => void
   #targets: Deliver[] = []
   /** The number of messages received. */
   count = 0
 
   /** `resolve` is called once per target and link. `learn` receives shared record definitions. */
   constructor(resolve: (target: string) => Deliver, learn: (news: Uint8Array) => void) {
-    this.#resolve = resolve
-    this.#learn = learn
+    this.#resolveTarget = resolve
+    this.#addRecordDefinitions = learn
   }
 
   /** Delivers every message of a frame. Throws if the framing is malformed; each target validates its own payloads. */
@@ -120,20 +120,20 @@ export class BatchReader {
       switch (number) {
         case TARGET:
           if (this.#targets.length >= TARGETS_MAX) throw new Error('too many targets on one link')
-          this.#targets.push(this.#resolve(reader.string(TARGET_BYTES_MAX)))
+          this.#targets.push(this.#resolveTarget(reader.string(TARGET_BYTES_MAX)))
           break
         case FORGET_TARGETS:
           this.#targets = []
           break
         case RECORDS:
-          this.#learn(reader.view())
+          this.#addRecordDefinitions(reader.view())
           break
         case CONTEXT:
           context = reader.view(CONTEXT_BYTES_MAX)
           break
         case IN_PLACE:
           this.count++
-          deliverNext(this.#resolve(reader.string(TARGET_BYTES_MAX)), frame, reader, context)
+          deliverNext(this.#resolveTarget(reader.string(TARGET_BYTES_MAX)), frame, reader, context)
           context = undefined
           break
         default: {
@@ -159,7 +159,7 @@ function deliverNext(
   deliver(frame, end - length, end, context)
 }
 
-/** The largest buffer that `rest` keeps. Otherwise every link would retain room for a full membership view. */
+/** The largest buffer that `shrinkIfEmpty` keeps. Otherwise every link would retain room for a full membership view. */
 const BYTES_AT_REST = 4_096
 const TARGET = 0
 const FORGET_TARGETS = 1

@@ -18,12 +18,12 @@ export interface LinkEnvironment {
   readonly reportsDroppedReplies?: boolean
   readonly log: Logger
   /** A rate-limited log, for lines that each message or connection could repeat. */
-  readonly sparingLog: RateLimitedLog
+  readonly rateLimitedLog: RateLimitedLog
   readonly counters: LinkCounters
   readonly quarantine: Quarantine
   translator(peer: UniqueAddress): RefTranslator
   /** Translates refs in queued messages, which are encoded before the peer is known and decoded locally. */
-  readonly homeTranslator: RefTranslator
+  readonly queueTranslator: RefTranslator
   /** Reports a lost message as a dead letter, and counts it under `reason`. */
   drop(message: unknown, recipient: ActorRef<never>, reason: string): void
   /** Counts lost messages without creating dead letters. */
@@ -33,7 +33,7 @@ export interface LinkEnvironment {
 }
 
 /** Counts and logs a refused connection. */
-export function linkRefused(env: LinkEnvironment, remote: string, reason: string): void {
+export function reportRefusedLink(env: LinkEnvironment, remote: string, reason: string): void {
   env.counters.linksRefused++
-  env.sparingLog.warn({ remote, reason }, 'link refused')
+  env.rateLimitedLog.warn({ remote, reason }, 'link refused')
 }

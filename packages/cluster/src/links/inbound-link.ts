@@ -7,15 +7,15 @@ import {
   type HandshakeResult,
   MALFORMED,
   NOT_AUTHENTIC,
-  NOT_GREETED_IN_TIME,
+  HANDSHAKE_TIMED_OUT,
   WRONG_ADDRESS,
 } from '../security/handshake.ts'
-import { FrameOpener } from '../security/secure-frames.ts'
+import { FrameVerifier } from '../security/secure-frames.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
 import { mayClaim } from '../transport/attested-link.ts'
-import { BatchReader, sendersBeside } from './batch.ts'
-import { type LinkEnvironment, linkRefused } from './environment.ts'
-import { LinkPatience } from './link-patience.ts'
+import { BatchReader, sendersByFrame } from './batch.ts'
+import { type LinkEnvironment, reportRefusedLink } from './environment.ts'
+import { DecodeFailureLimit } from './decode-failure-limit.ts'
 import {
   FEATURES,
   FRAME_BYTES_MAX,
@@ -24,7 +24,7 @@ import {
   REMOVED,
   type StreamName,
 } from './protocol.ts'
-import { writeReceipt } from './link-pulse.ts'
+import { writeReceipt } from './link-liveness.ts'
 import { ValidationQueue } from './validation-queue.ts'
 
 /**
@@ -35,19 +35,19 @@ export class InboundLink {
   readonly #env: LinkEnvironment
   readonly #delivery: Delivery
   readonly #link: Link
-  readonly #onGreeted: (peer: UniqueAddress, features: number) => void
+  readonly #onAuthenticated: (peer: UniqueAddress, features: number) => void
   readonly #onClosed: () => void
   readonly #handshake: AcceptorHandshake
-  readonly #timer: TimerTask
+  readonly #handshakeTimer: TimerTask
   #peer: UniqueAddress | undefined
   #stream: StreamName | undefined
   #reader: BatchReader | undefined
   #validation: ValidationQueue | undefined
-  #opener: FrameOpener | undefined
+  #frameVerifier: FrameVerifier | undefined
   /** The message count in the last receipt; undefined if the link has no receipts. */
-  #confirmed: number | undefined
+  #acknowledgedCount: number | undefined
   /** Whether the last frame held a single message. */
-  #wasLone = false
+  #wasSingleMessageFrame = false
   #isClosed = false
 
   /** `onGreeted` runs when the peer has proven its identity. */
@@ -55,25 +55,25 @@ export class InboundLink {
     env: LinkEnvironment,
     delivery: Delivery,
     link: Link,
-    onGreeted: (peer: UniqueAddress, features: number) => void,
+    onAuthenticated: (peer: UniqueAddress, features: number) => void,
     onClosed: () => void,
   ) {
     this.#env = env
     this.#delivery = delivery
     this.#link = link
-    this.#onGreeted = onGreeted
+    this.#onAuthenticated = onAuthenticated
     this.#onClosed = onClosed
     this.#handshake = new AcceptorHandshake(env.identity, env.platform.random.bytes(32))
-    this.#timer = timerTask(() => this.refuse(NOT_GREETED_IN_TIME, 'handshake timed out'))
-    env.platform.timers.start(this.#timer, env.settings.helloTimeoutMs)
+    this.#handshakeTimer = timerTask(() => this.refuse(HANDSHAKE_TIMED_OUT, 'handshake timed out'))
+    env.platform.timers.start(this.#handshakeTimer, env.settings.helloTimeoutMs)
     link.attach({
       onOpen: () => {},
       onDrain: () => {},
       onFrame: (frame) => this.#onFrame(frame),
       onClose: (reason) => {
         // A connection that closes before authentication also counts as refused.
-        if (!this.#isClosed && this.#peer === undefined) linkRefused(env, link.remote, reason)
-        this.#end()
+        if (!this.#isClosed && this.#peer === undefined) reportRefusedLink(env, link.remote, reason)
+        this.#markClosed()
       },
     })
   }
@@ -89,48 +89,51 @@ export class InboundLink {
   }
 
   /** Sends the peer the number of received messages, if it has grown. */
-  confirm(): void {
+  sendAcknowledgement(): void {
     const messages = this.#reader?.count
-    if (messages === undefined || this.#confirmed === undefined) return
+    if (messages === undefined || this.#acknowledgedCount === undefined) return
     // Skip the receipt while the peer is not reading, so that the send buffer stays bounded.
-    if (messages === this.#confirmed || this.#link.bufferedBytes > RECEIPTS_BYTES_MAX) return
-    this.#confirmed = messages
+    if (messages === this.#acknowledgedCount || this.#link.bufferedBytes > RECEIPTS_BYTES_MAX)
+      return
+    this.#acknowledgedCount = messages
     const receipt = writeReceipt(messages)
-    this.#link.send(this.#opener === undefined ? receipt : this.#opener.sealReceipt(receipt))
+    this.#link.send(
+      this.#frameVerifier === undefined ? receipt : this.#frameVerifier.sealReceipt(receipt),
+    )
   }
 
   /** Closes the link after a final receipt, from which the peer learns its losses. */
   close(code: number, reason: string): void {
     if (this.#isClosed) return
-    this.confirm()
-    this.#end()
+    this.sendAcknowledgement()
+    this.#markClosed()
     // `REMOVED` shuts the peer down, so it must be authenticated.
-    const opener = reason === REMOVED ? this.#opener : undefined
-    this.#link.close(code, opener === undefined ? reason : opener.sealReason(reason))
+    const opener = reason === REMOVED ? this.#frameVerifier : undefined
+    this.#link.close(code, opener === undefined ? reason : opener.sealCloseReason(reason))
   }
 
   /** Closes the link and counts it as refused. */
   refuse(code: number, reason: string): void {
     if (this.#isClosed) return
-    linkRefused(this.#env, this.#link.remote, reason)
+    reportRefusedLink(this.#env, this.#link.remote, reason)
     this.close(code, reason)
   }
 
-  #end(): void {
+  #markClosed(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#env.platform.timers.cancel(this.#timer)
+    this.#env.platform.timers.cancel(this.#handshakeTimer)
     this.#validation?.close()
     this.#onClosed()
   }
 
   #onFrame(frame: Uint8Array): void {
     if (this.#isClosed) return
-    if (this.#reader === undefined) this.#greet(frame)
-    else this.#read(this.#reader, frame)
+    if (this.#reader === undefined) this.#onHandshakeFrame(frame)
+    else this.#readFrame(this.#reader, frame)
   }
 
-  #greet(frame: Uint8Array): void {
+  #onHandshakeFrame(frame: Uint8Array): void {
     if (frame.length > HANDSHAKE_FRAME_BYTES_MAX) {
       this.refuse(MALFORMED, 'this is not a Troupe handshake')
       return
@@ -138,10 +141,10 @@ export class InboundLink {
     const result = this.#handshake.receive(frame)
     if (result.type === 'Send') this.#link.send(result.frame)
     else if (result.type === 'Refused') this.refuse(result.code, result.reason)
-    else if (result.type === 'Accepted') this.#accepted(result)
+    else if (result.type === 'Accepted') this.#onHandshakeAccepted(result)
   }
 
-  #accepted({
+  #onHandshakeAccepted({
     peer,
     stream,
     features,
@@ -151,61 +154,61 @@ export class InboundLink {
       this.refuse(WRONG_ADDRESS, `the certificate is not for the host of ${peer.address}`)
       return
     }
-    if (frameKey !== undefined) this.#opener = new FrameOpener(frameKey)
+    if (frameKey !== undefined) this.#frameVerifier = new FrameVerifier(frameKey)
     if (this.#env.quarantine.has(peer)) {
-      this.refuse(NOT_AUTHENTIC, this.#env.quarantine.isHarmful(peer) ? REMOVED : LEFT)
+      this.refuse(NOT_AUTHENTIC, this.#env.quarantine.mustNotifyOfRemoval(peer) ? REMOVED : LEFT)
       return
     }
-    this.#env.platform.timers.cancel(this.#timer)
-    if ((features & FEATURES.Receipts) !== 0) this.#confirmed = 0
+    this.#env.platform.timers.cancel(this.#handshakeTimer)
+    if ((features & FEATURES.Receipts) !== 0) this.#acknowledgedCount = 0
     this.#peer = peer
     this.#stream = stream
-    const patience = new LinkPatience()
+    const failureLimit = new DecodeFailureLimit()
     const refs = this.#env.translator(peer)
     if (refs.messageTypes !== undefined) {
       this.#validation = new ValidationQueue(
         this.#env.platform.timers,
         (reason, messages) => {
           this.#env.count(reason, messages)
-          this.#env.sparingLog.warn(
+          this.#env.rateLimitedLog.warn(
             { from: peer.address, reason, messages },
             'messages dropped while waiting for an asynchronous validator; use a faster schema',
           )
         },
-        (error) => this.#malformed(error),
+        (error) => this.#refuseMalformed(error),
       )
     }
     const payload = new PayloadCodec(refs, { validator: this.#validation })
     this.#reader = new BatchReader(
       (target) => {
-        const deliver = this.#delivery.resolve(peer, target, payload, patience)
-        return this.#validation?.ordered(deliver) ?? deliver
+        const deliver = this.#delivery.resolveTarget(peer, target, payload, failureLimit)
+        return this.#validation?.keepInOrder(deliver) ?? deliver
       },
-      (news) => payload.learn(news),
+      (news) => payload.addPeerRecords(news),
     )
-    this.#onGreeted(peer, features)
+    this.#onAuthenticated(peer, features)
   }
 
-  #read(reader: BatchReader, frame: Uint8Array): void {
+  #readFrame(reader: BatchReader, frame: Uint8Array): void {
     this.#env.counters.bytesReceived += frame.length
-    this.#delivery.fence.turn()
+    this.#delivery.fence.onFrameArrived()
     try {
       if (frame.length > FRAME_BYTES_MAX) throw new RangeError(`a frame of ${frame.length} bytes`)
-      const opened = this.#opener === undefined ? frame : this.#opener.open(frame)
+      const opened = this.#frameVerifier === undefined ? frame : this.#frameVerifier.verify(frame)
       if (opened === undefined)
         return this.refuse(NOT_AUTHENTIC, 'frame authentication (HMAC) failed')
       // On a loaded link, waiting for the other frames of this event loop iteration gives larger batches.
-      if (this.#wasLone) this.#delivery.noteIo()
+      if (this.#wasSingleMessageFrame) this.#delivery.onIo()
       const before = reader.count
-      reader.read(opened, sendersBeside.get(frame))
-      this.#wasLone = reader.count === before + 1
+      reader.read(opened, sendersByFrame.get(frame))
+      this.#wasSingleMessageFrame = reader.count === before + 1
     } catch (error) {
-      this.#malformed(error)
+      this.#refuseMalformed(error)
     }
   }
 
   /** Closes the link, because its target numbers may now be out of sync. */
-  #malformed(error: unknown): void {
+  #refuseMalformed(error: unknown): void {
     this.refuse(MALFORMED, error instanceof Error ? error.message : 'malformed frame')
   }
 }

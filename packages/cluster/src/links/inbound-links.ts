@@ -1,32 +1,32 @@
 import type { Link } from '@troupe/actor'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
 import type { Delivery } from '../remote/delivery.ts'
-import { NOT_AUTHENTIC, NOT_GREETED_IN_TIME } from '../security/handshake.ts'
+import { NOT_AUTHENTIC, HANDSHAKE_TIMED_OUT } from '../security/handshake.ts'
 import type { LinkEnvironment } from './environment.ts'
 import { InboundLink } from './inbound-link.ts'
-import { WaitingRoom } from '../security/waiting-room.ts'
+import { PendingConnections } from '../security/pending-connections.ts'
 
 /** Tracks the links that peers have opened to this node, and limits concurrent handshakes. */
 export class InboundLinks {
   readonly #env: LinkEnvironment
   readonly #delivery: Delivery
-  readonly #onGreeted: (peer: UniqueAddress, features: number) => void
+  readonly #onAuthenticated: (peer: UniqueAddress, features: number) => void
   readonly #onClosed: (peer: UniqueAddress) => void
   readonly #links = new Set<InboundLink>()
-  readonly #strangers = new WaitingRoom<InboundLink>(STRANGERS, (link) =>
-    link.refuse(NOT_GREETED_IN_TIME, 'too many links without a handshake'),
+  readonly #unauthenticated = new PendingConnections<InboundLink>(HANDSHAKE_LIMITS, (link) =>
+    link.refuse(HANDSHAKE_TIMED_OUT, 'too many links without a handshake'),
   )
 
   /** The callbacks run for each link whose peer has proven its identity. */
   constructor(
     env: LinkEnvironment,
     delivery: Delivery,
-    onGreeted: (peer: UniqueAddress, features: number) => void,
+    onAuthenticated: (peer: UniqueAddress, features: number) => void,
     onClosed: (peer: UniqueAddress) => void,
   ) {
     this.#env = env
     this.#delivery = delivery
-    this.#onGreeted = onGreeted
+    this.#onAuthenticated = onAuthenticated
     this.#onClosed = onClosed
   }
 
@@ -35,30 +35,30 @@ export class InboundLinks {
       this.#env,
       this.#delivery,
       link,
-      (peer, features) => this.#greeted(inbound, peer, features),
-      () => this.#closed(inbound),
+      (peer, features) => this.#onLinkAuthenticated(inbound, peer, features),
+      () => this.#onLinkClosed(inbound),
     )
     this.#links.add(inbound)
-    this.#strangers.enter(inbound, hostOf(link.remote))
+    this.#unauthenticated.add(inbound, hostOf(link.remote))
   }
 
   /**
    * Accepts an authenticated link, and closes the peer's older link for the same stream, whose late messages would
    * arrive out of order.
    */
-  #greeted(link: InboundLink, peer: UniqueAddress, features: number): void {
+  #onLinkAuthenticated(link: InboundLink, peer: UniqueAddress, features: number): void {
     this.#env.counters.linksAccepted++
-    this.#strangers.leave(link)
+    this.#unauthenticated.remove(link)
     for (const each of this.#linksOf(peer)) {
       if (each === link || each.stream !== link.stream) continue
       each.close(REPLACED, 'the peer has opened another link for the same stream')
     }
-    this.#onGreeted(peer, features)
+    this.#onAuthenticated(peer, features)
   }
 
-  #closed(link: InboundLink): void {
+  #onLinkClosed(link: InboundLink): void {
     this.#links.delete(link)
-    this.#strangers.leave(link)
+    this.#unauthenticated.remove(link)
     if (link.peer !== undefined) this.#onClosed(link.peer)
   }
 
@@ -67,8 +67,8 @@ export class InboundLinks {
   }
 
   /** Sends pending receipts on all links. */
-  confirm(): void {
-    for (const link of this.#links) link.confirm()
+  sendAcknowledgements(): void {
+    for (const link of this.#links) link.sendAcknowledgement()
   }
 
   hasLinkOf(node: UniqueAddress | undefined): boolean {
@@ -76,8 +76,8 @@ export class InboundLinks {
   }
 
   /** Whether messages from `node` may still arrive. Any link still in its handshake could belong to it. */
-  mayBring(node: UniqueAddress): boolean {
-    return this.#strangers.count > 0 || this.hasLinkOf(node)
+  mayStillReceiveFrom(node: UniqueAddress): boolean {
+    return this.#unauthenticated.count > 0 || this.hasLinkOf(node)
   }
 
   closeLinksOf(node: UniqueAddress, reason: string): void {
@@ -85,7 +85,7 @@ export class InboundLinks {
   }
 
   /** Closes the links of all other incarnations at this address. */
-  closeOthersAt({ address, uid }: UniqueAddress, reason: string): void {
+  closeOtherIncarnations({ address, uid }: UniqueAddress, reason: string): void {
     for (const link of this.#links) {
       if (link.peer?.address === address && link.peer.uid !== uid) link.close(NOT_AUTHENTIC, reason)
     }
@@ -103,4 +103,4 @@ function hostOf(remote: string): string {
 
 const REPLACED = 1000
 /** The limits on concurrent handshakes. */
-const STRANGERS = { total: 256, perAddress: 64 }
+const HANDSHAKE_LIMITS = { total: 256, perAddress: 64 }

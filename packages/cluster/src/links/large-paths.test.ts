@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
-import { LargePaths } from './large-paths.ts'
+import { LargeMessagePaths } from './large-paths.ts'
 
-describe('LargePaths', () => {
+describe('LargeMessagePaths', () => {
   it.each([
     ['/user/reports', ['/user/reports'], ['/user/report', '/user/reports/one', '/user']],
     ['/user/*', ['/user/a', '/user/b'], ['/system/a', '/user/a/b']],
     ['/user/*/pictures', ['/user/a/pictures'], ['/user/pictures', '/user/a/b/pictures']],
     ['/user/store/**', ['/user/store/a', '/user/store/a/b'], ['/user/store', '/user/stores/a']],
   ])('matches only the intended actor paths for the pattern %s', (pattern, those, others) => {
-    const paths = new LargePaths([pattern])
+    const paths = new LargeMessagePaths([pattern])
 
     expect(those.filter((path) => paths.has(path))).toEqual(those)
     expect(others.filter((path) => paths.has(path))).toEqual([])
@@ -17,12 +17,12 @@ describe('LargePaths', () => {
   it.each(['', 'user/a', '/user', '/user/', '/user/**/a', '//a'])(
     'rejects the invalid pattern %j',
     (pattern) => {
-      expect(() => new LargePaths([pattern])).toThrow(/largeMessagePaths: expected a path/)
+      expect(() => new LargeMessagePaths([pattern])).toThrow(/largeMessagePaths: expected a path/)
     },
   )
 
   it('matches no path if it has no patterns', () => {
-    const none = new LargePaths([])
+    const none = new LargeMessagePaths([])
 
     expect(none.has('/user/a')).toBe(false)
     expect(none.isEmpty).toBe(true)

@@ -4,7 +4,7 @@ import { clusterError } from '../errors.ts'
  * Matches the paths of actors whose messages use the large stream. In a pattern, `*` matches one name, and a final `**`
  * all descendants.
  */
-export class LargePaths {
+export class LargeMessagePaths {
   readonly #patterns: readonly (readonly string[])[]
 
   /** Throws INVALID_SETTING for a pattern that could match no actor. */

@@ -4,7 +4,7 @@ import { BatchWriter, type MessageContext } from './batch.ts'
 import { MessageTooLarge } from '../serialization/message-writer.ts'
 import { PayloadCodec, type RefTranslator } from '../serialization/payload-codec.ts'
 import type { LinkEnvironment } from './environment.ts'
-import { dropPost, type Post } from './post.ts'
+import { dropServiceMessage, type ServiceMessage } from './service-message.ts'
 import { FEATURES, FRAME_BYTES_MAX, type Protocol, ROOM_FOR_NAMES } from './protocol.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
 
@@ -13,28 +13,28 @@ import type { RemoteRef } from '../remote/remote-ref.ts'
  * others.
  */
 export class MessageEncoder {
-  readonly payload: PayloadCodec
+  readonly payloadCodec: PayloadCodec
   readonly #env: LinkEnvironment
   readonly #messageBytesMax: number
-  readonly #postBytesMax: number
+  readonly #serviceMessageBytesMax: number
   readonly #codecs = new Map<Protocol<unknown>, Codec<unknown>>()
 
   /** `messageBytesMax` limits user messages. Services split their own messages, which may fill a frame. */
   constructor(env: LinkEnvironment, payload: PayloadCodec, messageBytesMax: number) {
     this.#env = env
-    this.payload = payload
+    this.payloadCodec = payload
     this.#messageBytesMax = messageBytesMax
-    this.#postBytesMax = FRAME_BYTES_MAX - env.settings.batchBytes - ROOM_FOR_NAMES
-    payload.nestedBytesMax = this.#postBytesMax
+    this.#serviceMessageBytesMax = FRAME_BYTES_MAX - env.settings.batchBytes - ROOM_FOR_NAMES
+    payload.nestedBytesMax = this.#serviceMessageBytesMax
   }
 
   /** Encodes a user message, or drops it and returns undefined. The bytes are valid until the next call. */
-  tell(ref: RemoteRef, message: unknown): Uint8Array | undefined {
+  encodeUserMessage(ref: RemoteRef, message: unknown): Uint8Array | undefined {
     try {
-      return this.payload.pack(message, this.#messageBytesMax)
+      return this.payloadCodec.pack(message, this.#messageBytesMax)
     } catch (error) {
       const fields = { recipient: ref.path, messageType: typeOf(message) }
-      const reason = this.#failed(fields, error, this.#messageBytesMax)
+      const reason = this.#logEncodingFailure(fields, error, this.#messageBytesMax)
       this.#env.drop(message, ref, reason)
       if (ref.isReplyRef && !(message instanceof Undelivered)) {
         const cause = reason === 'MessageTooLarge' ? 'ReplyTooLarge' : 'ReplyNotSerializable'
@@ -45,9 +45,9 @@ export class MessageEncoder {
   }
 
   /** Encodes a service message, or drops it and returns undefined. The bytes are valid until any encoder's next call. */
-  post(post: Post): Uint8Array | undefined {
+  encodeServiceMessage(post: ServiceMessage): Uint8Array | undefined {
     const { protocol, message } = post
-    const bytesMax = this.#postBytesMax
+    const bytesMax = this.#serviceMessageBytesMax
     // A getter or toJSON() may send a message while this one is being encoded.
     const writer = idle ?? new ByteWriter()
     idle = undefined
@@ -56,7 +56,12 @@ export class MessageEncoder {
       if (writer.length > bytesMax) throw new MessageTooLarge(writer.length, bytesMax)
       return writer.view()
     } catch (error) {
-      dropPost(this.#env, post, message, this.#failed({ protocol: protocol.name }, error, bytesMax))
+      dropServiceMessage(
+        this.#env,
+        post,
+        message,
+        this.#logEncodingFailure({ protocol: protocol.name }, error, bytesMax),
+      )
       return undefined
     } finally {
       writer.reset()
@@ -65,46 +70,46 @@ export class MessageEncoder {
   }
 
   /** Decodes a service message. */
-  read(protocol: Protocol<unknown>, bytes: Uint8Array): unknown {
+  decodeServiceMessage(protocol: Protocol<unknown>, bytes: Uint8Array): unknown {
     return decode(this.#codecOf(protocol), bytes)
   }
 
   #codecOf(protocol: Protocol<unknown>): Codec<unknown> {
     let codec = this.#codecs.get(protocol)
     if (codec === undefined) {
-      codec = protocol.codec(this.payload)
+      codec = protocol.codec(this.payloadCodec)
       this.#codecs.set(protocol, codec)
     }
     return codec
   }
 
   /** Logs the failure and returns the reason for the dead letter. */
-  #failed(fields: object, error: unknown, bytesMax: number): string {
+  #logEncodingFailure(fields: object, error: unknown, bytesMax: number): string {
     if (error instanceof MessageTooLarge) {
-      this.#env.sparingLog.warn(
+      this.#env.rateLimitedLog.warn(
         { ...fields, bytes: error.bytes, bytesMax },
         'message too large for the link',
       )
       return 'MessageTooLarge'
     }
-    this.#env.sparingLog.warn({ ...fields, err: error }, 'message could not be encoded')
+    this.#env.rateLimitedLog.warn({ ...fields, err: error }, 'message could not be encoded')
     return 'NotSerializable'
   }
 }
 
-/** The writer whose bytes `post` returns without a copy; undefined while in use. */
+/** The writer whose bytes `encodeServiceMessage` returns without a copy; undefined while in use. */
 let idle: ByteWriter | undefined
 const IDLE_BYTES_MAX = 65_536
 
 /** Turns messages into the next frame of one open link. */
 export class LinkEncoder {
   readonly batch: BatchWriter = new BatchWriter()
-  readonly #messages: MessageEncoder
-  readonly #payload: PayloadCodec
+  readonly #messageEncoder: MessageEncoder
+  readonly #payloadCodec: PayloadCodec
   readonly #features: number
-  readonly #hasContext: boolean
+  readonly #supportsContext: boolean
   /** Each protocol's target name in a batch, cached because a new string must be hashed for every lookup. */
-  readonly #targets = new Map<Protocol<unknown>, string>()
+  readonly #targetNames = new Map<Protocol<unknown>, string>()
 
   /** `features` holds the feature bits that both ends support. */
   constructor(
@@ -113,50 +118,50 @@ export class LinkEncoder {
     features: number,
     messageBytesMax: number = env.settings.messageBytesMax,
   ) {
-    this.#payload = new PayloadCodec(refs)
-    this.#messages = new MessageEncoder(env, this.#payload, messageBytesMax)
+    this.#payloadCodec = new PayloadCodec(refs)
+    this.#messageEncoder = new MessageEncoder(env, this.#payloadCodec, messageBytesMax)
     this.#features = features
-    this.#hasContext = (features & FEATURES.MessageContext) !== 0
+    this.#supportsContext = (features & FEATURES.MessageContext) !== 0
   }
 
   /** Adds a user message to the batch. Returns false if it was dropped. */
-  tell(ref: RemoteRef, message: unknown, context?: MessageContext): boolean {
-    const bytes = this.#messages.tell(ref, message)
+  addUserMessage(ref: RemoteRef, message: unknown, context?: MessageContext): boolean {
+    const bytes = this.#messageEncoder.encodeUserMessage(ref, message)
     if (bytes === undefined) return false
-    this.#addRecords()
-    this.addTold(ref, bytes, context)
+    this.#addRecordDefinitions()
+    this.addEncodedUserMessage(ref, bytes, context)
     return true
   }
 
   /** Adds an already encoded user message to the batch. */
-  addTold(ref: RemoteRef, bytes: Uint8Array, context?: MessageContext): void {
-    const carried = this.#hasContext ? context : undefined
-    if (ref.isTemporary) this.batch.addOnce(ref.target, bytes, carried)
-    else this.batch.add(ref.target, bytes, carried)
+  addEncodedUserMessage(ref: RemoteRef, bytes: Uint8Array, context?: MessageContext): void {
+    const carried = this.#supportsContext ? context : undefined
+    if (ref.isTemporary) this.batch.addForSingleUseTarget(ref.nameOnLink, bytes, carried)
+    else this.batch.add(ref.nameOnLink, bytes, carried)
   }
 
   /** Adds a service message to the batch. Returns false if it was dropped. */
-  post(post: Post): boolean {
-    const bytes = this.#messages.post(post)
+  addServiceMessage(post: ServiceMessage): boolean {
+    const bytes = this.#messageEncoder.encodeServiceMessage(post)
     // Send new record definitions even for a dropped message, because later messages may use them.
-    this.#addRecords()
+    this.#addRecordDefinitions()
     if (bytes === undefined) return false
-    this.addPosted(post, bytes)
+    this.addEncodedServiceMessage(post, bytes)
     return true
   }
 
   /** Adds an already encoded service message to the batch. */
-  addPosted({ protocol, context }: Post, bytes: Uint8Array): void {
-    let target = this.#targets.get(protocol)
-    if (target === undefined) this.#targets.set(protocol, (target = `p${protocol.name}`))
+  addEncodedServiceMessage({ protocol, context }: ServiceMessage, bytes: Uint8Array): void {
+    let target = this.#targetNames.get(protocol)
+    if (target === undefined) this.#targetNames.set(protocol, (target = `p${protocol.name}`))
     const { fallback } = protocol
     const isLacking = fallback !== undefined && (this.#features & FEATURES[fallback.feature]) === 0
     const sent = isLacking ? fallback.rewrite(bytes) : bytes
-    this.batch.add(target, sent, this.#hasContext ? context : undefined)
+    this.batch.add(target, sent, this.#supportsContext ? context : undefined)
   }
 
-  #addRecords(): void {
-    const news = this.#payload.takeNewRecords()
+  #addRecordDefinitions(): void {
+    const news = this.#payloadCodec.takeNewRecords()
     if (news !== undefined) this.batch.addRecords(news)
   }
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { counts, stream, target } from './outbound-stream.test-support.ts'
-import type { Post } from './post.ts'
+import type { ServiceMessage } from './service-message.ts'
 
 describe('the send queue of an outbound stream', () => {
   const full = 'x'.repeat(900)
@@ -29,11 +29,11 @@ describe('the send queue of an outbound stream', () => {
     const { stream: out, drops } = stream(() => [], 'ordinary', true)
     for (let i = 0; i < 3; i++) out.tell(target(), 'fills the queue')
     out.tell(target(), 'no reply')
-    expect(out.queued).toBe(3)
+    expect(out.queuedCount).toBe(3)
 
     for (let i = 0; i < 5; i++) out.tell(target(undefined, `/temp/q${i}`), 'reply')
 
-    expect(out.queued).toBe(6)
+    expect(out.queuedCount).toBe(6)
     expect(drops).toEqual(Array.from({ length: 1 + 5 + 2 }, () => 'LinkQueueFull'))
   })
 
@@ -62,7 +62,7 @@ describe('the send queue of an outbound stream', () => {
     out.tell(target(), 'x'.repeat(2_900))
 
     expect(drops).toEqual(['LinkQueueFull'])
-    expect(out.queued).toBe(1)
+    expect(out.queuedCount).toBe(1)
   })
 
   it('sends a message as it was at tell(), even if the object is mutated later', () => {
@@ -84,14 +84,16 @@ describe('the send queue of an outbound stream', () => {
     out.tell(target(), 'x'.repeat(1_001))
 
     expect(drops).toEqual(['NotSerializable', 'MessageTooLarge'])
-    expect(out.queued).toBe(0)
+    expect(out.queuedCount).toBe(0)
   })
 
   it('sends an urgent message first, even if the queue is full', () => {
     const { stream: out, drops, links, open, turn, post } = stream()
     for (const text of ['one', 'two', 'three']) out.tell(target(), text)
 
-    out.post(post(9, { protocol: { ...counts, isUrgent: true } as unknown as Post['protocol'] }))
+    out.post(
+      post(9, { protocol: { ...counts, isUrgent: true } as unknown as ServiceMessage['protocol'] }),
+    )
     open()
     turn()
 

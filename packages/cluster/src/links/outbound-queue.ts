@@ -3,7 +3,7 @@ import type { MessageContext } from './batch.ts'
 import type { LinkEnvironment } from './environment.ts'
 import { MessageEncoder } from './link-encoder.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
-import { dropPost, type Post } from './post.ts'
+import { dropServiceMessage, type ServiceMessage } from './service-message.ts'
 import type { Protocol } from './protocol.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
 
@@ -11,7 +11,7 @@ import type { RemoteRef } from '../remote/remote-ref.ts'
  * A queued message. It is already encoded, independently of any link, so its size is known and later mutations by the
  * sender have no effect.
  */
-type Waiting =
+type QueuedMessage =
   | {
       readonly kind: 'Tell'
       readonly ref: RemoteRef
@@ -19,7 +19,7 @@ type Waiting =
       readonly context: MessageContext | undefined
     }
   /** `bytes` is undefined for a watch message, which `SystemOutbox` keeps until it is acknowledged. */
-  | { readonly kind: 'Post'; readonly post: Post; readonly bytes: Uint8Array | undefined }
+  | { readonly kind: 'Post'; readonly post: ServiceMessage; readonly bytes: Uint8Array | undefined }
 
 /**
  * The send queue of one stream, limited by message count and by bytes, including the link's send buffer. A message that
@@ -28,33 +28,33 @@ type Waiting =
 export class OutboundQueue {
   readonly #env: LinkEnvironment
   readonly #messageBytesMax: number
-  readonly #bytesUnderway: () => number
-  #urgent: Waiting[] = []
-  #others: Waiting[] = []
-  #bytes = 0
+  readonly #unsentLinkBytes: () => number
+  #urgentMessages: QueuedMessage[] = []
+  #normalMessages: QueuedMessage[] = []
+  #queuedBytes = 0
   /** Encodes messages independently of any link's state. */
-  #atHome: MessageEncoder | undefined
+  #cachedEncoder: MessageEncoder | undefined
   #isClosed = false
 
   /** `bytesUnderway` returns the unsent bytes in the link's batch and buffer. */
-  constructor(env: LinkEnvironment, messageBytesMax: number, bytesUnderway: () => number) {
+  constructor(env: LinkEnvironment, messageBytesMax: number, unsentLinkBytes: () => number) {
     this.#env = env
     this.#messageBytesMax = messageBytesMax
-    this.#bytesUnderway = bytesUnderway
+    this.#unsentLinkBytes = unsentLinkBytes
   }
 
   get count(): number {
-    return this.#urgent.length + this.#others.length
+    return this.#urgentMessages.length + this.#normalMessages.length
   }
 
   /** The total size of the queued messages. */
   get bytes(): number {
-    return this.#bytes
+    return this.#queuedBytes
   }
 
   /** Returns the first queued message of `protocol` that has `isReliable` set. */
   firstReliable<T>(protocol: Protocol<T>): T | undefined {
-    for (const each of this.#others) {
+    for (const each of this.#normalMessages) {
       if (each.kind === 'Post' && each.post.isReliable && each.post.protocol === protocol) {
         return each.post.message as T
       }
@@ -62,12 +62,12 @@ export class OutboundQueue {
     return undefined
   }
 
-  tell(ref: RemoteRef, message: unknown, context: MessageContext | undefined): void {
-    const refusal = this.#refusalFor(message, 0)
+  addUserMessage(ref: RemoteRef, message: unknown, context: MessageContext | undefined): void {
+    const refusal = this.#refusalForUserMessage(message, 0)
     if (refusal !== undefined) return this.#refuse(ref, message, refusal)
-    const bytes = this.#home.tell(ref, message)
+    const bytes = this.#encoder.encodeUserMessage(ref, message)
     if (bytes === undefined) return
-    if (this.#refusalFor(message, bytes.length) !== undefined)
+    if (this.#refusalForUserMessage(message, bytes.length) !== undefined)
       this.#refuse(ref, message, 'LinkQueueFull')
     else this.#push({ kind: 'Tell', ref, bytes: new Uint8Array(bytes), context })
   }
@@ -80,79 +80,85 @@ export class OutboundQueue {
       ref.isReplyRef &&
       !(message instanceof Undelivered)
     )
-      this.tell(ref, new Undelivered(ref.localPath, 'ReplyDropped'), undefined)
+      this.addUserMessage(ref, new Undelivered(ref.localPath, 'ReplyDropped'), undefined)
   }
 
-  post(post: Post): void {
+  addServiceMessage(post: ServiceMessage): void {
     if (post.isReliable) {
       if (!this.#isClosed) this.#push({ kind: 'Post', post, bytes: undefined })
       return
     }
-    const refusal = this.#refusalOf(post, 0)
+    const refusal = this.#refusalForServiceMessage(post, 0)
     if (refusal !== undefined) {
-      this.dropPost(post, post.message, refusal)
+      this.dropServiceMessage(post, post.message, refusal)
       return
     }
-    const bytes = this.#home.post(post)
+    const bytes = this.#encoder.encodeServiceMessage(post)
     if (bytes === undefined) return
-    if (this.#refusalOf(post, bytes.length) !== undefined) {
-      this.dropPost(post, post.message, 'LinkQueueFull')
+    if (this.#refusalForServiceMessage(post, bytes.length) !== undefined) {
+      this.dropServiceMessage(post, post.message, 'LinkQueueFull')
     } else this.#push({ kind: 'Post', post: { ...post, message: undefined }, bytes: bytes.slice() })
   }
 
-  #push(waiting: Waiting): void {
-    this.#bytes += sizeOf(waiting)
+  #push(waiting: QueuedMessage): void {
+    this.#queuedBytes += sizeOf(waiting)
     if (waiting.kind === 'Post' && waiting.post.protocol.isUrgent === true) {
-      this.#urgent.push(waiting)
-    } else this.#others.push(waiting)
+      this.#urgentMessages.push(waiting)
+    } else this.#normalMessages.push(waiting)
   }
 
   /** Passes queued messages to `take`, urgent ones first, while `canGo` returns true. */
-  takeWhile(canGo: () => boolean, take: (waiting: Waiting) => void): void {
-    this.#urgent = this.#drain(this.#urgent, canGo, take)
-    this.#others = this.#drain(this.#others, canGo, take)
+  takeWhile(canGo: () => boolean, take: (waiting: QueuedMessage) => void): void {
+    this.#urgentMessages = this.#drain(this.#urgentMessages, canGo, take)
+    this.#normalMessages = this.#drain(this.#normalMessages, canGo, take)
   }
 
-  #drain(from: Waiting[], canGo: () => boolean, take: (waiting: Waiting) => void): Waiting[] {
+  #drain(
+    from: QueuedMessage[],
+    canGo: () => boolean,
+    take: (waiting: QueuedMessage) => void,
+  ): QueuedMessage[] {
     let done = 0
     for (const each of from) {
       if (!canGo()) break
       done++
-      this.#bytes -= sizeOf(each)
+      this.#queuedBytes -= sizeOf(each)
       take(each)
     }
     return done === 0 ? from : from.slice(done)
   }
 
   /** Removes and returns the matching messages. */
-  #takeIf(isMeant: (waiting: Waiting) => boolean): readonly Waiting[] {
-    const taken: Waiting[] = []
-    const stays = (each: Waiting): boolean => {
+  #takeIf(isMeant: (waiting: QueuedMessage) => boolean): readonly QueuedMessage[] {
+    const taken: QueuedMessage[] = []
+    const stays = (each: QueuedMessage): boolean => {
       if (!isMeant(each)) return true
       taken.push(each)
-      this.#bytes -= sizeOf(each)
+      this.#queuedBytes -= sizeOf(each)
       return false
     }
-    this.#urgent = this.#urgent.filter(stays)
-    this.#others = this.#others.filter(stays)
+    this.#urgentMessages = this.#urgentMessages.filter(stays)
+    this.#normalMessages = this.#normalMessages.filter(stays)
     return taken
   }
 
   /** Reports a queued message as lost, decoding it for the dead letter if possible. */
-  drop(each: Waiting, reason: string): void {
+  drop(each: QueuedMessage, reason: string): void {
     const { bytes } = each
     if (bytes === undefined) return
     if (each.kind === 'Tell') {
-      const message = orNothing(() => this.#home.payload.unpack(bytes))
+      const message = undefinedOnError(() => this.#encoder.payloadCodec.unpack(bytes))
       this.#env.drop(message, each.ref, reason)
     } else {
-      const message = orNothing(() => this.#home.read(each.post.protocol, bytes))
-      this.dropPost(each.post, message, reason)
+      const message = undefinedOnError(() =>
+        this.#encoder.decodeServiceMessage(each.post.protocol, bytes),
+      )
+      this.dropServiceMessage(each.post, message, reason)
     }
   }
 
-  dropPost(post: Post, message: unknown, reason: string): void {
-    if (!post.isReliable) dropPost(this.#env, post, message, reason)
+  dropServiceMessage(post: ServiceMessage, message: unknown, reason: string): void {
+    if (!post.isReliable) dropServiceMessage(this.#env, post, message, reason)
   }
 
   dropExpired(now: number): void {
@@ -166,48 +172,48 @@ export class OutboundQueue {
     for (const each of this.#takeIf(() => true)) this.drop(each, reason)
   }
 
-  get #home(): MessageEncoder {
-    return (this.#atHome ??= new MessageEncoder(
+  get #encoder(): MessageEncoder {
+    return (this.#cachedEncoder ??= new MessageEncoder(
       this.#env,
-      new PayloadCodec(this.#env.homeTranslator, { isSelfContained: true }),
+      new PayloadCodec(this.#env.queueTranslator, { isSelfContained: true }),
       this.#messageBytesMax,
     ))
   }
 
   /** Returns the reason, if any, to reject a message of this size. With nothing pending, any size is accepted. */
-  #refusal(bytes: number): string | undefined {
+  #refusalForSize(bytes: number): string | undefined {
     const { linkQueueMax, linkBytesMax } = this.#env.settings
     if (this.#isClosed) return 'LinkClosed'
     if (this.count >= linkQueueMax) return 'LinkQueueFull'
-    const kept = this.#bytes + this.#bytesUnderway()
+    const kept = this.#queuedBytes + this.#unsentLinkBytes()
     const isTooMuch = bytes === 0 ? kept >= linkBytesMax : kept + bytes > linkBytesMax
     return isTooMuch && kept > 0 ? 'LinkQueueFull' : undefined
   }
 
-  /** Applies `#refusal` to an actor's message. The notices that fail asks are small, and have as many places again. */
-  #refusalFor(message: unknown, bytes: number): string | undefined {
+  /** Applies `#refusalForSize` to an actor's message. The notices that fail asks are small, and have as many places again. */
+  #refusalForUserMessage(message: unknown, bytes: number): string | undefined {
     const { reportsDroppedReplies, settings } = this.#env
     if (!reportsDroppedReplies || !(message instanceof Undelivered) || this.#isClosed)
-      return this.#refusal(bytes)
+      return this.#refusalForSize(bytes)
     return this.count >= 2 * settings.linkQueueMax ? 'LinkQueueFull' : undefined
   }
 
   /**
-   * Applies `#refusal` to a service message. Urgent messages have a separate, small limit, because they quickly become
+   * Applies `#refusalForSize` to a service message. Urgent messages have a separate, small limit, because they quickly become
    * stale.
    */
-  #refusalOf({ protocol }: Post, bytes: number): string | undefined {
-    if (protocol.isUrgent !== true || this.#isClosed) return this.#refusal(bytes)
-    return this.#urgent.length >= URGENT_MAX ? 'LinkQueueFull' : undefined
+  #refusalForServiceMessage({ protocol }: ServiceMessage, bytes: number): string | undefined {
+    if (protocol.isUrgent !== true || this.#isClosed) return this.#refusalForSize(bytes)
+    return this.#urgentMessages.length >= URGENT_MAX ? 'LinkQueueFull' : undefined
   }
 }
 
-export function isExpired({ protocol, postedAt }: Post, now: number): boolean {
+export function isExpired({ protocol, postedAt }: ServiceMessage, now: number): boolean {
   return protocol.expiresAfterMs !== undefined && now - postedAt > protocol.expiresAfterMs
 }
 
 /** Returns undefined if decoding fails, so that the dead letter is still reported. */
-function orNothing(read: () => unknown): unknown {
+function undefinedOnError(read: () => unknown): unknown {
   try {
     return read()
   } catch {
@@ -215,7 +221,7 @@ function orNothing(read: () => unknown): unknown {
   }
 }
 
-function sizeOf({ bytes }: Waiting): number {
+function sizeOf({ bytes }: QueuedMessage): number {
   return bytes?.length ?? 0
 }
 

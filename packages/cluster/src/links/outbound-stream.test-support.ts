@@ -8,7 +8,7 @@ import type { LinkEvent } from './link-events.ts'
 import { defaultLinkSettings } from './link-settings.ts'
 import { OutboundStream } from './outbound-stream.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
-import type { Post } from './post.ts'
+import type { ServiceMessage } from './service-message.ts'
 import type { Protocol, StreamName } from './protocol.ts'
 import { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
 
@@ -74,7 +74,7 @@ export class ScriptedLink implements Link {
     const reader = new BatchReader(
       (name) => (frame, start, end) =>
         messages.push(name.startsWith('p') ? frame[start] : payload.unpack(frame, start, end)),
-      (news) => payload.learn(news),
+      (news) => payload.addPeerRecords(news),
     )
     for (const frame of this.sent) reader.read(frame)
     return messages
@@ -83,7 +83,7 @@ export class ScriptedLink implements Link {
 
 /** Creates a stream from A to B, whose environment the test controls. */
 export function stream(
-  onOpen: () => readonly Post[] = () => [],
+  onOpen: () => readonly ServiceMessage[] = () => [],
   name: StreamName = 'ordinary',
   reportsDroppedReplies = false,
 ) {
@@ -140,13 +140,13 @@ export function stream(
       },
     },
     translator: () => ({ self: A, peer: B, local: () => target(), remote: () => target() }),
-    homeTranslator: { self: A, peer: NOBODY, local: () => target(), remote: () => target() },
+    queueTranslator: { self: A, peer: NOBODY, local: () => target(), remote: () => target() },
     quarantine: { has: () => world.quarantined },
     drop: (message: unknown, _ref: ActorRef<never>, reason: string) => {
       drops.push(reason)
       dropped.push(message)
     },
-    sparingLog: { warn: () => {} },
+    rateLimitedLog: { warn: () => {} },
     count: (reason: string, messages: number) => void counted.push(`${messages} ${reason}`),
     counters: new LinkCounters(),
     publish: (event: LinkEvent) => {
@@ -182,9 +182,9 @@ export function stream(
         task.fire()
       }
     },
-    post: (n: number, changes: Partial<Post> = {}): Post => ({
+    post: (n: number, changes: Partial<ServiceMessage> = {}): ServiceMessage => ({
       kind: 'Post',
-      protocol: counts as unknown as Post['protocol'],
+      protocol: counts as unknown as ServiceMessage['protocol'],
       message: { n },
       uid: B.uid,
       recipient: target() as unknown as DeadRef,

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { REMOVED } from './protocol.ts'
 import { FRAME_BYTES_MAX, type Protocol } from './protocol.ts'
 import { B, stream, target } from './outbound-stream.test-support.ts'
-import type { Post } from './post.ts'
+import type { ServiceMessage } from './service-message.ts'
 
 describe('OutboundStream', () => {
   it('dials once when the first message is sent, and not before', () => {
@@ -91,7 +91,7 @@ describe('OutboundStream', () => {
   })
 
   it('sends the messages that its resend callback returns ahead of the queued messages when a link opens', () => {
-    const again: Post[] = []
+    const again: ServiceMessage[] = []
     const { stream: out, links, open, turn, post } = stream(() => again)
     again.push(post(7))
     out.tell(target(), 'one')
@@ -159,9 +159,9 @@ describe('OutboundStream', () => {
     out.tell(target(), 'two')
     turn()
     expect(link.messages).toEqual(['one'])
-    expect(out.queued).toBe(1)
+    expect(out.queuedCount).toBe(1)
     link.handlers.onDrain()
-    expect(out.queued).toBe(1)
+    expect(out.queuedCount).toBe(1)
     link.bufferedBytes = 0
     link.handlers.onDrain()
     turn()
@@ -256,7 +256,7 @@ describe('OutboundStream after a link failure', () => {
     open()
 
     expect(links[0]?.closedWith).toContain('was removed')
-    expect(out.queued).toBe(1)
+    expect(out.queuedCount).toBe(1)
   })
 
   it('believes a close reason of "this node was removed" only if the link had completed its handshake', () => {
@@ -294,9 +294,9 @@ describe('OutboundStream after a link failure', () => {
     links[0]?.handlers.onClose(REMOVED)
     out.tell(target(), 'two')
 
-    out.met(B)
+    out.onHandshake(B)
     expect(links).toHaveLength(1)
-    out.met({ ...B, uid: 'uid-after' })
+    out.onHandshake({ ...B, uid: 'uid-after' })
     expect(links).toHaveLength(2)
   })
 

@@ -11,8 +11,8 @@ describe('Quarantine', () => {
     expect(quarantine.add(node('first'), true)).toBe(false)
 
     expect(quarantine.has(node('first'))).toBe(true)
-    expect(quarantine.isHarmful(node('first'))).toBe(false)
-    expect(quarantine.isHarmful(node('other'))).toBe(false)
+    expect(quarantine.mustNotifyOfRemoval(node('first'))).toBe(false)
+    expect(quarantine.mustNotifyOfRemoval(node('other'))).toBe(false)
   })
 
   it('keeps only the 10,000 most recently added nodes', () => {

@@ -23,7 +23,7 @@ export class Quarantine {
     return this.#nodes.size > 0 && this.#nodes.has(nodeKey(node))
   }
 
-  isHarmful(node: UniqueAddress): boolean {
+  mustNotifyOfRemoval(node: UniqueAddress): boolean {
     return this.#nodes.get(nodeKey(node)) === true
   }
 }

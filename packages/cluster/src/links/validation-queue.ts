@@ -20,31 +20,31 @@ interface Queued {
  */
 export class ValidationQueue {
   readonly #timers: Platform['timers']
-  readonly #dropped: (reason: string, messages: number) => void
-  readonly #broken: (error: unknown) => void
+  readonly #onDropped: (reason: string, messages: number) => void
+  readonly #onError: (error: unknown) => void
   /** The current message's validation results, in call order. */
   #results: (() => StandardResult)[] = []
-  #calls = 0
+  #validateCalls = 0
   #timeout: TimerTask | undefined
   #first: Queued | undefined
   #last: Queued | undefined
   #count = 0
   #bytes = 0
 
-  /** `broken` receives errors from delayed deliveries, and must close the link. */
+  /** `onError` receives errors from delayed deliveries, and must close the link. */
   constructor(
     timers: Platform['timers'],
-    dropped: (reason: string, messages: number) => void,
-    broken: (error: unknown) => void,
+    onDropped: (reason: string, messages: number) => void,
+    onError: (error: unknown) => void,
   ) {
     this.#timers = timers
-    this.#dropped = dropped
-    this.#broken = broken
+    this.#onDropped = onDropped
+    this.#onError = onError
   }
 
   /** Throws ValidationPending if the result is not known yet. */
   validate(schema: StandardSchema, message: unknown): StandardResult {
-    const recorded = this.#results[this.#calls++]
+    const recorded = this.#results[this.#validateCalls++]
     if (recorded !== undefined) return recorded()
     const result = schema['~standard'].validate(message)
     if (!('then' in result)) {
@@ -53,9 +53,9 @@ export class ValidationQueue {
     }
     const settle = (outcome: () => StandardResult): void => {
       if (this.#timeout !== timeout) return
-      this.#stopWaiting()
+      this.#cancelTimeout()
       this.#results.push(outcome)
-      this.#resume()
+      this.#deliverQueued()
     }
     const fail = (error: unknown): void =>
       settle(() => {
@@ -69,11 +69,11 @@ export class ValidationQueue {
   }
 
   /** Wraps `deliver` so that it waits for earlier messages. */
-  ordered(deliver: Deliver): Deliver {
+  keepInOrder(deliver: Deliver): Deliver {
     return (frame, start, end, context) => {
-      if (this.#first === undefined && this.#attempt(deliver, frame, start, end, context)) return
+      if (this.#first === undefined && this.#tryDeliver(deliver, frame, start, end, context)) return
       if (this.#count >= MESSAGES_MAX || this.#bytes >= BYTES_MAX) {
-        this.#dropped('ValidationQueueFull', 1)
+        this.#onDropped('ValidationQueueFull', 1)
         return
       }
       const queued = {
@@ -92,33 +92,33 @@ export class ValidationQueue {
 
   /** Drops the queued messages, which must not arrive after those of the next link. */
   close(): void {
-    this.#stopWaiting()
-    if (this.#count > 0) this.#dropped('LinkClosed', this.#count)
+    this.#cancelTimeout()
+    if (this.#count > 0) this.#onDropped('LinkClosed', this.#count)
     this.#first = this.#last = undefined
     this.#count = this.#bytes = 0
   }
 
-  #stopWaiting(): void {
+  #cancelTimeout(): void {
     if (this.#timeout !== undefined) this.#timers.cancel(this.#timeout)
     this.#timeout = undefined
   }
 
-  #attempt(deliver: Deliver, ...message: Parameters<Deliver>): boolean {
-    this.#calls = 0
+  #tryDeliver(deliver: Deliver, ...message: Parameters<Deliver>): boolean {
+    this.#validateCalls = 0
     try {
       deliver(...message)
     } catch (error) {
       if (error === PENDING) return false
       throw error
     }
-    if (this.#calls > 0) this.#results = []
+    if (this.#validateCalls > 0) this.#results = []
     return true
   }
 
-  #resume(): void {
+  #deliverQueued(): void {
     try {
       for (let each = this.#first; each !== undefined; each = this.#first) {
-        const isDelivered = this.#attempt(
+        const isDelivered = this.#tryDeliver(
           each.deliver,
           each.bytes,
           0,
@@ -132,7 +132,7 @@ export class ValidationQueue {
       }
       this.#last = undefined
     } catch (error) {
-      this.#broken(error)
+      this.#onError(error)
     }
   }
 }

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { health, mayTakeWork } from './health.ts'
+import { runHealthChecks, mayTakeWork } from './health.ts'
 import { managementView } from './management-view.ts'
 
-const inTime = <T>(answer: T | Promise<T>) => Promise.race([answer, settled()])
+const withTimeout = <T>(answer: T | Promise<T>) => Promise.race([answer, settled()])
 
 async function settled(): Promise<'late'> {
   for (let i = 0; i < 10; i++) await Promise.resolve()
@@ -17,11 +17,14 @@ describe('health checks', () => {
       broken: () => Promise.reject(new Error('no disk')),
       slow: () => new Promise<boolean>(() => {}),
     }
-    expect(await health(checks, inTime)).toEqual({
+    expect(await runHealthChecks(checks, withTimeout)).toEqual({
       isHealthy: false,
       failed: ['ill', 'broken: Error: no disk', 'slow: timed out'],
     })
-    expect(await health({ well: () => true }, inTime)).toEqual({ isHealthy: true, failed: [] })
+    expect(await runHealthChecks({ well: () => true }, withTimeout)).toEqual({
+      isHealthy: true,
+      failed: [],
+    })
   })
 
   it('mayTakeWork returns true for a node that is Up, and false for one that is joining, leaving or down', () => {

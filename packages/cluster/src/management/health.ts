@@ -16,17 +16,17 @@ export function mayTakeWork(status: MemberStatus | undefined): boolean {
 }
 
 /** Awaits a value, or resolves with `'late'` after a timeout. */
-export type InTime = <T>(answer: T | Promise<T>) => Promise<T | 'late'>
+export type WithTimeout = <T>(answer: T | Promise<T>) => Promise<T | 'late'>
 
 /** Runs all checks concurrently. */
-export async function health(
+export async function runHealthChecks(
   checks: Readonly<Record<string, HealthCheck>>,
-  inTime: InTime,
+  withTimeout: WithTimeout,
 ): Promise<Health> {
   const results = await Promise.all(
     Object.entries(checks).map(async ([name, check]) => {
       try {
-        const result = await inTime(check())
+        const result = await withTimeout(check())
         if (result === true) return undefined
         return result === 'late' ? `${name}: timed out` : name
       } catch (error) {

@@ -6,7 +6,13 @@ import { clusterError, ClusterError, listenError } from '../errors.ts'
 import { formatAddress } from '../node-address.ts'
 import { isLoopback } from '../settings.ts'
 import { ClusterSingleton } from '../singleton/cluster-singleton.ts'
-import { type Health, health, type HealthCheck, type InTime, mayTakeWork } from './health.ts'
+import {
+  type Health,
+  runHealthChecks,
+  type HealthCheck,
+  type WithTimeout,
+  mayTakeWork,
+} from './health.ts'
 import { managementView } from './management-view.ts'
 
 /** Where the endpoint listens, and what it allows. */
@@ -65,12 +71,12 @@ export async function startManagement(
   const server = createServer(
     { requestTimeout: REQUEST_MS, headersTimeout: REQUEST_MS, connectionsCheckingInterval: 1_000 },
     (request, response) =>
-      void answer(cluster, options, request, response).catch(() => response.destroy()),
+      void handleRequest(cluster, options, request, response).catch(() => response.destroy()),
   )
   // Also ends a client that never reads its response.
   server.timeout = METRICS_MS + REQUEST_MS
   server.maxConnections = CONNECTIONS_MAX
-  await listening(server, host, port)
+  await listen(server, host, port)
   server.on('error', (err) => {
     cluster.system.log.warn({ err }, 'management endpoint failed to accept a connection')
   })
@@ -83,7 +89,7 @@ export async function startManagement(
   return { address: formatAddress(host, (server.address() as AddressInfo).port), close }
 }
 
-function listening(server: Server, host: string, port: number): Promise<void> {
+function listen(server: Server, host: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const where = formatAddress(host, port)
     server.once('error', (error) => reject(listenError(where, 'startManagement', error)))
@@ -91,7 +97,7 @@ function listening(server: Server, host: string, port: number): Promise<void> {
   })
 }
 
-async function answer(
+async function handleRequest(
   cluster: Cluster,
   options: ManagementOptions,
   request: IncomingMessage,
@@ -109,12 +115,18 @@ async function answer(
 }
 
 /** The body is sent as JSON unless the headers name a content type. */
-type Answer = readonly [status: number, body: unknown, headers?: Readonly<Record<string, string>>]
+type HttpReply = readonly [
+  status: number,
+  body: unknown,
+  headers?: Readonly<Record<string, string>>,
+]
 
 /** Encodes the body first, so that a failure can still be answered with 500. */
-function send(response: ServerResponse, [status, body, headers = {}]: Answer): void {
+function send(response: ServerResponse, [status, body, headers = {}]: HttpReply): void {
   const bytes = Buffer.from(
-    'content-type' in headers ? (body as string) : `${JSON.stringify(body, asJson) ?? 'null'}\n`,
+    'content-type' in headers
+      ? (body as string)
+      : `${JSON.stringify(body, jsonReplacer) ?? 'null'}\n`,
   )
   response.writeHead(status, {
     'content-type': 'application/json',
@@ -134,7 +146,7 @@ function browserRefusal(
   { headers }: IncomingMessage,
   path: string,
   { isExposed }: ManagementOptions,
-): Answer | undefined {
+): HttpReply | undefined {
   const { host = 'localhost', origin } = headers
   const name = host
     .toLowerCase()
@@ -160,7 +172,7 @@ async function route(
   method: string,
   encodedPath: string,
   query: string,
-): Promise<Answer> {
+): Promise<HttpReply> {
   let path: string
   try {
     path = decodeURIComponent(encodedPath)
@@ -175,33 +187,39 @@ async function route(
       { allow: allowed.join(', ') },
     ]
   }
-  if (method === 'PUT') return change(cluster, options, path, query)
+  if (method === 'PUT') return changeMembership(cluster, options, path, query)
   if (path === '/metrics' && options.metrics !== undefined) {
-    const text = await within(cluster, METRICS_MS)(options.metrics())
+    const text = await timeoutWrapper(cluster, METRICS_MS)(options.metrics())
     if (text === 'late') return TIMED_OUT
     return [200, text, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }]
   }
   switch (path) {
     case '/alive':
-      return healthAnswer(await health({ member: () => !cluster.isShutDown }, within(cluster)))
+      return healthReply(
+        await runHealthChecks({ member: () => !cluster.isShutDown }, timeoutWrapper(cluster)),
+      )
     case '/ready': {
       const member = (): boolean => mayTakeWork(cluster.selfMember?.status) && !cluster.isFenced
       // A node that is shutting down should receive no new work.
       const { reason, isAborted } = cluster.system.coordinatedShutdown
       const stays = (): boolean => reason === undefined || isAborted
       const checks = { ...options.readyChecks, member, stays }
-      return healthAnswer(await health(checks, within(cluster)))
+      return healthReply(await runHealthChecks(checks, timeoutWrapper(cluster)))
     }
     case '/cluster/members': {
       const { locations } = ClusterSingleton.get(cluster.system)
       return [200, managementView(cluster.self, cluster.state, locations)]
     }
     default:
-      return report(cluster, options, path)
+      return serveReport(cluster, options, path)
   }
 }
 
-async function report(cluster: Cluster, options: ManagementOptions, path: string): Promise<Answer> {
+async function serveReport(
+  cluster: Cluster,
+  options: ManagementOptions,
+  path: string,
+): Promise<HttpReply> {
   const reports = new Map(Object.entries(options.reports ?? {}))
   const read = reports.get(/^\/reports\/([^/]{1,100})$/.exec(path)?.[1] ?? '')
   if (read === undefined) {
@@ -210,17 +228,24 @@ async function report(cluster: Cluster, options: ManagementOptions, path: string
     const all = ['/alive', '/ready', '/cluster/members', ...names].join(', ')
     return [404, { error: `not found; available paths: ${all}` }]
   }
-  const result = await within(cluster)(Promise.resolve(read()).then((body): Answer => [200, body]))
+  const result = await timeoutWrapper(cluster)(
+    Promise.resolve(read()).then((body): HttpReply => [200, body]),
+  )
   return result === 'late' ? TIMED_OUT : result
 }
 
-function asJson(_key: string, value: unknown): unknown {
+function jsonReplacer(_key: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value)
   if (value instanceof Set) return [...value]
   return value instanceof Map ? Object.fromEntries(value as Map<string, unknown>) : value
 }
 
-function change(cluster: Cluster, options: ManagementOptions, path: string, query: string): Answer {
+function changeMembership(
+  cluster: Cluster,
+  options: ManagementOptions,
+  path: string,
+  query: string,
+): HttpReply {
   if (options.isWritable !== true) return [403, { error: 'read-only; see isWritable' }]
   const address = /^\/cluster\/members\/([^/]{1,300})$/.exec(path)?.[1] ?? ''
   const isThere = cluster.state.members.some((member) => member.node.address === address)
@@ -238,7 +263,7 @@ function change(cluster: Cluster, options: ManagementOptions, path: string, quer
   return [202, { address, operation }]
 }
 
-function healthAnswer({ isHealthy, failed }: Health): Answer {
+function healthReply({ isHealthy, failed }: Health): HttpReply {
   return [isHealthy ? 200 : 503, { isHealthy, failed }]
 }
 
@@ -246,7 +271,7 @@ function healthAnswer({ isHealthy, failed }: Health): Answer {
  * Creates a timeout wrapper that cancels its timer, because leftover timers from frequent probes would delay process
  * exit.
  */
-function within({ system }: Cluster, timeoutMs: number = CHECK_MS): InTime {
+function timeoutWrapper({ system }: Cluster, timeoutMs: number = CHECK_MS): WithTimeout {
   const { timers } = system.platform
   return async (answer) => {
     let resolve: (late: 'late') => void = () => {}
@@ -262,7 +287,7 @@ function within({ system }: Cluster, timeoutMs: number = CHECK_MS): InTime {
 }
 
 const PROBES: readonly string[] = ['/alive', '/ready']
-const TIMED_OUT: Answer = [503, { error: 'timed out' }]
+const TIMED_OUT: HttpReply = [503, { error: 'timed out' }]
 const METRICS_MS = 10_000
 const CHECK_MS = 1_000
 const REQUEST_MS = 5_000

@@ -1,6 +1,6 @@
 import { nodeKey, nodeOfKey, type UniqueAddress } from '../node-address.ts'
 import {
-  changed,
+  withLocalChange,
   type Gossip,
   isPreparingForShutdown,
   membersAt,
@@ -8,7 +8,7 @@ import {
   withMembers,
   withStatus,
 } from './gossip.ts'
-import { isLeavingForGood, isNotUpYet, type Member, UP_NUMBER_NONE } from './member.ts'
+import { isDownOrExiting, isNotUpYet, type Member, UP_NUMBER_NONE } from './member.ts'
 
 /** The details that a node sends in its join request. */
 export interface Applicant {
@@ -28,39 +28,42 @@ export type Admission =
   | { readonly type: 'Replaces'; readonly view: Gossip }
 
 /** Decides whether the member `self` admits the node `from`. */
-export function admit(
+export function decideAdmission(
   view: Gossip,
   self: UniqueAddress,
   from: UniqueAddress,
   applicant: Applicant,
 ): Admission {
   const own = view.members.get(nodeKey(self))
-  if (own === undefined || isLeavingForGood(own)) return IGNORED
+  if (own === undefined || isDownOrExiting(own)) return IGNORED
   const key = nodeKey(from)
   if (view.tombstones.has(key)) return IGNORED
-  const owner = ownerOf(membersOf(view), from.uid) ?? removedWith(view, from.uid)
+  const owner = addressOwningUid(membersOf(view), from.uid) ?? removedAddressWithUid(view, from.uid)
   if (owner !== undefined && owner !== from.address) return { type: 'UidTaken', owner }
   const known = view.members.get(key)
-  if (known !== undefined) return isLeavingForGood(known) ? IGNORED : { type: 'IsMember' }
+  if (known !== undefined) return isDownOrExiting(known) ? IGNORED : { type: 'IsMember' }
   const [predecessor] = membersAt(view, from.address)
-  if (predecessor !== undefined) return replace(view, self, predecessor)
+  if (predecessor !== undefined) return replacePredecessor(view, self, predecessor)
   // A cluster that is shutting down admits no nodes.
   if (isPreparingForShutdown(view)) return IGNORED
   const member = newMember(from, applicant)
-  return { type: 'Admitted', view: changed(view, self, { members: withMembers(view, member) }) }
+  return {
+    type: 'Admitted',
+    view: withLocalChange(view, self, { members: withMembers(view, member) }),
+  }
 }
 
 /**
  * Returns the address of the member that owns `uid`: one that has become Up, or else the first. Uids are random, but
  * cloning a running process or machine duplicates one, and replicas and watches would confuse the clones.
  */
-export function ownerOf(members: readonly Member[], uid: string): string | undefined {
+export function addressOwningUid(members: readonly Member[], uid: string): string | undefined {
   const owners = members.filter(({ node }) => node.uid === uid)
   return (owners.find((member) => !isNotUpYet(member)) ?? owners[0])?.node.address
 }
 
 /** Returns the address of a removed member with this uid. The uid stays reserved while that member's data is pruned. */
-function removedWith({ tombstones }: Gossip, uid: string): string | undefined {
+function removedAddressWithUid({ tombstones }: Gossip, uid: string): string | undefined {
   for (const key of tombstones.keys()) {
     const node = nodeOfKey(key)
     if (node.uid === uid) return node.address
@@ -68,15 +71,15 @@ function removedWith({ tombstones }: Gossip, uid: string): string | undefined {
   return undefined
 }
 
-function replace(view: Gossip, self: UniqueAddress, predecessor: Member): Admission {
+function replacePredecessor(view: Gossip, self: UniqueAddress, predecessor: Member): Admission {
   const [selfKey, key] = [nodeKey(self), nodeKey(predecessor.node)]
   if (predecessor.isReplaced && view.reachability.statusOf(key) === 'Terminated') return IGNORED
   const down = { ...withStatus(predecessor, 'Down'), isReplaced: true }
   return {
     type: 'Replaces',
-    view: changed(view, self, {
+    view: withLocalChange(view, self, {
       members: withMembers(view, down),
-      reachability: view.reachability.terminated(selfKey, key),
+      reachability: view.reachability.withTerminated(selfKey, key),
     }),
   }
 }
@@ -89,16 +92,16 @@ export function withoutPredecessors(view: Gossip, self: UniqueAddress): Gossip {
   const selfKey = nodeKey(self)
   const there = membersAt(view, self.address)
   const own = view.members.get(selfKey)
-  if (there.length < 2 || own === undefined || isLeavingForGood(own)) return view
+  if (there.length < 2 || own === undefined || isDownOrExiting(own)) return view
   const ended: Member[] = []
   let { reachability } = view
   for (const member of there) {
     if (member === own || member.isReplaced) continue
     ended.push({ ...withStatus(member, 'Down'), isReplaced: true })
-    reachability = reachability.terminated(selfKey, nodeKey(member.node))
+    reachability = reachability.withTerminated(selfKey, nodeKey(member.node))
   }
   if (ended.length === 0) return view
-  return changed(view, self, { members: withMembers(view, ...ended), reachability })
+  return withLocalChange(view, self, { members: withMembers(view, ...ended), reachability })
 }
 
 export function newMember(node: UniqueAddress, { roles, appVersion }: Applicant): Member {

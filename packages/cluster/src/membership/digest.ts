@@ -9,13 +9,13 @@ export function digestOf({ members, version }: Gossip): Digest {
   let [high, low, total] = [members.size, 0, 0]
   for (const [key, { status, isReplaced }] of members) {
     const state = 2 * statusRank(status) + Number(isReplaced) + 1
-    high ^= mixed(textHash(key), state)
-    low ^= mixed(textHash(key, HASH_LOW), state)
+    high ^= mixHash(textHash(key), state)
+    low ^= mixHash(textHash(key, HASH_LOW), state)
   }
   for (const [writer, steps] of version.entries()) {
     const hash = textHash(writer)
-    high ^= mixed(hash, steps)
-    low ^= mixed(hash ^ HASH_LOW, steps)
+    high ^= mixHash(hash, steps)
+    low ^= mixHash(hash ^ HASH_LOW, steps)
     total += steps
   }
   return [(total % STEPS_MAX) * STEPS_UNIT + (high & (STEPS_UNIT - 1)), low >>> 0]
@@ -43,7 +43,7 @@ export function textHash(text: string, start: number = HASH_HIGH): number {
 }
 
 /** Mixes a hash and a small number into a signed 32-bit value, suitable for hashing a set by XOR. */
-export function mixed(hash: number, value: number): number {
+export function mixHash(hash: number, value: number): number {
   let x = Math.imul(hash ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(value + 1, 0xc2b2ae35)
   x ^= x >>> 15
   x = Math.imul(x, 0x27d4eb2f)

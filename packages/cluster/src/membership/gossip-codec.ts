@@ -31,7 +31,7 @@ export const gossipCodec: Codec<Gossip> = {
       writeKey(writer, observer, place)
       writer.uint(row.version)
       writeKeys(writer, row.unreachable, place)
-      writeKeys(writer, row.terminated ?? NOBODY, place)
+      writeKeys(writer, row.terminated ?? NO_KEYS, place)
     }
     writeCount(writer, gossip.tombstones.size)
     for (const [key, at] of gossip.tombstones) {
@@ -43,7 +43,7 @@ export const gossipCodec: Codec<Gossip> = {
     const members = readMembers(reader)
     const roster = [...members.keys()]
     const seen = seenFromBits(roster, reader.raw(Math.ceil(members.size / 8)))
-    if (seen === undefined) throw malformed('seen by an unknown member')
+    if (seen === undefined) throw malformedError('seen by an unknown member')
     const version = VersionVector.of(readMap(reader, roster, () => reader.uint()))
     const reachability = new Reachability(
       readMap(reader, roster, (): Observations => {
@@ -83,7 +83,7 @@ function readMembers(reader: ByteReader): Members {
   for (let count = readCount(reader); count > 0; count--) words.push(reader.string(WORD_BYTES_MAX))
   const readWord = (): string => {
     const word = words[reader.uint()]
-    if (word === undefined) throw malformed('a role that is not in the list')
+    if (word === undefined) throw malformedError('a role that is not in the list')
     return word
   }
   const members = new Map<string, Member>()
@@ -91,11 +91,11 @@ function readMembers(reader: ByteReader): Members {
   for (let count = readCount(reader); count > 0; count--) {
     const node = uniqueAddressCodec.read(reader)
     const key = nodeKey(node)
-    if (key <= previous) throw malformed('members out of order')
+    if (key <= previous) throw malformedError('members out of order')
     previous = key
     const state = reader.byte()
     const status = MEMBER_STATUSES[state >>> 1]
-    if (status === undefined) throw malformed('an unknown status')
+    if (status === undefined) throw malformedError('an unknown status')
     const isReplaced = (state & 1) === 1
     const upNumber = reader.uint() || UP_NUMBER_NONE
     const appVersion = readWord()
@@ -109,12 +109,12 @@ function readMembers(reader: ByteReader): Members {
 // ---- seen ----
 
 /** Encodes `seen` for a `Status` message: one bit per member, or empty once all have seen the view. */
-export function briefSeen(gossip: Gossip): Uint8Array {
+export function encodeSeen(gossip: Gossip): Uint8Array {
   return gossip.seen.size === gossip.members.size ? new Uint8Array() : seenBits(gossip)
 }
 
-/** The inverse of `briefSeen`; undefined if the bits do not fit the members of the view. */
-export function seenFromBrief(
+/** The inverse of `encodeSeen`; undefined if the bits do not fit the members of the view. */
+export function decodeSeen(
   { members }: Gossip,
   brief: Uint8Array,
 ): ReadonlySet<string> | undefined {
@@ -151,7 +151,7 @@ function readKey(reader: ByteReader, roster: Roster): string {
   const place = reader.uint()
   if (place === 0) return reader.string(KEY_BYTES_MAX)
   const key = roster[place - 1]
-  if (key === undefined) throw malformed('a member that is not in the list')
+  if (key === undefined) throw malformedError('a member that is not in the list')
   return key
 }
 
@@ -166,7 +166,7 @@ function writeKeys(
 
 function readKeys(reader: ByteReader, roster: Roster): ReadonlySet<string> {
   const count = readCount(reader)
-  if (count === 0) return NOBODY
+  if (count === 0) return NO_KEYS
   const keys = new Set<string>()
   for (let left = count; left > 0; left--) keys.add(readKey(reader, roster))
   return keys
@@ -176,7 +176,7 @@ function readMap<T>(reader: ByteReader, roster: Roster, value: () => T): Readonl
   const entries = new Map<string, T>()
   for (let left = readCount(reader); left > 0; left--) {
     const key = readKey(reader, roster)
-    if (entries.has(key)) throw malformed('duplicate key')
+    if (entries.has(key)) throw malformedError('duplicate key')
     entries.set(key, value())
   }
   return entries
@@ -201,12 +201,12 @@ function readCount(reader: ByteReader): number {
   return reader.uint(Math.min(MEMBERS_MAX, reader.remaining))
 }
 
-function malformed(message: string): WireError {
+function malformedError(message: string): WireError {
   return new WireError('MALFORMED', message)
 }
 
 /** The size limit of a role or app version. */
 export const WORD_BYTES_MAX = 100
 export const ROLES_MAX = 100
-const NOBODY: ReadonlySet<string> = new Set()
+const NO_KEYS: ReadonlySet<string> = new Set()
 const KEY_BYTES_MAX = 400

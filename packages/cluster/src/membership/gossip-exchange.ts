@@ -1,7 +1,7 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import { type Digest, digestOf, isSameDigest, looksNewer } from './digest.ts'
-import { seenFromBrief } from './gossip-codec.ts'
-import { type Gossip, joined, seenBy, withSeen } from './gossip.ts'
+import { decodeSeen } from './gossip-codec.ts'
+import { type Gossip, pruneAndMerge, markSeenBy, withSeen } from './gossip.ts'
 
 /**
  * A node's view after a gossip message, and the reply to send.
@@ -10,40 +10,45 @@ import { type Gossip, joined, seenBy, withSeen } from './gossip.ts'
  * merge their `seen` sets; otherwise the node that seems newer sends its view. The exchange ends when both know that
  * they have the same view.
  */
-export interface Learned {
+export interface GossipOutcome {
   /** The resulting view; the same object if nothing changed. */
   readonly view: Gossip
-  readonly answer?: 'Gossip' | 'Status'
+  readonly reply?: 'Gossip' | 'Status'
 }
 
 /** Handles a peer's `digest` and `seen` bits. `own` is the digest of the local view. */
-export function afterStatus(ours: Gossip, own: Digest, digest: Digest, seen: Uint8Array): Learned {
+export function receiveStatus(
+  ours: Gossip,
+  own: Digest,
+  digest: Digest,
+  seen: Uint8Array,
+): GossipOutcome {
   if (isSameDigest(digest, own)) {
     if (seen.length === 0 && ours.seen.size === ours.members.size) return { view: ours }
-    const theirs = seenFromBrief(ours, seen)
-    if (theirs !== undefined) return afterSame(ours, theirs)
+    const theirs = decodeSeen(ours, seen)
+    if (theirs !== undefined) return mergeSeen(ours, theirs)
   }
-  return { view: ours, answer: looksNewer(digest, own) ? 'Status' : 'Gossip' }
+  return { view: ours, reply: looksNewer(digest, own) ? 'Status' : 'Gossip' }
 }
 
 /** Handles a whole view received from a peer. */
-export function afterGossip(ours: Gossip, theirs: Gossip, self: UniqueAddress): Learned {
+export function receiveGossip(ours: Gossip, theirs: Gossip, self: UniqueAddress): GossipOutcome {
   const key = nodeKey(self)
   // An Exiting node does not mark views as seen, which could get it removed before it has finished.
   const isExiting = ours.members.get(key)?.status === 'Exiting'
-  const marked = (view: Gossip): Gossip => (isExiting ? view : seenBy(view, self))
+  const marked = (view: Gossip): Gossip => (isExiting ? view : markSeenBy(view, self))
   switch (theirs.version.compareTo(ours.version)) {
     case 'Same':
-      if (isSameDigest(digestOf(theirs), digestOf(ours))) return afterSame(ours, theirs.seen)
-      return { view: marked(joined(ours, theirs)), answer: 'Gossip' }
+      if (isSameDigest(digestOf(theirs), digestOf(ours))) return mergeSeen(ours, theirs.seen)
+      return { view: marked(pruneAndMerge(ours, theirs)), reply: 'Gossip' }
     case 'Before':
-      return { view: ours, answer: 'Gossip' }
+      return { view: ours, reply: 'Gossip' }
     case 'After':
       return theirs.seen.has(key)
         ? { view: marked(theirs) }
-        : { view: marked(theirs), answer: 'Status' }
+        : { view: marked(theirs), reply: 'Status' }
     case 'Concurrent':
-      return { view: marked(joined(ours, theirs)), answer: 'Gossip' }
+      return { view: marked(pruneAndMerge(ours, theirs)), reply: 'Gossip' }
   }
 }
 
@@ -51,7 +56,7 @@ export function afterGossip(ours: Gossip, theirs: Gossip, self: UniqueAddress): 
  * Merges the `seen` sets of equal views. Replies if the peer's set is incomplete, or the peer would keep gossiping to
  * this node.
  */
-function afterSame(ours: Gossip, theirs: ReadonlySet<string>): Learned {
+function mergeSeen(ours: Gossip, theirs: ReadonlySet<string>): GossipOutcome {
   const view = withSeen(ours, theirs)
-  return theirs.size === view.seen.size ? { view } : { view, answer: 'Status' }
+  return theirs.size === view.seen.size ? { view } : { view, reply: 'Status' }
 }

@@ -1,7 +1,7 @@
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import { byAge, type Gossip, membersOf, unreachableOf } from './gossip.ts'
-import type { LeaderSteps } from './leader-steps.ts'
-import { compareMembers, isLeavingForGood, isVoting, type Member } from './member.ts'
+import type { LeaderActions } from './leader-actions.ts'
+import { compareMembers, isDownOrExiting, isVoting, type Member } from './member.ts'
 
 /**
  * Chooses a peer to gossip to, searching from the position given by `random` in [0, 1). Prefers one that has not seen
@@ -21,7 +21,7 @@ export function gossipTarget(
   const suspected = reachability.unreachable()
   const target =
     others.find((key) => !seen.has(key) && !suspected.has(key)) ??
-    others.find((key) => !reachability.saysUnreachable(selfKey, key))
+    others.find((key) => !reachability.reportsUnreachable(selfKey, key))
   return target === undefined ? undefined : members.get(target)?.node
 }
 
@@ -29,46 +29,46 @@ export function gossipTarget(
  * Lists the nodes to notify immediately after a leader action: members whose status changed, those that take over from
  * exiting members, the survivors of a removal, and the next leaders if the leader itself exits.
  */
-export function toldAtOnce(
+export function nodesToNotifyNow(
   gossip: Gossip,
   self: UniqueAddress,
-  { moved, removed }: LeaderSteps,
+  { moved, removed }: LeaderActions,
 ): readonly UniqueAddress[] {
-  const told = moved.slice(0, TOLD_AT_ONCE).map(({ node }) => node)
+  const told = moved.slice(0, NOTIFIED_MAX).map(({ node }) => node)
   const exiting = moved.filter(({ status }) => status === 'Exiting')
-  if (exiting.length > 0) told.push(...oldestOf(gossip, exiting))
+  if (exiting.length > 0) told.push(...oldestMembersFor(gossip, exiting))
   if (removed.length > 0) told.push(...survivorsOf(gossip, self))
   if (gossip.members.get(nodeKey(self))?.status === 'Exiting')
-    told.push(...successorsOf(gossip, self))
+    told.push(...nextLeadersOf(gossip, self))
   const others = new Map(told.map((node) => [nodeKey(node), node]))
   others.delete(nodeKey(self))
   return [...others.values()]
 }
 
 /**
- * Lists up to `TOLD_AT_ONCE` reachable peers that remain in the cluster. Failover cannot begin until they learn of a
+ * Lists up to `NOTIFIED_MAX` reachable peers that remain in the cluster. Failover cannot begin until they learn of a
  * member's end.
  */
 export function survivorsOf(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
   const unreachable = unreachableOf(gossip, self)
   return membersOf(gossip)
-    .filter((member) => !isLeavingForGood(member))
+    .filter((member) => !isDownOrExiting(member))
     .map(({ node }) => node)
     .filter((node) => !sameNode(node, self) && !unreachable.has(nodeKey(node)))
-    .slice(0, TOLD_AT_ONCE)
+    .slice(0, NOTIFIED_MAX)
 }
 
 /** Lists the two oldest members, overall and for each role of the `exiting` ones. Singletons move to them. */
-function oldestOf(gossip: Gossip, exiting: readonly Member[]): readonly UniqueAddress[] {
-  const old = byAge(gossip.members.values()).filter((member) => !isLeavingForGood(member))
-  const roles = [...new Set(exiting.flatMap((member) => member.roles))].slice(0, TOLD_AT_ONCE)
+function oldestMembersFor(gossip: Gossip, exiting: readonly Member[]): readonly UniqueAddress[] {
+  const old = byAge(gossip.members.values()).filter((member) => !isDownOrExiting(member))
+  const roles = [...new Set(exiting.flatMap((member) => member.roles))].slice(0, NOTIFIED_MAX)
   return [old, ...roles.map((role) => old.filter((member) => member.roles.includes(role)))]
     .flatMap((members) => members.slice(0, OLDEST))
     .map(({ node }) => node)
 }
 
 /** Lists the likely next leaders, reachable ones first. */
-export function successorsOf(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
+export function nextLeadersOf(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
   const unreachable = unreachableOf(gossip, self)
   const isAway = ({ node }: Member): number => Number(unreachable.has(nodeKey(node)))
   return membersOf(gossip)
@@ -79,7 +79,7 @@ export function successorsOf(gossip: Gossip, self: UniqueAddress): readonly Uniq
 }
 
 /** Lists a few Down members that `self` can reach and that may not know of their downing. */
-export function unawareOfTheirEnd(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
+export function unawareDownedNodes(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
   const selfKey = nodeKey(self)
   const mute = gossip.reachability.rows.get(selfKey)?.unreachable
   return membersOf(gossip)
@@ -88,11 +88,11 @@ export function unawareOfTheirEnd(gossip: Gossip, self: UniqueAddress): readonly
       if (status !== 'Down' || isReplaced || key === selfKey) return false
       return !gossip.seen.has(key) && mute?.has(key) !== true
     })
-    .slice(0, PASSED_ON)
+    .slice(0, DOWNED_NOTIFIED_MAX)
     .map(({ node }) => node)
 }
 
 const SUCCESSORS = 2
 const OLDEST = 2
-const TOLD_AT_ONCE = 20
-const PASSED_ON = 5
+const NOTIFIED_MAX = 20
+const DOWNED_NOTIFIED_MAX = 5

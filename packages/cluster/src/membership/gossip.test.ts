@@ -6,16 +6,16 @@ import { compareText, nodeKey } from '../node-address.ts'
 import { digestOf, isSameDigest, looksNewer } from './digest.ts'
 import {
   byAge,
-  changed,
+  withLocalChange,
   emptyGossip,
   type Gossip,
   isConverged,
   leaderOf,
   memberTable,
   mergeGossip,
-  seenBy,
+  markSeenBy,
   unreachableOf,
-  without,
+  withoutMembers,
   withStatus,
 } from './gossip.ts'
 import { gossipCodec } from './gossip-codec.ts'
@@ -133,8 +133,8 @@ describe('mergeGossip', () => {
 
   it('resets the set of members that have seen the view (`seen`) to empty', () => {
     const [a, b] = [
-      seenBy(gossip([member('a')]), node('a')),
-      seenBy(gossip([member('a')]), node('b')),
+      markSeenBy(gossip([member('a')]), node('a')),
+      markSeenBy(gossip([member('a')]), node('b')),
     ]
 
     expect([...mergeGossip(a, b).seen]).toEqual([])
@@ -188,7 +188,7 @@ describe('a gossip view', () => {
 
   it('has not converged while a member is unreachable, unless that member is Down or Exiting', () => {
     const seen = ['a', 'b', 'c']
-    const reachability = Reachability.none.observed(key('a'), key('b'), false)
+    const reachability = Reachability.none.withObservation(key('a'), key('b'), false)
     const view = (status: MemberStatus): Gossip => ({
       ...gossip([member('a'), member('b', status), member('c')], seen),
       reachability,
@@ -201,14 +201,14 @@ describe('a gossip view', () => {
   })
 
   it('ignores unreachability reports from Down members', () => {
-    const reachability = Reachability.none.observed(key('b'), key('c'), false)
+    const reachability = Reachability.none.withObservation(key('b'), key('c'), false)
     const view = { ...gossip([member('a'), member('b', 'Down'), member('c')]), reachability }
 
     expect(unreachableOf(view, node('a'))).toEqual(new Set())
   })
 
   it('does not list a node as unreachable to that node itself, even if another member reports it', () => {
-    const reachability = Reachability.none.observed(key('b'), key('a'), false)
+    const reachability = Reachability.none.withObservation(key('b'), key('a'), false)
     const view = { ...gossip([member('a'), member('b')]), reachability }
 
     expect(unreachableOf(view, node('a'))).toEqual(new Set())
@@ -235,7 +235,7 @@ describe('a gossip view', () => {
   })
 
   it('selects the next member as leader when the member with the lowest address is unreachable', () => {
-    const reachability = Reachability.none.observed(key('b'), key('a'), false)
+    const reachability = Reachability.none.withObservation(key('b'), key('a'), false)
     const view = { ...gossip([member('a'), member('b')]), reachability }
 
     expect(leaderOf(view, node('b'))).toEqual(node('b'))
@@ -243,9 +243,9 @@ describe('a gossip view', () => {
   })
 
   it('gets a later version after a change, and is marked as seen only by the node that changed it', () => {
-    const before = seenBy(gossip([member('a')], ['b']), node('c'))
+    const before = markSeenBy(gossip([member('a')], ['b']), node('c'))
 
-    const after = changed(before, node('a'), { tombstones: new Map() })
+    const after = withLocalChange(before, node('a'), { tombstones: new Map() })
 
     expect(after.version.compareTo(before.version)).toBe('After')
     expect([...after.seen]).toEqual([key('a')])
@@ -253,11 +253,15 @@ describe('a gossip view', () => {
 
   it('keeps a tombstone for a removed member, and drops its version entry and reachability reports', () => {
     const reachability = Reachability.none
-      .observed(key('b'), key('a'), false)
-      .observed(key('a'), key('b'), false)
-    const before = changed({ ...gossip([member('a'), member('b')]), reachability }, node('b'), {})
+      .withObservation(key('b'), key('a'), false)
+      .withObservation(key('a'), key('b'), false)
+    const before = withLocalChange(
+      { ...gossip([member('a'), member('b')]), reachability },
+      node('b'),
+      {},
+    )
 
-    const after = without(before, node('a'), [member('b', 'Down')], 1_000)
+    const after = withoutMembers(before, node('a'), [member('b', 'Down')], 1_000)
 
     expect([...after.members.keys()]).toEqual([key('a')])
     expect(after.tombstones).toEqual(new Map([[key('b'), 1_000]]))
@@ -286,11 +290,15 @@ describe('a gossip view', () => {
           if (step.by === step.of || !areMembers) continue
           if (step.type === 'Hear') of.set(step.by, mergeGossip(view, viewOf(step.of)))
           else if (step.type === 'Remove') {
-            of.set(step.by, without(view, node(step.by), [member(step.of)], 1))
+            of.set(step.by, withoutMembers(view, node(step.by), [member(step.of)], 1))
           } else if ('isReachable' in step) {
             const { reachability } = view
-            const observed = reachability.observed(key(step.by), key(step.of), step.isReachable)
-            of.set(step.by, changed(view, node(step.by), { reachability: observed }))
+            const observed = reachability.withObservation(
+              key(step.by),
+              key(step.of),
+              step.isReachable,
+            )
+            of.set(step.by, withLocalChange(view, node(step.by), { reachability: observed }))
           }
         }
         for (const { members, reachability } of of.values()) {
@@ -307,7 +315,7 @@ describe('a gossip view', () => {
       new Map(Array.from({ length: 10_000 }, (_, i) => [key(`old-${first + i}`), first + i]))
     const before = { ...gossip([member('a'), member('b')]), tombstones: many(0) }
 
-    const after = without(before, node('a'), [member('b', 'Down')], 20_000)
+    const after = withoutMembers(before, node('a'), [member('b', 'Down')], 20_000)
     const merged = mergeGossip(after, { ...before, tombstones: many(5_000) })
 
     for (const view of [after, merged]) {
@@ -332,9 +340,9 @@ describe('a gossip view', () => {
 
 describe('a gossip digest', () => {
   it('changes with each of 5,000 successive changes to a view, and looksNewer identifies the newer digest', () => {
-    let before = changed(gossip([member('a')]), node('a'), {})
+    let before = withLocalChange(gossip([member('a')]), node('a'), {})
     for (let step = 0; step < 5_000; step++) {
-      const after = changed(before, node('a'), {})
+      const after = withLocalChange(before, node('a'), {})
       const [old, now] = [digestOf(before), digestOf(after)]
       if (isSameDigest(old, now) || !looksNewer(now, old) || looksNewer(old, now))
         expect.fail(`after ${step} steps: ${old.join()} and ${now.join()}`)

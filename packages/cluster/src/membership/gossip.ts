@@ -3,10 +3,10 @@ import { compareText, nodeKey, type UniqueAddress } from '../node-address.ts'
 import {
   compareAge,
   isFounder,
-  isLeavingForGood,
+  isDownOrExiting,
   isNotUpYet,
   isVoting,
-  laterOf,
+  mergeMembers,
   mayBecome,
   type Member,
   type MemberStatus,
@@ -60,7 +60,7 @@ export function membersAt(gossip: Gossip, address: string): readonly Member[] {
 }
 
 /** Applies a local change, increments the version of `by`, and resets `seen` to that node. */
-export function changed(
+export function withLocalChange(
   gossip: Gossip,
   by: UniqueAddress,
   changes: Partial<Pick<Gossip, 'members' | 'reachability' | 'tombstones'>>,
@@ -76,7 +76,7 @@ export function changed(
   }
 }
 
-export function seenBy(gossip: Gossip, node: UniqueAddress): Gossip {
+export function markSeenBy(gossip: Gossip, node: UniqueAddress): Gossip {
   return withSeen(gossip, [nodeKey(node)])
 }
 
@@ -105,7 +105,7 @@ export function withStatus(member: Member, status: MemberStatus): Member {
 }
 
 /** Replaces the `removed` members with tombstones, and prunes them from the version vector. */
-export function without(
+export function withoutMembers(
   gossip: Gossip,
   by: UniqueAddress,
   removed: readonly Member[],
@@ -120,9 +120,9 @@ export function without(
   }
   const members = new Map([...gossip.members].filter(([key]) => !keys.has(key)))
   const reachability = gossip.reachability.retain((key) => members.has(key))
-  return changed({ ...gossip, version }, by, {
+  return withLocalChange({ ...gossip, version }, by, {
     members,
-    tombstones: latestOf(tombstones),
+    tombstones: newestTombstones(tombstones),
     reachability,
   })
 }
@@ -132,29 +132,29 @@ export function mergeGossip(a: Gossip, b: Gossip): Gossip {
   const tombstones = mergeTombstones(a.tombstones, b.tombstones)
   const members = new Map(a.members)
   for (const [key, theirs] of b.members)
-    members.set(key, laterOf(members.get(key) ?? theirs, theirs))
+    members.set(key, mergeMembers(members.get(key) ?? theirs, theirs))
   for (const key of tombstones.keys()) members.delete(key)
   let version = a.version.merge(b.version)
   for (const key of tombstones.keys()) version = version.without(key)
   return {
     members: memberTable(members),
-    seen: NOBODY,
+    seen: NO_KEYS,
     reachability: a.reachability.merge(b.reachability).retain((key) => members.has(key)),
     version,
-    tombstones: latestOf(tombstones),
+    tombstones: newestTombstones(tombstones),
   }
 }
 
 /** Merges two nodes' views, after pruning the version entries of Down or Exiting members that only one still lists. */
-export function joined(ours: Gossip, theirs: Gossip): Gossip {
-  return mergeGossip(forgetting(ours, theirs), forgetting(theirs, ours))
+export function pruneAndMerge(ours: Gossip, theirs: Gossip): Gossip {
+  return mergeGossip(pruneRemovedVersions(ours, theirs), pruneRemovedVersions(theirs, ours))
 }
 
 /** Prunes from the version of `view` its Down or Exiting members that `other` has already removed. */
-function forgetting(view: Gossip, other: Gossip): Gossip {
+function pruneRemovedVersions(view: Gossip, other: Gossip): Gossip {
   let { version } = view
   for (const [key, member] of view.members) {
-    if (isLeavingForGood(member) && !other.members.has(key)) version = version.without(key)
+    if (isDownOrExiting(member) && !other.members.has(key)) version = version.without(key)
   }
   return version === view.version ? view : { ...view, version }
 }
@@ -170,7 +170,7 @@ function mergeTombstones(a: Gossip['tombstones'], b: Gossip['tombstones']): Goss
  * Keeps the newest `MEMBERS_MAX` tombstones. A view with more could not be encoded, so it would never converge and the
  * leader could never prune them.
  */
-function latestOf(tombstones: Gossip['tombstones']): Gossip['tombstones'] {
+function newestTombstones(tombstones: Gossip['tombstones']): Gossip['tombstones'] {
   if (tombstones.size <= MEMBERS_MAX) return tombstones
   const latestFirst = [...tombstones].sort(([a, x], [b, y]) => y - x || compareText(a, b))
   return new Map(latestFirst.slice(0, MEMBERS_MAX))
@@ -182,7 +182,7 @@ function latestOf(tombstones: Gossip['tombstones']): Gossip['tombstones'] {
  */
 export function unreachableOf(gossip: Gossip, self: UniqueAddress): ReadonlySet<string> {
   const { reachability } = gossip
-  if (reachability.isAllReachable) return NOBODY
+  if (reachability.isAllReachable) return NO_KEYS
   const down = new Set<string>()
   for (const [key, { status }] of gossip.members) if (status === 'Down') down.add(key)
   down.delete(nodeKey(self))
@@ -205,7 +205,7 @@ export function isConverged(
   }
   for (const key of unreachableOf(gossip, self)) {
     const member = gossip.members.get(key)
-    if (member !== undefined && !isLeavingForGood(member) && !confirmed.has(key)) return false
+    if (member !== undefined && !isDownOrExiting(member) && !confirmed.has(key)) return false
   }
   return true
 }
@@ -268,6 +268,6 @@ export function byAge(members: Iterable<Member>): readonly Member[] {
     .sort(compareAge)
 }
 
-const NOBODY: ReadonlySet<string> = new Set()
+const NO_KEYS: ReadonlySet<string> = new Set()
 /** The maximum cluster size. */
 export const MEMBERS_MAX = 10_000

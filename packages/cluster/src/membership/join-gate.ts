@@ -9,32 +9,35 @@ export type JoinVerdict = 'Admit' | 'Ignore' | 'Refuse'
 /** Keeps a node that uses a copy of the store out of the cluster. */
 export class JoinGate {
   readonly #arbiter: ArbiterDriver | undefined
-  readonly #proof: StoreProof | undefined
+  readonly #storeProof: StoreProof | undefined
   /** Uids of recent joining nodes that must prove that they share this store. */
-  readonly #toProve = new Set<string>()
+  readonly #uidsToVerify = new Set<string>()
 
   constructor(arbiter: ArbiterDriver | undefined, proof: StoreProof | undefined) {
     this.#arbiter = arbiter
-    this.#proof = proof
+    this.#storeProof = proof
   }
 
   /** Notes from a joining node's settings whether it claims to use this store. */
-  introduced({ uid }: UniqueAddress, config: JoinConfig): void {
-    if (this.#proof === undefined || config.get(STORE_IDENTITY) !== this.#proof.identity) return
-    this.#toProve.add(uid)
-    const [oldest] = this.#toProve
-    if (this.#toProve.size > APPLICANTS_MAX) this.#toProve.delete(oldest as string)
+  onInitJoin({ uid }: UniqueAddress, config: JoinConfig): void {
+    if (this.#storeProof === undefined || config.get(STORE_IDENTITY) !== this.#storeProof.identity)
+      return
+    this.#uidsToVerify.add(uid)
+    const [oldest] = this.#uidsToVerify
+    if (this.#uidsToVerify.size > APPLICANTS_MAX) this.#uidsToVerify.delete(oldest as string)
   }
 
   /** Decides whether to admit a node. Returns a promise if the store must be read. */
   check({ uid }: UniqueAddress): 'Admit' | Promise<JoinVerdict> {
     const arbiter = this.#arbiter
     if (arbiter !== undefined) {
-      if (arbiter.machine.lists(uid)) return 'Admit'
-      return arbiter.refresh().then(() => (arbiter.machine.lists(uid) ? 'Admit' : 'Ignore'))
+      if (arbiter.machine.isInRoster(uid)) return 'Admit'
+      return arbiter
+        .awaitFreshRound()
+        .then(() => (arbiter.machine.isInRoster(uid) ? 'Admit' : 'Ignore'))
     }
-    if (this.#proof === undefined || !this.#toProve.has(uid)) return 'Admit'
-    return this.#proof.hasSeen(uid).then((isSeen) => (isSeen ? 'Admit' : 'Refuse'))
+    if (this.#storeProof === undefined || !this.#uidsToVerify.has(uid)) return 'Admit'
+    return this.#storeProof.hasSeen(uid).then((isSeen) => (isSeen ? 'Admit' : 'Refuse'))
   }
 }
 

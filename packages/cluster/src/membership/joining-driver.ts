@@ -10,7 +10,7 @@ import type { MemberStatus } from './member.ts'
 import { membershipProtocol, type MembershipMessage } from './messages.ts'
 import { SeedWatch } from './seed-watch.ts'
 
-type Answer = MembershipMessage & { readonly type: 'InitJoinAck' | 'InitJoinNack' }
+type InitJoinReply = MembershipMessage & { readonly type: 'InitJoinAck' | 'InitJoinNack' }
 
 /** Runs the join process until this node is Up, then periodically checks the seeds for a second cluster. */
 export class JoiningDriver {
@@ -20,7 +20,7 @@ export class JoiningDriver {
   #welcomedAt = 0
   #seeds: readonly string[]
   /** When to warn next that this node has not joined. */
-  #warnAt = Infinity
+  #nextWarningAt = Infinity
   #appVersion: string | undefined
 
   constructor(env: MembershipEnvironment) {
@@ -28,7 +28,7 @@ export class JoiningDriver {
     this.#env = env
     this.#seeds = settings.seeds
     this.#seedWatch = new SeedWatch(settings.seeds)
-    this.#joining = new Joining(self.address, settings.seeds, seedPatienceMs(settings))
+    this.#joining = new Joining(self.address, settings.seeds, silentSeedWaitMs(settings))
   }
 
   /** Undefined while this node is not a member. */
@@ -38,7 +38,7 @@ export class JoiningDriver {
 
   start(appVersion: string): void {
     this.#appVersion = appVersion
-    this.#warnAt = this.#env.now() + WARN_EVERY_MS
+    this.#nextWarningAt = this.#env.now() + WARN_EVERY_MS
     if (this.#env.settings.arbiter === undefined) this.#perform(this.#joining.start())
   }
 
@@ -52,7 +52,7 @@ export class JoiningDriver {
   /** Forms the cluster, after the arbiter has made this node the founder. */
   formCluster(): void {
     this.#seeds = []
-    this.#joining.welcomed()
+    this.#joining.onWelcome()
     if (this.#status === undefined) this.#startCluster([])
   }
 
@@ -66,18 +66,18 @@ export class JoiningDriver {
     const status = this.#status
     if (status !== undefined && status !== 'Joining' && status !== 'WeaklyUp') return 'Done'
     if (this.#env.settings.arbiter !== undefined && this.#seeds.length === 0) return 'NotYet'
-    if (status === undefined && now >= this.#warnAt) this.#warn(now)
+    if (status === undefined && now >= this.#nextWarningAt) this.#warnNotJoined(now)
     if (status === undefined || !this.#joining.isDone) this.#perform(this.#joining.tick(now))
     else if (now - this.#welcomedAt > this.#env.settings.seedTimeoutMs) {
       this.#welcomedAt = now
-      this.#perform(this.#joining.again())
+      this.#perform(this.#joining.restart())
     }
     return 'NotYet'
   }
 
   /** Logs each seed's link status, which shows causes such as a wrong secret, a closed port or a missing first seed. */
-  #warn(now: number): void {
-    this.#warnAt = now + WARN_EVERY_MS
+  #warnNotJoined(now: number): void {
+    this.#nextWarningAt = now + WARN_EVERY_MS
     const { self } = this.#env
     const [founder] = this.#seeds
     const others = this.#seeds.filter((seed) => seed !== self.address)
@@ -86,29 +86,29 @@ export class JoiningDriver {
   }
 
   /** Checks whether any seed belongs to another cluster. Call it periodically once Up. */
-  watchSeeds(): void {
+  checkForSecondCluster(): void {
     const { absent, strangers } = this.#seedWatch.check(
       (address) => membersAt(this.#env.membership.gossip, address).length > 0,
     )
-    this.#ask(absent)
+    this.#sendInitJoin(absent)
     if (strangers.length > 0) this.#env.log.error({ seeds: strangers }, TWO_CLUSTERS)
   }
 
-  answered(from: UniqueAddress, answer: Answer): void {
-    if (answer.type === 'InitJoinAck') this.#seedWatch.acked(from.address)
+  onInitJoinReply(from: UniqueAddress, reply: InitJoinReply): void {
+    if (reply.type === 'InitJoinAck') this.#seedWatch.onInitJoinAck(from.address)
     const now = this.#env.now()
-    if (answer.type === 'InitJoinNack') this.#perform(this.#joining.nacked(from, now))
-    else if (answer.differing.length === 0) this.#perform(this.#joining.acked(from, now))
-    else this.#differs(from, describeDifferences(answer.differing))
+    if (reply.type === 'InitJoinNack') this.#perform(this.#joining.onInitJoinNack(from, now))
+    else if (reply.differing.length === 0) this.#perform(this.#joining.onInitJoinAck(from, now))
+    else this.#onConfigMismatch(from, describeDifferences(reply.differing))
   }
 
-  welcomed(): void {
-    this.#joining.welcomed()
+  onWelcome(): void {
+    this.#joining.onWelcome()
     this.#welcomedAt = this.#env.now()
   }
 
   /** Shuts down a joining node whose settings would make it act differently from the members. */
-  #differs(from: UniqueAddress, differences: string): void {
+  #onConfigMismatch(from: UniqueAddress, differences: string): void {
     if (this.#status !== undefined) return
     this.#env.log.error(
       { from: from.address, differences },
@@ -118,7 +118,7 @@ export class JoiningDriver {
   }
 
   /** Shuts this node down because the node at `owner` has the same uid, unless this node is already Up. */
-  uidTaken(from: UniqueAddress, owner: string): void {
+  onUidTaken(from: UniqueAddress, owner: string): void {
     const status = this.#status
     if (status !== undefined && status !== 'Joining' && status !== 'WeaklyUp') return
     const { uid } = this.#env.self
@@ -135,7 +135,7 @@ export class JoiningDriver {
     for (const effect of effects) {
       switch (effect.type) {
         case 'AskSeeds':
-          this.#ask(effect.addresses)
+          this.#sendInitJoin(effect.addresses)
           break
         case 'Join': {
           const { roles } = this.#env.settings
@@ -156,13 +156,13 @@ export class JoiningDriver {
     }
   }
 
-  #ask(addresses: readonly string[]): void {
+  #sendInitJoin(addresses: readonly string[]): void {
     const config = new Map(joinConfigOf(this.#env.settings))
     const { proof } = SharedStore.get(this.#env.remoting.system)
     if (proof !== undefined) config.set(STORE_IDENTITY, proof.identity)
-    const question = { type: 'InitJoin', config } as const
+    const request = { type: 'InitJoin', config } as const
     for (const address of addresses)
-      this.#env.remoting.post({ address }, membershipProtocol, question)
+      this.#env.remoting.post({ address }, membershipProtocol, request)
   }
 
   #startCluster(silent: readonly string[]): void {
@@ -184,7 +184,7 @@ const TWO_CLUSTERS =
   'split brain: some seeds belong to a different cluster. Restart the nodes of one cluster so that they join the other'
 
 /** Returns how long to wait for silent seeds: long enough for a minority partition to down itself. */
-function seedPatienceMs(settings: ClusterSettings): number {
+function silentSeedWaitMs(settings: ClusterSettings): number {
   const { acceptablePauseMs, heartbeatIntervalMs, leaderIntervalMs, stableAfterMs } = settings
   const downedAfterMs =
     acceptablePauseMs + 2 * heartbeatIntervalMs + stableAfterMs + leaderIntervalMs

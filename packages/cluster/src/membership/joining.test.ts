@@ -22,8 +22,8 @@ describe('Joining on the first seed node', () => {
     const joining = first()
     joining.start()
 
-    expect(joining.nacked(node('b:1'), 10)).toEqual([])
-    expect(joining.nacked(node('c:1'), 20)).toEqual(starts)
+    expect(joining.onInitJoinNack(node('b:1'), 10)).toEqual([])
+    expect(joining.onInitJoinNack(node('c:1'), 20)).toEqual(starts)
   })
 
   it('does not start a cluster while no other seed replies', () => {
@@ -40,7 +40,7 @@ describe('Joining on the first seed node', () => {
     joining.start()
     joining.tick(30_000)
     for (let now = 31_000; now < 31_000 + PATIENCE_MS; now += 1_000) {
-      joining.nacked(node('b:1'), now)
+      joining.onInitJoinNack(node('b:1'), now)
       expect(joining.tick(now)).toMatchObject([{ type: 'AskSeeds' }])
     }
 
@@ -50,18 +50,18 @@ describe('Joining on the first seed node', () => {
   it('does not count a seed\'s outdated "no cluster" reply toward starting a cluster', () => {
     const joining = first()
     joining.start()
-    joining.nacked(node('b:1'), 1_000)
+    joining.onInitJoinNack(node('b:1'), 1_000)
 
-    expect(joining.nacked(node('c:1'), 6_000)).toEqual([])
+    expect(joining.onInitJoinNack(node('c:1'), 6_000)).toEqual([])
     expect(joining.tick(6_001 + PATIENCE_MS)).toMatchObject([{ type: 'AskSeeds' }])
   })
 
   it("lists a seed as silent in its StartCluster effect if that seed's last reply is outdated", () => {
     const joining = first()
     joining.start()
-    joining.nacked(node('c:1'), 1_000)
-    joining.nacked(node('b:1'), 6_500)
-    joining.nacked(node('b:1'), 1_000 + PATIENCE_MS)
+    joining.onInitJoinNack(node('c:1'), 1_000)
+    joining.onInitJoinNack(node('b:1'), 6_500)
+    joining.onInitJoinNack(node('b:1'), 1_000 + PATIENCE_MS)
 
     expect(joining.tick(1_000 + PATIENCE_MS)).toEqual(startsWithoutC)
   })
@@ -76,36 +76,36 @@ describe('Joining on the first seed node', () => {
   it('does not start a cluster within patienceMs of one seed reporting a cluster, even if a majority reports no cluster', () => {
     const joining = first()
     joining.start()
-    joining.acked(node('c:1'), 5_000)
+    joining.onInitJoinAck(node('c:1'), 5_000)
     for (let now = 5_000; now < 5_000 + PATIENCE_MS; now += 1_000) {
-      joining.nacked(node('b:1'), now)
+      joining.onInitJoinNack(node('b:1'), now)
 
       expect(joining.tick(now)).not.toMatchObject([{ type: 'StartCluster' }])
     }
 
-    joining.nacked(node('b:1'), 5_000 + PATIENCE_MS)
+    joining.onInitJoinNack(node('b:1'), 5_000 + PATIENCE_MS)
     expect(joining.tick(5_000 + PATIENCE_MS)).toEqual(startsWithoutC)
   })
 
   it('starts a cluster once a seed that had reported an existing cluster replies that it is in no cluster', () => {
     const joining = first()
     joining.start()
-    joining.acked(node('c:1'), 10)
-    joining.nacked(node('b:1'), 20)
+    joining.onInitJoinAck(node('c:1'), 10)
+    joining.onInitJoinNack(node('b:1'), 20)
     joining.tick(2_000)
 
-    expect(joining.nacked(node('c:1'), 2_010)).toEqual(starts)
+    expect(joining.onInitJoinNack(node('c:1'), 2_010)).toEqual(starts)
   })
 
   it("discards the seeds' earlier replies when it starts joining again after it had received a Welcome", () => {
     const joining = first()
     joining.start()
-    joining.nacked(node('b:1'), 10)
-    joining.acked(node('c:1'), 20)
-    joining.welcomed()
-    joining.again()
+    joining.onInitJoinNack(node('b:1'), 10)
+    joining.onInitJoinAck(node('c:1'), 20)
+    joining.onWelcome()
+    joining.restart()
 
-    expect(joining.nacked(node('c:1'), 30)).toEqual([])
+    expect(joining.onInitJoinNack(node('c:1'), 30)).toEqual([])
   })
 })
 
@@ -114,8 +114,8 @@ describe('Joining on a node other than the first seed', () => {
     const joining = new Joining('b:1', SEEDS, PATIENCE_MS)
     joining.start()
 
-    expect(joining.nacked(node('a:1'), 10)).toEqual([])
-    expect(joining.nacked(node('c:1'), 20)).toEqual([])
+    expect(joining.onInitJoinNack(node('a:1'), 10)).toEqual([])
+    expect(joining.onInitJoinNack(node('c:1'), 20)).toEqual([])
     expect(joining.tick(PATIENCE_MS)).toMatchObject([{ type: 'AskSeeds' }])
   })
 
@@ -123,25 +123,25 @@ describe('Joining on a node other than the first seed', () => {
     const joining = new Joining('b:1', SEEDS, PATIENCE_MS)
     joining.start()
 
-    expect(joining.acked(node('c:1'), 10)).toEqual([{ type: 'Join', to: node('c:1') }])
-    expect(joining.acked(node('a:1'), 20)).toEqual([])
+    expect(joining.onInitJoinAck(node('c:1'), 10)).toEqual([{ type: 'Join', to: node('c:1') }])
+    expect(joining.onInitJoinAck(node('a:1'), 20)).toEqual([])
   })
 
   it('retries Join, and asks all seeds again if no Welcome arrives', () => {
     const joining = new Joining('b:1', SEEDS, PATIENCE_MS)
     joining.start()
-    joining.acked(node('c:1'), 10)
+    joining.onInitJoinAck(node('c:1'), 10)
 
     expect(joining.tick(500)).toEqual([{ type: 'Join', to: node('c:1') }])
     expect(joining.tick(1_510)).toMatchObject([{ type: 'AskSeeds' }])
-    expect(joining.acked(node('a:1'), 1_510)).toEqual([{ type: 'Join', to: node('a:1') }])
+    expect(joining.onInitJoinAck(node('a:1'), 1_510)).toEqual([{ type: 'Join', to: node('a:1') }])
   })
 
   it('stops sending requests after a Welcome', () => {
     const joining = new Joining('b:1', SEEDS, PATIENCE_MS)
     joining.start()
-    joining.acked(node('c:1'), 10)
-    joining.welcomed()
+    joining.onInitJoinAck(node('c:1'), 10)
+    joining.onWelcome()
 
     expect(joining.isDone).toBe(true)
     expect(joining.tick(60_000)).toEqual([])

@@ -16,11 +16,11 @@ export type JoiningEffect =
  * that a minority would have downed itself.
  */
 export class Joining {
-  readonly #others: readonly string[]
-  readonly #isFirst: boolean
-  readonly #patienceMs: number
+  readonly #otherSeeds: readonly string[]
+  readonly #isFirstSeed: boolean
+  readonly #silentSeedWaitMs: number
   /** Since when a majority of the seeds has reported no cluster; otherwise undefined. */
-  #hasNoneSince: number | undefined
+  #majorityNackedSince: number | undefined
   /** When each seed last replied that it is in no cluster, by address. */
   readonly #nacks = new Map<string, number>()
   /**
@@ -28,14 +28,14 @@ export class Joining {
    * admission takes.
    */
   readonly #acks = new Map<string, number>()
-  #joining: { readonly to: UniqueAddress; readonly since: number } | undefined
+  #pendingJoin: { readonly to: UniqueAddress; readonly since: number } | undefined
   #isDone = false
 
-  /** `patienceMs` is the wait for silent seeds. It must cover the time that a minority needs to down itself. */
-  constructor(selfAddress: string, seeds: readonly string[], patienceMs: number) {
-    this.#others = [...new Set(seeds)].filter((seed) => seed !== selfAddress)
-    this.#isFirst = seeds.length === 0 || seeds[0] === selfAddress
-    this.#patienceMs = patienceMs
+  /** `silentSeedWaitMs` must cover the time that a minority needs to down itself. */
+  constructor(selfAddress: string, seeds: readonly string[], silentSeedWaitMs: number) {
+    this.#otherSeeds = [...new Set(seeds)].filter((seed) => seed !== selfAddress)
+    this.#isFirstSeed = seeds.length === 0 || seeds[0] === selfAddress
+    this.#silentSeedWaitMs = silentSeedWaitMs
   }
 
   get isDone(): boolean {
@@ -43,59 +43,59 @@ export class Joining {
   }
 
   start(): readonly JoiningEffect[] {
-    if (this.#others.length === 0) return this.#startCluster([])
-    return [{ type: 'AskSeeds', addresses: this.#others }]
+    if (this.#otherSeeds.length === 0) return this.#startCluster([])
+    return [{ type: 'AskSeeds', addresses: this.#otherSeeds }]
   }
 
-  acked(from: UniqueAddress, now: number): readonly JoiningEffect[] {
+  onInitJoinAck(from: UniqueAddress, now: number): readonly JoiningEffect[] {
     this.#nacks.delete(from.address)
     this.#acks.set(from.address, now)
-    if (this.#isDone || this.#joining !== undefined) return []
-    this.#joining = { to: from, since: now }
+    if (this.#isDone || this.#pendingJoin !== undefined) return []
+    this.#pendingJoin = { to: from, since: now }
     return [{ type: 'Join', to: from }]
   }
 
-  nacked(from: UniqueAddress, now: number): readonly JoiningEffect[] {
+  onInitJoinNack(from: UniqueAddress, now: number): readonly JoiningEffect[] {
     this.#acks.delete(from.address)
     this.#nacks.set(from.address, now)
-    this.#countNone(now)
-    if (this.#isDone || this.#joining !== undefined || !this.#isFirst) return []
-    const silent = this.#silentAt(now)
+    this.#updateNackMajority(now)
+    if (this.#isDone || this.#pendingJoin !== undefined || !this.#isFirstSeed) return []
+    const silent = this.#silentSeeds(now)
     return silent.length === 0 ? this.#startCluster(silent) : []
   }
 
-  welcomed(): void {
+  onWelcome(): void {
     this.#isDone = true
-    this.#joining = undefined
+    this.#pendingJoin = undefined
   }
 
   /** Restarts the join. The member that welcomed this node may have crashed before it gossiped that. */
-  again(): readonly JoiningEffect[] {
+  restart(): readonly JoiningEffect[] {
     this.#isDone = false
     this.#nacks.clear()
-    this.#hasNoneSince = undefined
-    return [{ type: 'AskSeeds', addresses: this.#others }]
+    this.#majorityNackedSince = undefined
+    return [{ type: 'AskSeeds', addresses: this.#otherSeeds }]
   }
 
   /**
-   * Repeats the join request, since the seed may still be removing this node's predecessor. After `JOIN_PATIENCE_MS`,
+   * Repeats the join request, since the seed may still be removing this node's predecessor. After `JOIN_TIMEOUT_MS`,
    * contacts all seeds again, in case that one has crashed.
    */
   tick(now: number): readonly JoiningEffect[] {
     if (this.#isDone) return []
-    if (this.#joining !== undefined) {
-      const { to, since } = this.#joining
-      if (now - since < JOIN_PATIENCE_MS) return [{ type: 'Join', to }]
-      this.#joining = undefined
+    if (this.#pendingJoin !== undefined) {
+      const { to, since } = this.#pendingJoin
+      if (now - since < JOIN_TIMEOUT_MS) return [{ type: 'Join', to }]
+      this.#pendingJoin = undefined
     }
-    this.#countNone(now)
-    if (this.#mayStart(now)) return this.#startCluster(this.#silentAt(now))
-    return [{ type: 'AskSeeds', addresses: this.#others }]
+    this.#updateNackMajority(now)
+    if (this.#mayStartCluster(now)) return this.#startCluster(this.#silentSeeds(now))
+    return [{ type: 'AskSeeds', addresses: this.#otherSeeds }]
   }
 
   /** Lists the seeds that have not recently reported being in no cluster. They may have joined one since. */
-  #silentAt(now: number): readonly string[] {
-    return this.#others.filter((address) => {
+  #silentSeeds(now: number): readonly string[] {
+    return this.#otherSeeds.filter((address) => {
       const at = this.#nacks.get(address)
       return at === undefined || now - at >= NACK_VALID_MS
     })
@@ -105,15 +105,15 @@ export class Joining {
    * Tracks since when a majority reports no cluster. One of those seeds may have just left a cluster that has yet to
    * notice.
    */
-  #countNone(now: number): void {
-    const hasMajority = 2 * this.#silentAt(now).length < this.#others.length + 1
-    this.#hasNoneSince = hasMajority ? (this.#hasNoneSince ?? now) : undefined
+  #updateNackMajority(now: number): void {
+    const hasMajority = 2 * this.#silentSeeds(now).length < this.#otherSeeds.length + 1
+    this.#majorityNackedSince = hasMajority ? (this.#majorityNackedSince ?? now) : undefined
   }
 
-  #mayStart(now: number): boolean {
-    if (!this.#isFirst || this.#hasNoneSince === undefined) return false
-    for (const at of [this.#hasNoneSince, ...this.#acks.values()]) {
-      if (now - at < this.#patienceMs) return false
+  #mayStartCluster(now: number): boolean {
+    if (!this.#isFirstSeed || this.#majorityNackedSince === undefined) return false
+    for (const at of [this.#majorityNackedSince, ...this.#acks.values()]) {
+      if (now - at < this.#silentSeedWaitMs) return false
     }
     return true
   }
@@ -124,5 +124,5 @@ export class Joining {
   }
 }
 
-const JOIN_PATIENCE_MS = 1_500
+const JOIN_TIMEOUT_MS = 1_500
 const NACK_VALID_MS = 5_000

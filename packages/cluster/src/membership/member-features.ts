@@ -6,50 +6,52 @@ import { nodeKey, nodeOfKey, type UniqueAddress } from '../node-address.ts'
  */
 export class MemberFeatures {
   /** The bits that every member is known to have. 0 while this node is not a member. */
-  common = 0
-  /** Whether any caller has needed `common`. Until then, no link is opened just to learn features. */
-  isWanted = false
+  commonFeatures = 0
+  /** Whether any caller has needed `commonFeatures`. Until then, no link is opened just to learn features. */
+  isNeeded = false
   readonly #selfKey: string
-  readonly #own: number
+  readonly #ownFeatures: number
   /** Each member's feature bits by node key; undefined until known. */
-  #members = new Map<string, number | undefined>()
+  #featuresByMember = new Map<string, number | undefined>()
 
   constructor(self: UniqueAddress, own: number) {
     this.#selfKey = nodeKey(self)
-    this.#own = own
+    this.#ownFeatures = own
   }
 
   /** The members with which no handshake has taken place. */
-  get unknown(): readonly UniqueAddress[] {
-    return [...this.#members].flatMap(([key, bits]) => (bits === undefined ? nodeOfKey(key) : []))
+  get membersWithoutHandshake(): readonly UniqueAddress[] {
+    return [...this.#featuresByMember].flatMap(([key, bits]) =>
+      bits === undefined ? nodeOfKey(key) : [],
+    )
   }
 
   /** Replaces the member list. `featuresOf` returns the features from an earlier handshake, if any. */
-  membersChanged(
+  onMembersChanged(
     nodes: readonly UniqueAddress[],
     featuresOf: (node: UniqueAddress) => number | undefined,
   ): void {
-    const before = this.#members
-    this.#members = new Map()
+    const before = this.#featuresByMember
+    this.#featuresByMember = new Map()
     for (const node of nodes) {
       const key = nodeKey(node)
-      const known = key === this.#selfKey ? this.#own : before.get(key)
-      this.#members.set(key, known ?? featuresOf(node))
+      const known = key === this.#selfKey ? this.#ownFeatures : before.get(key)
+      this.#featuresByMember.set(key, known ?? featuresOf(node))
     }
-    this.#update()
+    this.#updateCommonFeatures()
   }
 
   /** Records a member's features after a handshake. */
-  met(node: UniqueAddress, features: number): void {
+  onHandshake(node: UniqueAddress, features: number): void {
     const key = nodeKey(node)
-    if (!this.#members.has(key)) return
-    this.#members.set(key, features)
-    this.#update()
+    if (!this.#featuresByMember.has(key)) return
+    this.#featuresByMember.set(key, features)
+    this.#updateCommonFeatures()
   }
 
-  #update(): void {
-    let common = this.#members.has(this.#selfKey) ? this.#own : 0
-    for (const bits of this.#members.values()) common &= bits ?? 0
-    this.common = common
+  #updateCommonFeatures(): void {
+    let common = this.#featuresByMember.has(this.#selfKey) ? this.#ownFeatures : 0
+    for (const bits of this.#featuresByMember.values()) common &= bits ?? 0
+    this.commonFeatures = common
   }
 }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import {
   compareAge,
   compareMembers,
-  laterOf,
+  mergeMembers,
   mayBecome,
   type Member,
   UP_NUMBER_NONE,
@@ -47,19 +47,21 @@ describe('mayBecome', () => {
   )
 })
 
-describe('laterOf, given two records of the same member', () => {
+describe('mergeMembers, given two records of the same member', () => {
   it('returns the record with the later status', () => {
-    expect(laterOf(member(), member({ status: 'Down' })).status).toBe('Down')
-    expect(laterOf(member({ status: 'Leaving' }), member({ status: 'Up' })).status).toBe('Leaving')
+    expect(mergeMembers(member(), member({ status: 'Down' })).status).toBe('Down')
+    expect(mergeMembers(member({ status: 'Leaving' }), member({ status: 'Up' })).status).toBe(
+      'Leaving',
+    )
   })
 
   it('prefers the record marked isReplaced if the statuses are equal, and then the record with the lower upNumber', () => {
     const down = member({ status: 'Down', upNumber: 5 })
     const replaced = { ...down, isReplaced: true, upNumber: 9 }
 
-    expect(laterOf(down, replaced)).toBe(replaced)
-    expect(laterOf(replaced, down)).toBe(replaced)
-    expect(laterOf(member({ upNumber: 3 }), member({ upNumber: 2 })).upNumber).toBe(2)
+    expect(mergeMembers(down, replaced)).toBe(replaced)
+    expect(mergeMembers(replaced, down)).toBe(replaced)
+    expect(mergeMembers(member({ upNumber: 3 }), member({ upNumber: 2 })).upNumber).toBe(2)
   })
 })
 

@@ -75,7 +75,7 @@ export function isNotUpYet({ status }: Member): boolean {
 }
 
 /** Whether the member is Down or Exiting, so it neither votes nor delays convergence. */
-export function isLeavingForGood({ status }: Member): boolean {
+export function isDownOrExiting({ status }: Member): boolean {
   return status === 'Down' || status === 'Exiting'
 }
 
@@ -85,7 +85,7 @@ export function isFounder(member: Member): boolean {
 }
 
 /** Merges two states of a member: prefers the later status, then `isReplaced`, then the lower `upNumber`. */
-export function laterOf(a: Member, b: Member): Member {
+export function mergeMembers(a: Member, b: Member): Member {
   if (a.status !== b.status) return statusRank(a.status) > statusRank(b.status) ? a : b
   if (a.isReplaced !== b.isReplaced) return a.isReplaced ? a : b
   return a.upNumber <= b.upNumber ? a : b

@@ -86,7 +86,7 @@ export function membershipActor(
         return Behaviors.same
       },
       (signal) => {
-        if (signal.type === 'Terminated') driver.subscriberStopped(signal.ref)
+        if (signal.type === 'Terminated') driver.onSubscriberStopped(signal.ref)
         // Without this actor, the node would still reply to heartbeats but take no part in membership.
         if (signal.type === 'PostStop') node.shutDown('membership stopped')
         return signal.type === 'Terminated' ? Behaviors.same : Behaviors.unhandled
@@ -104,15 +104,15 @@ class MembershipDriver implements MembershipEnvironment {
   readonly node: LocalNode
   membership: Membership
   readonly #arbiter: ArbiterDriver | undefined
-  readonly #stall: StallDriver
+  readonly #stallDriver: StallDriver
   readonly #joining: JoiningDriver
-  readonly #gate: JoinGate
+  readonly #joinGate: JoinGate
   readonly #heartbeats: HeartbeatsDriver
   readonly #downing: DowningDriver
   readonly #subscribers: Subscribers
   readonly #random: () => number
   /** Whether the next gossip round is already scheduled early. */
-  #isHasty = false
+  #isGossipingFast = false
   /**
    * Nodes downed with `hasStopped` and not yet marked as stopped. Removing them now would impose the removal margin.
    */
@@ -135,9 +135,9 @@ class MembershipDriver implements MembershipEnvironment {
     this.#arbiter = arbiter
     this.#subscribers = new Subscribers(context, this.self)
     this.#joining = new JoiningDriver(this)
-    this.#gate = new JoinGate(arbiter, SharedStore.get(context.system).proof)
+    this.#joinGate = new JoinGate(arbiter, SharedStore.get(context.system).proof)
     this.#heartbeats = new HeartbeatsDriver(this)
-    this.#stall = new StallDriver(this, this.#heartbeats)
+    this.#stallDriver = new StallDriver(this, this.#heartbeats)
     this.#downing = new DowningDriver(this, this.#heartbeats)
     const random = context.system.platform.random.fork('gossip')
     this.#random = () => random.next()
@@ -151,18 +151,18 @@ class MembershipDriver implements MembershipEnvironment {
     )
     this.#heartbeats.start()
     remoting.observe({
-      toldRemoved: (by) => self.tell({ type: 'ToldRemoved', by }),
-      unresponsive: ({ address, uid }) => self.tell({ type: 'Down', address, uid }),
-      met: (node, features) => this.node.features.met(node, features),
+      onRemovalNotice: (by) => self.tell({ type: 'ToldRemoved', by }),
+      onUnresponsive: ({ address, uid }) => self.tell({ type: 'Down', address, uid }),
+      onHandshake: (node, features) => this.node.features.onHandshake(node, features),
     })
     const { leaderIntervalMs, heartbeatIntervalMs, joinRetryMs } = this.settings
-    this.#gossipLater()
+    this.#scheduleGossip()
     timers.startTimerWithFixedDelay('leader', { type: 'LeaderTick' }, leaderIntervalMs)
     timers.startTimerWithFixedDelay('heartbeat', { type: 'HeartbeatTick' }, heartbeatIntervalMs)
     timers.startTimerWithFixedDelay('join', { type: 'JoinTick' }, joinRetryMs)
     this.node.explainDowning = () => this.#downing.explain()
     const { appVersion } = this.settings
-    if (typeof appVersion === 'string') this.#beginToJoin(appVersion)
+    if (typeof appVersion === 'string') this.#startJoining(appVersion)
     else {
       this.context.pipeToSelf(
         appVersion,
@@ -173,7 +173,7 @@ class MembershipDriver implements MembershipEnvironment {
   }
 
   /** Starts joining, which has to wait until the app version is known. */
-  #beginToJoin(appVersion: string): void {
+  #startJoining(appVersion: string): void {
     this.membership = this.#newMembership(appVersion)
     this.#joining.start(appVersion)
     this.#arbiter?.start(this.context.self)
@@ -196,16 +196,16 @@ class MembershipDriver implements MembershipEnvironment {
   handle(message: Message): void {
     switch (message.type) {
       case 'FromPeer':
-        this.#fromPeer(message.from, message.message)
+        this.#onPeerMessage(message.from, message.message)
         return
       case 'JoinChecked':
-        this.#joinChecked(message.from, message.join, message.verdict)
+        this.#onJoinChecked(message.from, message.join, message.verdict)
         return
       case 'HeartbeatAnswered':
-        this.#heartbeats.answered(message.by, message.at)
+        this.#heartbeats.onHeartbeatReply(message.by, message.at)
         return
       case 'AppVersionKnown':
-        this.#beginToJoin(message.appVersion)
+        this.#startJoining(message.appVersion)
         return
       case 'AppVersionFailed':
         this.log.error(
@@ -219,11 +219,11 @@ class MembershipDriver implements MembershipEnvironment {
         this.context.timers.startTimerWithFixedDelay('join', { type: 'SeedTick' }, SEED_WATCH_MS)
         return
       case 'SeedTick':
-        this.#joining.watchSeeds()
+        this.#joining.checkForSecondCluster()
         return
       case 'GossipTick':
         this.perform(this.membership.gossipTick(this.#random()))
-        this.#gossipLater()
+        this.#scheduleGossip()
         return
       case 'LeaderTick':
         if (this.#toMarkStopped.length > 0) return
@@ -234,12 +234,12 @@ class MembershipDriver implements MembershipEnvironment {
         message.resume()
         return
       case 'HeartbeatTick':
-        this.#stall.tick()
+        this.#stallDriver.tick()
         this.#heartbeats.tick()
-        this.#learnFeatures()
+        this.#dialForFeatures()
         return
       case 'LearnFeatures':
-        this.#learnFeatures()
+        this.#dialForFeatures()
         return
       case 'Leave':
         this.perform(this.membership.leave(message.address))
@@ -254,27 +254,27 @@ class MembershipDriver implements MembershipEnvironment {
         this.#joining.joinThrough(message.seeds)
         return
       case 'Evicted':
-        this.perform(this.membership.stopped(message.node))
+        this.perform(this.membership.downAsStopped(message.node))
         this.perform(this.membership.leadIfConverged(this.wallMs()))
         return
       case 'ShutDown':
         // The first reason is the one that the shutdown reports.
         this.node.shutDown(message.reason)
-        this.perform(this.membership.toldRemoved(this.self))
+        this.perform(this.membership.onRemovalNotice(this.self))
         return
       case 'DownStopped':
-        this.#downStopped(message.address)
+        this.#downAsStopped(message.address)
         return
       case 'MarkStopped':
         for (const node of this.#toMarkStopped.splice(0))
-          this.perform(this.membership.stopped(node))
+          this.perform(this.membership.downAsStopped(node))
         this.perform(this.membership.leadIfConverged(this.wallMs()))
         return
       case 'ToldRemoved':
-        this.perform(this.membership.toldRemoved(message.by))
+        this.perform(this.membership.onRemovalNotice(message.by))
         return
       case 'ExitingDone':
-        this.perform(this.membership.exitingDone())
+        this.perform(this.membership.onExitingDone())
         message.replyTo.tell('Done')
         return
       case 'PrepareForShutdown':
@@ -304,14 +304,14 @@ class MembershipDriver implements MembershipEnvironment {
    * Downs a member, and marks it as stopped in a second step. Replicators keep counting a replaced member toward
    * quorums unless they first see it as plain Down, which would leave the survivor of two nodes without a majority.
    */
-  #downStopped(address: string): void {
+  #downAsStopped(address: string): void {
     const { self } = this
     const { gossip } = this.membership
     const node = memberAt(gossip, address)?.node
     if (node === undefined) return
     // Another leader could remove an unreachable member between the two steps.
     if (unreachableOf(gossip, self).has(nodeKey(node)) && survivorsOf(gossip, self).length > 0) {
-      this.perform(this.membership.stopped(node))
+      this.perform(this.membership.downAsStopped(node))
       return
     }
     this.perform(this.membership.downAll([node]))
@@ -320,38 +320,38 @@ class MembershipDriver implements MembershipEnvironment {
     this.context.timers.startSingleTimer('stopped', { type: 'MarkStopped' }, MARK_STOPPED_MS)
   }
 
-  subscriberStopped(subscriber: ActorRef<never>): void {
-    this.#subscribers.stopped(subscriber)
+  onSubscriberStopped(subscriber: ActorRef<never>): void {
+    this.#subscribers.onSubscriberStopped(subscriber)
   }
 
-  #gossipLater(): void {
-    this.#isHasty = this.membership.isUrgent
-    const delayMs = this.settings.gossipIntervalMs / (this.#isHasty ? HASTE : 1)
+  #scheduleGossip(): void {
+    this.#isGossipingFast = this.membership.needsFastGossip
+    const delayMs = this.settings.gossipIntervalMs / (this.#isGossipingFast ? GOSSIP_SPEEDUP : 1)
     this.context.timers.startSingleTimer('gossip', { type: 'GossipTick' }, delayMs)
   }
 
-  #fromPeer(from: UniqueAddress, message: MembershipMessage): void {
+  #onPeerMessage(from: UniqueAddress, message: MembershipMessage): void {
     switch (message.type) {
       case 'InitJoinAck':
       case 'InitJoinNack':
-        this.#joining.answered(from, message)
+        this.#joining.onInitJoinReply(from, message)
         return
       case 'UidTaken':
-        this.#joining.uidTaken(from, message.owner)
+        this.#joining.onUidTaken(from, message.owner)
         return
       case 'StillMember':
-        this.#stall.asked(from, message.round)
+        this.#stallDriver.onConfirmationRequest(from, message.round)
         return
       case 'StillMemberAck':
-        if (message.isMember) this.#stall.confirmed(from, message.round)
-        else this.perform(this.membership.toldRemoved(from))
+        if (message.isMember) this.#stallDriver.onConfirmation(from, message.round)
+        else this.perform(this.membership.onRemovalNotice(from))
         return
       case 'Welcome':
         this.perform(this.membership.receive(from, message))
-        if (this.membership.isMember) this.#joining.welcomed()
+        if (this.membership.isMember) this.#joining.onWelcome()
         return
       case 'InitJoin':
-        this.#gate.introduced(from, message.config)
+        this.#joinGate.onInitJoin(from, message.config)
         this.#receive(from, message)
         return
       case 'Join':
@@ -373,7 +373,7 @@ class MembershipDriver implements MembershipEnvironment {
   }
 
   #checkJoin(from: UniqueAddress, join: Join): void {
-    const check = this.#gate.check(from)
+    const check = this.#joinGate.check(from)
     if (check === 'Admit') return this.#receive(from, join)
     const checked = (verdict: JoinVerdict): Message => ({
       type: 'JoinChecked',
@@ -384,9 +384,9 @@ class MembershipDriver implements MembershipEnvironment {
     this.context.pipeToSelf(check, checked, () => checked('Ignore'))
   }
 
-  #joinChecked(from: UniqueAddress, join: Join, verdict: JoinVerdict): void {
+  #onJoinChecked(from: UniqueAddress, join: Join, verdict: JoinVerdict): void {
     if (verdict === 'Admit') return this.#receive(from, join)
-    this.remoting.refused('StoreNotShared')
+    this.remoting.countRefusedMessage('StoreNotShared')
     if (verdict === 'Refuse')
       this.remoting.post(from, membershipProtocol, {
         type: 'InitJoinAck',
@@ -398,11 +398,12 @@ class MembershipDriver implements MembershipEnvironment {
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
-          if (effect.message.type === 'UidTaken') this.#refused(effect.to, effect.message.owner)
+          if (effect.message.type === 'UidTaken')
+            this.#reportDuplicateUid(effect.to, effect.message.owner)
           this.remoting.post(effect.to, membershipProtocol, effect.message)
           break
         case 'Changed':
-          this.#changed(effect.before, effect.after)
+          this.#onGossipChanged(effect.before, effect.after)
           break
         case 'ShutDown':
           this.publish([{ type: 'ClusterShuttingDown', reason: effect.reason }])
@@ -414,47 +415,48 @@ class MembershipDriver implements MembershipEnvironment {
     }
   }
 
-  #refused(node: UniqueAddress, owner: string): void {
-    this.remoting.refused('UidTaken')
+  #reportDuplicateUid(node: UniqueAddress, owner: string): void {
+    this.remoting.countRefusedMessage('UidTaken')
     const fields = { node: node.address, uid: node.uid, owner }
     this.log.error(fields, 'refused a joining node with a duplicate uid. Restart that process')
   }
 
-  #changed(before: Gossip, after: Gossip): void {
+  #onGossipChanged(before: Gossip, after: Gossip): void {
     const { self } = this
     const isJoining = before === emptyGossip
-    this.#downing.viewed(after)
+    this.#downing.onGossip(after)
     if (after.members !== before.members || after.reachability !== before.reachability) {
-      this.#heartbeats.membersChanged()
-      this.#moved(after)
-      this.#stall.membersChanged(after)
+      this.#heartbeats.onMembersChanged()
+      this.#onMembersChanged(after)
+      this.#stallDriver.onMembersChanged(after)
     }
     const events = eventsBetween(before, after, self)
     if (isJoining) this.log.info({ members: after.members.size }, 'joined the cluster')
     this.#quarantineRemoved(before, after, events)
     this.publish(events, before)
-    if (this.membership.isUrgent && !this.#isHasty) this.#gossipLater()
+    if (this.membership.needsFastGossip && !this.#isGossipingFast) this.#scheduleGossip()
   }
 
-  #moved(gossip: Gossip): void {
+  #onMembersChanged(gossip: Gossip): void {
     const before = this.node.status
     const status = gossip.members.get(nodeKey(this.self))?.status
     const state = stateOf(gossip, this.self)
-    this.node.features.membersChanged(
+    this.node.features.onMembersChanged(
       state.members.map(({ node }) => node),
       (node) => this.remoting.featuresOf(node),
     )
-    this.#learnFeatures()
-    this.node.moved(state, status)
+    this.#dialForFeatures()
+    this.node.onStateChanged(state, status)
     if (status === before) return
-    this.#arbiter?.hurry()
+    this.#arbiter?.startRoundIfJoining()
     if (status === 'Exiting') void this.context.system.terminate('leaving the cluster')
   }
 
   /** Dials members whose features are unknown, since a large cluster is not fully connected. */
-  #learnFeatures(): void {
+  #dialForFeatures(): void {
     const { features } = this.node
-    if (features.isWanted) for (const node of features.unknown) this.#heartbeats.dial(node)
+    if (features.isNeeded)
+      for (const node of features.membersWithoutHandshake) this.#heartbeats.dial(node)
   }
 
   /** Quarantines the incarnations that were removed between the two views. */
@@ -490,8 +492,8 @@ class MembershipDriver implements MembershipEnvironment {
   }
 }
 
-/** The factor by which gossip speeds up while `Membership.isUrgent`. */
-const HASTE = 3
+/** The factor by which gossip speeds up while `Membership.needsFastGossip`. */
+const GOSSIP_SPEEDUP = 3
 /** How often to check whether non-member seeds are in another cluster. */
 const SEED_WATCH_MS = 30_000
 const MARK_STOPPED_MS = 50

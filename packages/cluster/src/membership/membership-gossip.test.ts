@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import { briefSeen, seenFromBrief } from './gossip-codec.ts'
+import { encodeSeen, decodeSeen } from './gossip-codec.ts'
 import { emptyGossip } from './gossip.ts'
 import type { Member } from './member.ts'
 import { three, town } from './membership-town.test-support.ts'
@@ -15,7 +15,7 @@ describe('membership gossip', () => {
       [],
     )
     expect(world.at(a).receive(b, { type: 'Gossip', gossip: theirs })).toEqual([])
-    world.do(a, (machine) => machine.observed(c, false))
+    world.do(a, (machine) => machine.observeReachability(c, false))
     expect(world.at(a).receive(c, { type: 'Gossip', gossip: world.at(c).gossip })).toEqual([])
     expect(
       world.at(a).receive(c, { type: 'Status', digest: [0, 0], seen: new Uint8Array() }),
@@ -26,7 +26,7 @@ describe('membership gossip', () => {
     const { town: world, a, b, c } = three()
     world.cut(a, b)
     world.cut(a, c)
-    for (const node of [b, c]) world.do(node, (machine) => machine.observed(a, false))
+    for (const node of [b, c]) world.do(node, (machine) => machine.observeReachability(a, false))
     world.do(b, (machine) => machine.down(a.address))
     world.rounds(3)
     expect(world.statuses(b)).toEqual({ b: 'Up', c: 'Up' })
@@ -41,7 +41,7 @@ describe('membership gossip', () => {
 
   it('is not sent to members that the sender considers unreachable', () => {
     const { town: world, a, b, c } = three()
-    world.do(a, (machine) => machine.observed(c, false))
+    world.do(a, (machine) => machine.observeReachability(c, false))
 
     for (const random of [0, 0.5, 0.99]) {
       expect(world.at(a).gossipTick(random)).toMatchObject([{ to: b }])
@@ -55,7 +55,7 @@ describe('membership gossip', () => {
       const [self, ...others] = nodes as [UniqueAddress, ...UniqueAddress[]]
       const [only, ...mute] = others
       world.do(self, (machine) =>
-        machine.observedAll(mute.map((node) => ({ node, isReachable: false }))),
+        machine.observeReachabilities(mute.map((node) => ({ node, isReachable: false }))),
       )
 
       for (let random = 0; random < 1; random += 0.01) {
@@ -96,16 +96,16 @@ describe('membership gossip', () => {
     const { town: world, nodes } = town('abcde')
     const [a, b] = nodes
     if (a === undefined || b === undefined) throw new Error('five nodes')
-    expect(world.at(a).isUrgent).toBe(false)
+    expect(world.at(a).needsFastGossip).toBe(false)
 
     const effects = world.at(a).leave('e:1')
 
     expect(effects).toMatchObject([{ type: 'Changed' }])
-    expect(world.at(a).isUrgent).toBe(true)
+    expect(world.at(a).needsFastGossip).toBe(true)
     world.rounds(3)
-    expect(world.at(a).isUrgent).toBe(false)
+    expect(world.at(a).needsFastGossip).toBe(false)
     world.do(a, (machine) => machine.down('d:1'))
-    expect(world.at(a).isUrgent).toBe(true)
+    expect(world.at(a).needsFastGossip).toBe(true)
   })
 
   it('merges the concurrent changes of two sides after a partition heals', () => {
@@ -114,12 +114,12 @@ describe('membership gossip', () => {
     if (a === undefined || b === undefined || c === undefined || d === undefined)
       throw new Error('four nodes')
     for (const left of [a, b]) for (const right of [c, d]) world.cut(left, right)
-    world.do(a, (machine) => machine.observed(c, false))
+    world.do(a, (machine) => machine.observeReachability(c, false))
     world.do(d, (machine) => machine.leave(d.address))
     world.rounds(2)
 
     world.cuts.clear()
-    world.do(a, (machine) => machine.observed(c, true))
+    world.do(a, (machine) => machine.observeReachability(c, true))
     world.rounds(6)
 
     for (const node of nodes) {
@@ -135,8 +135,8 @@ describe('the compact encoding of which members have seen a view', () => {
       const members = new Map(keys.map((key) => [key, {} as Member]))
       for (const seen of [keys, keys.slice(1), []].map((each) => new Set(each))) {
         const view = { ...emptyGossip, members, seen }
-        expect(seenFromBrief(view, briefSeen(view))).toEqual(seen)
-        expect(briefSeen(view)).toHaveLength(seen.size === count ? 0 : Math.ceil(count / 8))
+        expect(decodeSeen(view, encodeSeen(view))).toEqual(seen)
+        expect(encodeSeen(view)).toHaveLength(seen.size === count ? 0 : Math.ceil(count / 8))
       }
     }
   })

@@ -15,7 +15,7 @@ describe('the WeaklyUp status', () => {
   it('is given to a Joining member while another member is unreachable, and changes to Up once that member is downed', () => {
     const { town, a, b, c } = three()
     town.kill(c)
-    for (const node of [a, b]) town.do(node, (machine) => machine.observed(c, false))
+    for (const node of [a, b]) town.do(node, (machine) => machine.observeReachability(c, false))
     town.send(town.add('d'), a, JOIN)
 
     town.rounds(6)
@@ -31,7 +31,7 @@ describe('the WeaklyUp status', () => {
   it('is not used if weaklyUpTicks is 0', () => {
     const { town, a, c } = threeWith({ weaklyUpTicks: 0 })
     town.kill(c)
-    town.do(a, (machine) => machine.observed(c, false))
+    town.do(a, (machine) => machine.observeReachability(c, false))
     town.send(town.add('d'), a, JOIN)
 
     town.rounds(20)
@@ -42,7 +42,7 @@ describe('the WeaklyUp status', () => {
   it('does not give the member an upNumber', () => {
     const { town, a, c } = threeWith({})
     town.kill(c)
-    town.do(a, (machine) => machine.observed(c, false))
+    town.do(a, (machine) => machine.observeReachability(c, false))
     const d = town.add('d')
     town.send(d, a, JOIN)
     town.rounds(9)
@@ -150,7 +150,7 @@ describe('a leader that confirms its exit while still Leaving', () => {
     const { town, a, b, c } = three()
     town.do(a, (machine) => machine.leave(a.address))
 
-    town.do(a, (machine) => machine.exitingDone())
+    town.do(a, (machine) => machine.onExitingDone())
 
     expect(town.at(b).leader).toEqual(b)
     town.kill(a)
@@ -198,7 +198,7 @@ describe('a node uid that is already taken', () => {
   it('makes a Join fail even if the member that had the uid was recently removed', () => {
     const { town, a, c } = three()
     town.kill(c)
-    town.do(a, (machine) => machine.observed(c, false))
+    town.do(a, (machine) => machine.observeReachability(c, false))
     town.do(a, (machine) => machine.down(c.address))
     town.rounds(2)
     expect(town.at(a).gossip.members.size).toBe(2)

@@ -32,7 +32,7 @@ describe('joining a cluster', () => {
     const { town: world, nodes } = town('bcd')
     const [b, c, d] = nodes as [UniqueAddress, UniqueAddress, UniqueAddress]
     world.kill(d)
-    world.do(c, (machine) => machine.observed(d, false))
+    world.do(c, (machine) => machine.observeReachability(d, false))
     world.do(c, (machine) => machine.down(d.address))
     world.rounds(3)
     const a = world.add('a')
@@ -87,7 +87,7 @@ describe('joining a cluster', () => {
     world.cut(c, b)
     world.send(d, c, JOIN)
     world.kill(c)
-    for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
+    for (const node of [a, b]) world.do(node, (machine) => machine.observeReachability(c, false))
     world.do(a, (machine) => machine.down(c.address))
     world.rounds(3)
     expect(world.statuses(d)).toEqual({ ...ALL_UP, d: 'Joining' })
@@ -147,7 +147,7 @@ describe('Joining members whose only Up member crashes', () => {
     world.kill(c)
 
     for (const node of [a, b]) {
-      world.do(node, (machine) => machine.observed(c, false))
+      world.do(node, (machine) => machine.observeReachability(c, false))
       world.do(node, (machine) => machine.leaderTick(0))
       expect(world.statuses(node)[node.address.slice(0, 1)]).toBe('Joining')
       expect(world.ended.size).toBe(0)
@@ -224,7 +224,7 @@ describe('leaving a cluster', () => {
     world.rounds(5)
     expect(world.statuses(a)['c']).toBe('Exiting')
 
-    world.do(c, (machine) => machine.exitingDone())
+    world.do(c, (machine) => machine.onExitingDone())
     world.rounds(2)
 
     for (const node of [a, b]) expect(world.statuses(node)).toEqual({ a: 'Up', b: 'Up' })
@@ -246,7 +246,7 @@ describe('leaving a cluster', () => {
     expect(world.statuses(b)['a']).toBe('Exiting')
     expect(world.at(b).leader).toEqual(b)
 
-    world.do(a, (machine) => machine.exitingDone())
+    world.do(a, (machine) => machine.onExitingDone())
     world.rounds(2)
 
     for (const node of [b, c]) expect(world.statuses(node)).toEqual({ b: 'Up', c: 'Up' })
@@ -270,7 +270,7 @@ describe('leaving a cluster', () => {
     world.cuts.clear()
     expect([a, b].map((node) => world.statuses(node)['a'])).toEqual(['Exiting', 'Leaving'])
 
-    world.do(a, (machine) => machine.exitingDone())
+    world.do(a, (machine) => machine.onExitingDone())
     world.kill(a)
     world.rounds(2)
 
@@ -289,7 +289,7 @@ describe('leadIfConverged, called between leader ticks', () => {
   it('removes a Down member only if called on the leader', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
-    for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
+    for (const node of [a, b]) world.do(node, (machine) => machine.observeReachability(c, false))
     world.do(b, (machine) => machine.down(c.address))
     expect(world.at(b).isConverged).toBe(true)
 
@@ -304,7 +304,7 @@ describe('leadIfConverged, called between leader ticks', () => {
     const { town: world, a, b, c } = three()
     world.do(c, (machine) => machine.leave(c.address))
     world.rounds(3)
-    world.do(a, (machine) => machine.observed(b, false))
+    world.do(a, (machine) => machine.observeReachability(b, false))
     world.send(world.add('d'), a, JOIN)
 
     for (let i = 0; i < 20; i++) world.do(a, (machine) => machine.leadIfConverged(0))
@@ -325,7 +325,7 @@ describe('downing a member', () => {
   it('a crashed node stays Up until it is downed, and is then removed', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
-    for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
+    for (const node of [a, b]) world.do(node, (machine) => machine.observeReachability(c, false))
     world.rounds(3)
     expect(world.statuses(a)).toEqual(ALL_UP)
 
@@ -338,7 +338,7 @@ describe('downing a member', () => {
   it('removes the member from a small cluster without waiting for a gossip round or a leader tick', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
-    for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
+    for (const node of [a, b]) world.do(node, (machine) => machine.observeReachability(c, false))
     world.rounds(3)
 
     world.do(a, (machine) => machine.down(c.address))
@@ -351,12 +351,12 @@ describe('downing a member', () => {
   it('an unreachable member is not downed automatically, and blocks new nodes from becoming Up until it recovers (actor-ts #1187)', () => {
     const { town: world, a, b, c } = three()
     const d = world.add('d')
-    for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
+    for (const node of [a, b]) world.do(node, (machine) => machine.observeReachability(c, false))
     world.send(d, a, JOIN)
     world.rounds(5)
     expect(world.statuses(b)['d']).toBe('Joining')
 
-    for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, true))
+    for (const node of [a, b]) world.do(node, (machine) => machine.observeReachability(c, true))
     world.rounds(3)
 
     expect(world.statuses(b)['d']).toBe('Up')
@@ -366,7 +366,7 @@ describe('downing a member', () => {
     const { town: world, a, b, c } = three()
     const old = world.at(b).gossip
     world.kill(c)
-    world.do(a, (machine) => machine.observed(c, false))
+    world.do(a, (machine) => machine.observeReachability(c, false))
     world.do(a, (machine) => machine.down(c.address))
     world.rounds(3)
     expect(world.statuses(a)).toEqual({ a: 'Up', b: 'Up' })
@@ -381,7 +381,7 @@ describe('downing a member', () => {
   it('leaves a tombstone that is deleted after the retention period, and not before (orleans #10269)', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
-    world.do(a, (machine) => machine.observed(c, false))
+    world.do(a, (machine) => machine.observeReachability(c, false))
     world.do(a, (machine) => machine.down(c.address))
     world.rounds(3)
     const [removedAt = 0] = world.at(b).gossip.tombstones.values()
@@ -401,8 +401,8 @@ describe('downing a member', () => {
     const { town: world, a, b } = three()
     const stranger = { address: 'x:1', uid: 'uid-x' }
 
-    expect(world.at(a).toldRemoved(stranger)).toEqual([])
-    expect(world.at(a).toldRemoved(b)).toEqual([{ type: 'ShutDown', reason: 'removed' }])
-    expect(world.at(a).toldRemoved(b)).toEqual([])
+    expect(world.at(a).onRemovalNotice(stranger)).toEqual([])
+    expect(world.at(a).onRemovalNotice(b)).toEqual([{ type: 'ShutDown', reason: 'removed' }])
+    expect(world.at(a).onRemovalNotice(b)).toEqual([])
   })
 })

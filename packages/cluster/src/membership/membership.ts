@@ -1,37 +1,44 @@
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
-import { admit, type Applicant, newMember, withoutPredecessors } from './admission.ts'
+import { decideAdmission, type Applicant, newMember, withoutPredecessors } from './admission.ts'
 import { type Digest, digestOf } from './digest.ts'
-import { briefSeen } from './gossip-codec.ts'
-import { afterGossip, afterStatus, type Learned } from './gossip-exchange.ts'
+import { encodeSeen } from './gossip-codec.ts'
+import { receiveGossip, receiveStatus, type GossipOutcome } from './gossip-exchange.ts'
 import {
   gossipTarget,
-  successorsOf,
+  nextLeadersOf,
   survivorsOf,
-  toldAtOnce,
-  unawareOfTheirEnd,
+  nodesToNotifyNow,
+  unawareDownedNodes,
 } from './gossip-targets.ts'
 import {
-  changed,
+  withLocalChange,
   emptyGossip,
   type Gossip,
   isConverged,
   leaderOf,
   membersOf,
-  seenBy,
+  markSeenBy,
   withMembers,
 } from './gossip.ts'
 import { configDifferences, type JoinConfig } from './join-config.ts'
 import {
-  canAnybodyLead,
+  canAnyMemberLead,
   type LeaderRules,
-  leaderSteps,
-  type LeaderSteps,
+  leaderActions,
+  type LeaderActions,
   mayLead,
-  weaklyUpSteps,
-} from './leader-steps.ts'
-import { isLeavingForGood, isNotUpYet, type Member, UP_NUMBER_NONE } from './member.ts'
+  weaklyUpActions,
+} from './leader-actions.ts'
+import { isDownOrExiting, isNotUpYet, type Member, UP_NUMBER_NONE } from './member.ts'
 import type { MembershipMessage } from './messages.ts'
-import { type Downed, downing, exited, leaving, preparing, stopped } from './requests.ts'
+import {
+  type Downed,
+  markDown,
+  markExiting,
+  markLeaving,
+  markPreparingForShutdown,
+  markStopped,
+} from './requests.ts'
 
 export interface MembershipRules extends Applicant, LeaderRules {
   /** The settings that a joining node must match. */
@@ -56,12 +63,12 @@ export class Membership {
   #gossip: Gossip = emptyGossip
   #digest: Digest = digestOf(emptyGossip)
   /** Consecutive ticks in which this node led without convergence. */
-  #stuckTicks = 0
+  #unconvergedTicks = 0
   /**
    * The highest `upNumber` seen. Numbers are not reused even after a removal, because singleton epochs are derived from
    * them.
    */
-  #youngest = 0
+  #highestUpNumber = 0
   #isShutDown = false
 
   constructor(self: UniqueAddress, rules: MembershipRules) {
@@ -111,24 +118,26 @@ export class Membership {
   startCluster(wallMs: number): readonly MembershipEffect[] {
     const upNumber = Math.max(1, Math.floor(wallMs / 1_000))
     const member = { ...newMember(this.#self, this.#rules), upNumber }
-    const alone = changed(emptyGossip, this.#self, { members: withMembers(emptyGossip, member) })
-    return [...this.#become(alone), ...this.#lead(wallMs)]
+    const alone = withLocalChange(emptyGossip, this.#self, {
+      members: withMembers(emptyGossip, member),
+    })
+    return [...this.#updateGossip(alone), ...this.#performLeaderActions(wallMs)]
   }
 
   /**
    * Adopts the view in a Welcome. A node that was admitted before but is not Up merges both views, since the member
    * that first admitted it may have crashed.
    */
-  #welcomed(from: UniqueAddress, theirs: Gossip): readonly MembershipEffect[] {
+  #onWelcome(from: UniqueAddress, theirs: Gossip): readonly MembershipEffect[] {
     if (!theirs.members.has(this.#selfKey)) return []
-    if (!this.isMember) return this.#become(seenBy(theirs, this.#self))
+    if (!this.isMember) return this.#updateGossip(markSeenBy(theirs, this.#self))
     return this.selfMember !== undefined && isNotUpYet(this.selfMember)
-      ? this.#learned(from, afterGossip(this.#gossip, theirs, this.#self))
+      ? this.#applyAndReply(from, receiveGossip(this.#gossip, theirs, this.#self))
       : []
   }
 
-  #join(from: UniqueAddress, applicant: Applicant): readonly MembershipEffect[] {
-    const admission = admit(this.#gossip, this.#self, from, applicant)
+  #onJoin(from: UniqueAddress, applicant: Applicant): readonly MembershipEffect[] {
+    const admission = decideAdmission(this.#gossip, this.#self, from, applicant)
     switch (admission.type) {
       case 'Ignored':
         return []
@@ -138,9 +147,9 @@ export class Membership {
         return [send(from, admission)]
       // The new incarnation must retry until the old one is removed.
       case 'Replaces':
-        return this.#become(admission.view)
+        return this.#updateGossip(admission.view)
       case 'Admitted': {
-        const effects = this.#become(admission.view)
+        const effects = this.#updateGossip(admission.view)
         return [...effects, send(from, { type: 'Welcome', gossip: this.#gossip })]
       }
     }
@@ -153,17 +162,17 @@ export class Membership {
     if (this.#isShutDown) return []
     switch (message.type) {
       case 'InitJoin':
-        return [send(from, this.#answerTo(message.config))]
+        return [send(from, this.#replyToInitJoin(message.config))]
       case 'Join':
-        return this.#join(from, message)
+        return this.#onJoin(from, message)
       case 'Welcome':
-        return this.#welcomed(from, message.gossip)
+        return this.#onWelcome(from, message.gossip)
       case 'Status':
-        return this.#status(from, message)
+        return this.#onStatus(from, message)
       case 'Gossip':
-        return this.#gossiped(from, message.gossip)
+        return this.#onGossip(from, message.gossip)
       case 'ExitingConfirmed':
-        return this.#exitConfirmed(from)
+        return this.#onExitingConfirmed(from)
       case 'InitJoinAck':
       case 'InitJoinNack':
       case 'UidTaken':
@@ -176,15 +185,15 @@ export class Membership {
     }
   }
 
-  #answerTo(config: JoinConfig): MembershipMessage {
+  #replyToInitJoin(config: JoinConfig): MembershipMessage {
     if (!this.isMember) return { type: 'InitJoinNack' }
     return { type: 'InitJoinAck', differing: configDifferences(config, this.#rules.joinConfig) }
   }
 
-  #exitConfirmed(from: UniqueAddress): readonly MembershipEffect[] {
-    if (!this.#isKnown(from)) return []
+  #onExitingConfirmed(from: UniqueAddress): readonly MembershipEffect[] {
+    if (!this.#isKnownMember(from)) return []
     this.#confirmedExits.add(nodeKey(from))
-    const effects = this.#wished(exited(this.#gossip, this.#self, from))
+    const effects = this.#updateGossipIfChanged(markExiting(this.#gossip, this.#self, from))
     if (!this.#isLeader) return effects
     // The removal needs convergence. Random gossip can take so long that the arbiter downs the departed node.
     const unseen = survivorsOf(this.#gossip, this.#self).filter(
@@ -195,33 +204,33 @@ export class Membership {
 
   // ---- exchanging views ----
 
-  #status(
+  #onStatus(
     from: UniqueAddress,
     { digest, seen }: MembershipMessage & { readonly type: 'Status' },
   ): readonly MembershipEffect[] {
-    if (!this.#listensTo(from)) return []
-    return this.#learned(from, afterStatus(this.#gossip, this.#digest, digest, seen))
+    if (!this.#acceptsGossipFrom(from)) return []
+    return this.#applyAndReply(from, receiveStatus(this.#gossip, this.#digest, digest, seen))
   }
 
-  #gossiped(from: UniqueAddress, theirs: Gossip): readonly MembershipEffect[] {
-    if (this.#isKnown(from) && theirs.tombstones.has(this.#selfKey))
+  #onGossip(from: UniqueAddress, theirs: Gossip): readonly MembershipEffect[] {
+    if (this.#isKnownMember(from) && theirs.tombstones.has(this.#selfKey))
       return this.#shutDown('removed')
-    if (!this.#listensTo(from) || !theirs.members.has(this.#selfKey)) return []
-    return this.#learned(from, afterGossip(this.#gossip, theirs, this.#self))
+    if (!this.#acceptsGossipFrom(from) || !theirs.members.has(this.#selfKey)) return []
+    return this.#applyAndReply(from, receiveGossip(this.#gossip, theirs, this.#self))
   }
 
-  #learned(from: UniqueAddress, { view, answer }: Learned): readonly MembershipEffect[] {
-    const effects = view === this.#gossip ? [] : this.#become(view)
-    if (answer === undefined) return effects
+  #applyAndReply(from: UniqueAddress, { view, reply }: GossipOutcome): readonly MembershipEffect[] {
+    const effects = view === this.#gossip ? [] : this.#updateGossip(view)
+    if (reply === undefined) return effects
     return [
       ...effects,
-      answer === 'Gossip'
+      reply === 'Gossip'
         ? sendGossip(from, this.#gossip)
         : sendStatus(from, this.#gossip, this.#digest),
     ]
   }
 
-  #isKnown(from: UniqueAddress): boolean {
+  #isKnownMember(from: UniqueAddress): boolean {
     return this.isMember && this.#gossip.members.has(nodeKey(from))
   }
 
@@ -229,37 +238,37 @@ export class Membership {
    * Whether to accept gossip from a peer. It must be a member that this node can reach, or its view could undo this
    * node's changes.
    */
-  #listensTo(from: UniqueAddress): boolean {
+  #acceptsGossipFrom(from: UniqueAddress): boolean {
     const { members, reachability } = this.#gossip
     const key = nodeKey(from)
-    return this.isMember && members.has(key) && !reachability.saysUnreachable(this.#selfKey, key)
+    return this.isMember && members.has(key) && !reachability.reportsUnreachable(this.#selfKey, key)
   }
 
   // ---- requests ----
 
   /** Starts the graceful leave of the member at `address`. */
   leave(address: string): readonly MembershipEffect[] {
-    return this.#wished(leaving(this.#gossip, this.#self, address))
+    return this.#updateGossipIfChanged(markLeaving(this.#gossip, this.#self, address))
   }
 
   /** Downs the member at `address`, even if it is alive. `uid` selects one incarnation. */
   down(address: string, uid?: string): readonly MembershipEffect[] {
-    return this.#downed(downing(this.#gossip, this.#self, [{ address, uid }]))
+    return this.#applyDowning(markDown(this.#gossip, this.#self, [{ address, uid }]))
   }
 
   /** Downs several incarnations in one change, so that peers learn of all of them together. */
   downAll(nodes: readonly UniqueAddress[]): readonly MembershipEffect[] {
-    return this.#downed(downing(this.#gossip, this.#self, nodes))
+    return this.#applyDowning(markDown(this.#gossip, this.#self, nodes))
   }
 
   /** Downs a node whose process has certainly ended. */
-  stopped(node: UniqueAddress): readonly MembershipEffect[] {
-    return this.#downed({ view: stopped(this.#gossip, this.#self, node), victims: [] })
+  downAsStopped(node: UniqueAddress): readonly MembershipEffect[] {
+    return this.#applyDowning({ view: markStopped(this.#gossip, this.#self, node), victims: [] })
   }
 
-  #downed({ view, victims }: Downed): readonly MembershipEffect[] {
+  #applyDowning({ view, victims }: Downed): readonly MembershipEffect[] {
     if (view === this.#gossip) return []
-    const effects = this.#become(view)
+    const effects = this.#updateGossip(view)
     // Notify the downed nodes too, in case they are still running.
     const told = [...victims, ...survivorsOf(this.#gossip, this.#self)]
     return [...told.map((node) => sendGossip(node, this.#gossip)), ...effects]
@@ -267,33 +276,35 @@ export class Membership {
 
   /** Announces a shutdown of the whole cluster, which stops rebalancing. */
   prepareForShutdown(): readonly MembershipEffect[] {
-    return this.isMember ? this.#wished(preparing(this.#gossip, this.#self)) : []
+    return this.isMember
+      ? this.#updateGossipIfChanged(markPreparingForShutdown(this.#gossip, this.#self))
+      : []
   }
 
-  #wished(view: Gossip): readonly MembershipEffect[] {
-    return view === this.#gossip ? [] : this.#become(view)
+  #updateGossipIfChanged(view: Gossip): readonly MembershipEffect[] {
+    return view === this.#gossip ? [] : this.#updateGossip(view)
   }
 
   /** Records the failure detector's verdict on `node`. */
-  observed(node: UniqueAddress, isReachable: boolean): readonly MembershipEffect[] {
-    return this.observedAll([{ node, isReachable }])
+  observeReachability(node: UniqueAddress, isReachable: boolean): readonly MembershipEffect[] {
+    return this.observeReachabilities([{ node, isReachable }])
   }
 
   /** Records several reachability verdicts as one change. */
-  observedAll(
+  observeReachabilities(
     observations: readonly { readonly node: UniqueAddress; readonly isReachable: boolean }[],
   ): readonly MembershipEffect[] {
     let { reachability } = this.#gossip
     for (const { node, isReachable } of observations) {
-      if (!this.#isKnown(node)) continue
-      reachability = reachability.observed(this.#selfKey, nodeKey(node), isReachable)
+      if (!this.#isKnownMember(node)) continue
+      reachability = reachability.withObservation(this.#selfKey, nodeKey(node), isReachable)
     }
     if (reachability === this.#gossip.reachability) return []
-    return this.#become(changed(this.#gossip, this.#self, { reachability }))
+    return this.#updateGossip(withLocalChange(this.#gossip, this.#self, { reachability }))
   }
 
   /** Whether `node` is a member that is not Down, in this member's view. */
-  counts(node: UniqueAddress): boolean {
+  isActiveMember(node: UniqueAddress): boolean {
     const member = this.#gossip.members.get(nodeKey(node))
     return this.isMember && member !== undefined && member.status !== 'Down'
   }
@@ -301,7 +312,7 @@ export class Membership {
   // ---- ticks ----
 
   /** Whether to gossip faster: fewer than half of the members have seen the view, or one is Down. */
-  get isUrgent(): boolean {
+  get needsFastGossip(): boolean {
     const { members, seen } = this.#gossip
     if (!this.isMember || members.size < 2) return false
     return (
@@ -323,8 +334,8 @@ export class Membership {
    */
   leaderTick(wallMs: number): readonly MembershipEffect[] {
     const self = this.selfMember
-    if (self === undefined || mayLead(self)) return this.#lead(wallMs)
-    return canAnybodyLead(this.#gossip) ? [] : this.#shutDown('removed')
+    if (self === undefined || mayLead(self)) return this.#performLeaderActions(wallMs)
+    return canAnyMemberLead(this.#gossip) ? [] : this.#shutDown('removed')
   }
 
   /**
@@ -332,34 +343,38 @@ export class Membership {
    * for its removal. Call it after each message. Other changes wait for the tick, which batches them into one view.
    */
   leadIfConverged(wallMs: number): readonly MembershipEffect[] {
-    if (!membersOf(this.#gossip).some(isLeavingForGood)) return []
+    if (!membersOf(this.#gossip).some(isDownOrExiting)) return []
     const self = this.selfMember
     if (self === undefined || !mayLead(self)) return []
-    return this.#isLeader && this.isConverged ? this.#lead(wallMs) : []
+    return this.#isLeader && this.isConverged ? this.#performLeaderActions(wallMs) : []
   }
 
-  #lead(wallMs: number): readonly MembershipEffect[] {
+  #performLeaderActions(wallMs: number): readonly MembershipEffect[] {
     if (!this.isMember || !this.#isLeader) {
-      this.#stuckTicks = 0
+      this.#unconvergedTicks = 0
       return []
     }
-    const steps = this.#steps(wallMs)
+    const steps = this.#nextLeaderActions(wallMs)
     if (steps === undefined || steps.after === this.#gossip) return []
-    const effects = this.#become(steps.after)
-    const told = toldAtOnce(this.#gossip, this.#self, steps)
+    const effects = this.#updateGossip(steps.after)
+    const told = nodesToNotifyNow(this.#gossip, this.#self, steps)
     return [...effects, ...told.map((node) => sendGossip(node, this.#gossip))]
   }
 
   /** Without convergence, a leader can only make joining members WeaklyUp. */
-  #steps(wallMs: number): LeaderSteps | undefined {
+  #nextLeaderActions(wallMs: number): LeaderActions | undefined {
     if (this.isConverged) {
-      this.#stuckTicks = 0
-      const moment = { confirmedExits: this.#confirmedExits, wallMs, youngest: this.#youngest }
-      return leaderSteps(this.#gossip, this.#self, moment, this.#rules)
+      this.#unconvergedTicks = 0
+      const moment = {
+        confirmedExits: this.#confirmedExits,
+        wallMs,
+        youngest: this.#highestUpNumber,
+      }
+      return leaderActions(this.#gossip, this.#self, moment, this.#rules)
     }
     const { weaklyUpTicks } = this.#rules
-    if (weaklyUpTicks === 0 || ++this.#stuckTicks < weaklyUpTicks) return undefined
-    return weaklyUpSteps(this.#gossip, this.#self, this.#rules)
+    if (weaklyUpTicks === 0 || ++this.#unconvergedTicks < weaklyUpTicks) return undefined
+    return weaklyUpActions(this.#gossip, this.#self, this.#rules)
   }
 
   // ---- shutdown ----
@@ -368,17 +383,17 @@ export class Membership {
    * Notifies the likely next leaders that this node has finished its handoffs and may be removed. Sends its view too:
    * if it was the leader, no peer may know that it is Exiting, and they would wait for it.
    */
-  exitingDone(): readonly MembershipEffect[] {
+  onExitingDone(): readonly MembershipEffect[] {
     this.#isShutDown = true
-    return successorsOf(this.#gossip, this.#self).flatMap((node) => [
+    return nextLeadersOf(this.#gossip, this.#self).flatMap((node) => [
       sendGossip(node, this.#gossip),
       send(node, { type: 'ExitingConfirmed' }),
     ])
   }
 
   /** Shuts down on a report that this node was removed, if `by` is a known member. */
-  toldRemoved(by: UniqueAddress): readonly MembershipEffect[] {
-    return this.#isKnown(by) ? this.#shutDown('removed') : []
+  onRemovalNotice(by: UniqueAddress): readonly MembershipEffect[] {
+    return this.#isKnownMember(by) ? this.#shutDown('removed') : []
   }
 
   #shutDown(reason: 'downed' | 'removed'): readonly MembershipEffect[] {
@@ -389,14 +404,15 @@ export class Membership {
 
   // ---- a new view ----
 
-  #become(view: Gossip): readonly MembershipEffect[] {
+  #updateGossip(view: Gossip): readonly MembershipEffect[] {
     const before = this.#gossip
     const after = withoutPredecessors(view, this.#self)
     this.#gossip = after
     if (after.members !== before.members || after.version !== before.version) {
       this.#digest = digestOf(after)
       for (const { upNumber } of after.members.values()) {
-        if (upNumber !== UP_NUMBER_NONE) this.#youngest = Math.max(this.#youngest, upNumber)
+        if (upNumber !== UP_NUMBER_NONE)
+          this.#highestUpNumber = Math.max(this.#highestUpNumber, upNumber)
       }
       for (const key of this.#confirmedExits) {
         if (!after.members.has(key)) this.#confirmedExits.delete(key)
@@ -405,7 +421,7 @@ export class Membership {
     const effect: MembershipEffect = { type: 'Changed', before, after }
     if (this.selfMember?.status !== 'Down' || this.#isShutDown) return [effect]
     // Before shutting down, notify other Down members, which the deciding node may be unable to reach.
-    const others = unawareOfTheirEnd(after, this.#self).map((node) =>
+    const others = unawareDownedNodes(after, this.#self).map((node) =>
       sendGossip(node, this.#gossip),
     )
     return [effect, ...others, ...this.#shutDown('downed')]
@@ -429,5 +445,5 @@ function sendGossip(to: UniqueAddress, gossip: Gossip): MembershipEffect {
 }
 
 function sendStatus(to: UniqueAddress, gossip: Gossip, digest: Digest): MembershipEffect {
-  return send(to, { type: 'Status', digest, seen: briefSeen(gossip) })
+  return send(to, { type: 'Status', digest, seen: encodeSeen(gossip) })
 }

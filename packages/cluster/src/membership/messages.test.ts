@@ -24,7 +24,7 @@ const member: Member = {
 const gossip: Gossip = {
   members: new Map([[nodeKey(node), member]]),
   seen: new Set([nodeKey(node)]),
-  reachability: Reachability.none.observed(nodeKey(node), nodeKey(other), false),
+  reachability: Reachability.none.withObservation(nodeKey(node), nodeKey(other), false),
   version: VersionVector.empty.increment(nodeKey(node)).increment(nodeKey(other)),
   tombstones: new Map([[nodeKey(other), 1_767_225_600_000]]),
 }

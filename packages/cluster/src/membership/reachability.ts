@@ -42,23 +42,23 @@ export class Reachability {
   /**
    * Records whether `observer` can reach `subject`. Returns `this` if that is unchanged or the subject has terminated.
    */
-  observed(observer: string, subject: string, isReachable: boolean): Reachability {
-    return this.#with(observer, subject, isReachable ? 'Reachable' : 'Unreachable')
+  withObservation(observer: string, subject: string, isReachable: boolean): Reachability {
+    return this.#withStatus(observer, subject, isReachable ? 'Reachable' : 'Unreachable')
   }
 
   /** Records that `subject` has certainly stopped. */
-  terminated(observer: string, subject: string): Reachability {
-    return this.#with(observer, subject, 'Terminated')
+  withTerminated(observer: string, subject: string): Reachability {
+    return this.#withStatus(observer, subject, 'Terminated')
   }
 
-  #with(observer: string, subject: string, status: ReachabilityStatus): Reachability {
-    const row = this.#rows.get(observer) ?? { version: 0, unreachable: NOBODY }
+  #withStatus(observer: string, subject: string, status: ReachabilityStatus): Reachability {
+    const row = this.#rows.get(observer) ?? { version: 0, unreachable: NO_KEYS }
     const before = statusIn(row, subject)
     if (before === status || before === 'Terminated') return this
     const unreachable = new Set(row.unreachable)
     if (status === 'Reachable') unreachable.delete(subject)
     else unreachable.add(subject)
-    const ended = row.terminated ?? NOBODY
+    const ended = row.terminated ?? NO_KEYS
     const rows = new Map(this.#rows)
     rows.set(observer, {
       version: row.version + 1,
@@ -68,7 +68,7 @@ export class Reachability {
     return new Reachability(rows)
   }
 
-  saysUnreachable(observer: string, subject: string): boolean {
+  reportsUnreachable(observer: string, subject: string): boolean {
     return this.#rows.get(observer)?.unreachable.has(subject) === true
   }
 
@@ -84,12 +84,12 @@ export class Reachability {
   }
 
   /** Returns the nodes reported unreachable by any observer outside `ignored`. */
-  unreachable(ignored: ReadonlySet<string> = NOBODY): ReadonlySet<string> {
-    if (ignored.size === 0) return (this.#unreachable ??= this.#unreachableBut(NOBODY))
-    return this.#unreachableBut(ignored)
+  unreachable(ignored: ReadonlySet<string> = NO_KEYS): ReadonlySet<string> {
+    if (ignored.size === 0) return (this.#unreachable ??= this.#unreachableIgnoring(NO_KEYS))
+    return this.#unreachableIgnoring(ignored)
   }
 
-  #unreachableBut(ignored: ReadonlySet<string>): ReadonlySet<string> {
+  #unreachableIgnoring(ignored: ReadonlySet<string>): ReadonlySet<string> {
     const all = new Set<string>()
     for (const [observer, row] of this.#rows) {
       if (ignored.has(observer)) continue
@@ -115,7 +115,7 @@ export class Reachability {
     const rows = new Map<string, Observations>()
     let isSame = true
     for (const [observer, row] of this.#rows) {
-      const kept = isMember(observer) ? pruned(row, isMember) : undefined
+      const kept = isMember(observer) ? pruneRow(row, isMember) : undefined
       isSame &&= kept === row
       if (kept !== undefined) rows.set(observer, kept)
     }
@@ -143,17 +143,17 @@ function statusIn(row: Observations, subject: string): ReachabilityStatus {
   return row.terminated?.has(subject) === true ? 'Terminated' : 'Unreachable'
 }
 
-function pruned(row: Observations, isMember: (key: string) => boolean): Observations {
+function pruneRow(row: Observations, isMember: (key: string) => boolean): Observations {
   let stays = true
   for (const key of row.unreachable) stays &&= isMember(key)
   if (stays) return row
   return {
     version: row.version,
     unreachable: new Set([...row.unreachable].filter(isMember)),
-    terminated: new Set([...(row.terminated ?? NOBODY)].filter(isMember)),
+    terminated: new Set([...(row.terminated ?? NO_KEYS)].filter(isMember)),
   }
 }
 
-const NOBODY: ReadonlySet<string> = new Set()
+const NO_KEYS: ReadonlySet<string> = new Set()
 
 const NONE = new Reachability(new Map())

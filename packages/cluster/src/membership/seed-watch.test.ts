@@ -7,16 +7,16 @@ it('SeedWatch reports a non-member seed as being in another cluster once it has 
   const check = () => watch.check((address) => members.has(address))
   expect(check()).toEqual({ absent: ['b:1', 'c:1'], strangers: [] })
 
-  watch.acked('b:1')
+  watch.onInitJoinAck('b:1')
   expect(check().strangers).toEqual([])
   expect(check().strangers).toEqual([])
 
-  watch.acked('b:1')
+  watch.onInitJoinAck('b:1')
   check()
-  watch.acked('b:1')
+  watch.onInitJoinAck('b:1')
   expect(check()).toEqual({ absent: ['b:1', 'c:1'], strangers: ['b:1'] })
 
-  watch.acked('b:1')
+  watch.onInitJoinAck('b:1')
   members.add('b:1')
   expect(check()).toEqual({ absent: ['c:1'], strangers: [] })
 })

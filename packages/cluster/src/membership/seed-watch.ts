@@ -9,14 +9,14 @@ export class SeedWatch {
   /** The seeds that have reported a cluster since the last check. */
   readonly #acks = new Set<string>()
   /** The consecutive checks at which each non-member seed has reported a cluster. */
-  readonly #counts = new Map<string, number>()
+  readonly #foreignAckCounts = new Map<string, number>()
 
   constructor(seeds: readonly string[]) {
     this.#seeds = seeds
   }
 
   /** Records that the seed at `address` is in a cluster. */
-  acked(address: string): void {
+  onInitJoinAck(address: string): void {
     this.#acks.add(address)
   }
 
@@ -28,9 +28,12 @@ export class SeedWatch {
     const absent = this.#seeds.filter((seed) => !isMember(seed))
     for (const seed of this.#seeds) {
       const isStrange = this.#acks.has(seed) && !isMember(seed)
-      this.#counts.set(seed, isStrange ? (this.#counts.get(seed) ?? 0) + 1 : 0)
+      this.#foreignAckCounts.set(seed, isStrange ? (this.#foreignAckCounts.get(seed) ?? 0) + 1 : 0)
     }
     this.#acks.clear()
-    return { absent, strangers: absent.filter((seed) => (this.#counts.get(seed) ?? 0) > 1) }
+    return {
+      absent,
+      strangers: absent.filter((seed) => (this.#foreignAckCounts.get(seed) ?? 0) > 1),
+    }
   }
 }

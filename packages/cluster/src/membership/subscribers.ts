@@ -1,6 +1,6 @@
 import type { ActorContext, ActorRef } from '@troupe/actor'
 import { internal, isSharded, predecessorsOf, ReceptionistCore } from '@troupe/actor/spi'
-import { type ClusterEvent, type ClusterState, eventsUntil, stateOf } from '../cluster-events.ts'
+import { type ClusterEvent, type ClusterState, initialEvents, stateOf } from '../cluster-events.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import type { Gossip } from './gossip.ts'
 
@@ -25,12 +25,12 @@ export class Subscribers {
   add(subscriber: ActorRef<ClusterEvent>, initial: InitialState, gossip: Gossip): void {
     for (const old of predecessorsOf(subscriber, this.#refs.values())) this.remove(old)
     if (isSharded(subscriber)) {
-      this.#claim(subscriber, () => this.stopped(subscriber))
+      this.#claimSubscription(subscriber, () => this.onSubscriberStopped(subscriber))
       if (this.#refs.has(keyOf(subscriber))) return
     } else this.#context.watch(subscriber)
     this.#refs.set(keyOf(subscriber), subscriber)
     if (initial === 'events') {
-      for (const event of eventsUntil(gossip, this.#self)) subscriber.tell(event)
+      for (const event of initialEvents(gossip, this.#self)) subscriber.tell(event)
       return
     }
     const state: ClusterState = stateOf(gossip, this.#self)
@@ -38,16 +38,16 @@ export class Subscribers {
   }
 
   remove(subscriber: ActorRef<ClusterEvent>): void {
-    if (isSharded(subscriber)) this.#claim(subscriber)
+    if (isSharded(subscriber)) this.#claimSubscription(subscriber)
     else this.#context.unwatch(subscriber)
-    this.stopped(subscriber)
+    this.onSubscriberStopped(subscriber)
   }
 
-  #claim(subscriber: ActorRef<never>, end?: () => void): void {
+  #claimSubscription(subscriber: ActorRef<never>, end?: () => void): void {
     ReceptionistCore.of(this.#context.system).claim('cluster events', subscriber, end)
   }
 
-  stopped(subscriber: ActorRef<never>): void {
+  onSubscriberStopped(subscriber: ActorRef<never>): void {
     this.#refs.delete(keyOf(subscriber))
   }
 

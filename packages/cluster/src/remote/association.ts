@@ -1,8 +1,8 @@
 import type { MessageContext } from '../links/batch.ts'
 import type { LinkEnvironment } from '../links/environment.ts'
-import type { Post } from '../links/post.ts'
+import type { ServiceMessage } from '../links/service-message.ts'
 import type { UniqueAddress } from '../node-address.ts'
-import type { LargePaths } from '../links/large-paths.ts'
+import type { LargeMessagePaths } from '../links/large-paths.ts'
 import { OutboundStream, type StreamSnapshot } from '../links/outbound-stream.ts'
 import { type Protocol, STREAM_NAMES, type StreamName } from '../links/protocol.ts'
 import type { DeadRef, RemoteRef } from './remote-ref.ts'
@@ -38,17 +38,17 @@ export interface AssociationSnapshot {
 export class Association {
   readonly address: string
   readonly #env: LinkEnvironment
-  readonly #nobody: DeadRef
-  readonly #largePaths: LargePaths
+  readonly #deadLetterRecipient: DeadRef
+  readonly #largePaths: LargeMessagePaths
   /** The streams, created on first use, since most pairs in a large cluster exchange only control messages. */
   readonly #streams = new Map<StreamName, OutboundStream>()
-  readonly #channels = new Map<'ordinary' | 'large', WatchChannel>()
-  readonly #onMet: (peer: UniqueAddress, features: number) => void
-  readonly #dropped = new Map<string, number>()
-  #unreported = new Map<string, number>()
+  readonly #watchChannels = new Map<'ordinary' | 'large', WatchChannel>()
+  readonly #onNewIncarnation: (peer: UniqueAddress, features: number) => void
+  readonly #dropCounts = new Map<string, number>()
+  #unreportedDrops = new Map<string, number>()
   #peer: UniqueAddress | undefined
   #features = 0
-  #looksAtRest = 0
+  #idleChecks = 0
 
   /**
    * `nobody` is the recipient in dead letters for service messages. `onMet` runs on each incarnation's first handshake,
@@ -57,55 +57,55 @@ export class Association {
   constructor(
     env: LinkEnvironment,
     address: string,
-    nobody: DeadRef,
-    largePaths: LargePaths,
-    onMet: (peer: UniqueAddress, features: number) => void,
+    deadLetterRecipient: DeadRef,
+    largePaths: LargeMessagePaths,
+    onNewIncarnation: (peer: UniqueAddress, features: number) => void,
   ) {
     this.#env = {
       ...env,
       drop: (message, recipient, reason) => {
-        this.#lost(reason, 1)
+        this.#countDrops(reason, 1)
         env.drop(message, recipient, reason)
       },
       count: (reason, messages) => {
-        this.#lost(reason, messages)
+        this.#countDrops(reason, messages)
         env.count(reason, messages)
       },
     }
     this.address = address
-    this.#nobody = nobody
+    this.#deadLetterRecipient = deadLetterRecipient
     this.#largePaths = largePaths
-    this.#onMet = onMet
+    this.#onNewIncarnation = onNewIncarnation
   }
 
   #stream(name: StreamName): OutboundStream {
     let stream = this.#streams.get(name)
     if (stream === undefined) {
       stream = new OutboundStream(this.#env, this.address, name, (peer, features) => {
-        this.met(peer, features)
-        const channel = name === 'control' ? undefined : this.#channels.get(name)
-        return channel === undefined ? [] : this.#unacknowledgedPosts(channel)
+        this.onHandshake(peer, features)
+        const channel = name === 'control' ? undefined : this.#watchChannels.get(name)
+        return channel === undefined ? [] : this.#messagesToResend(channel)
       })
       this.#streams.set(name, stream)
     }
     return stream
   }
 
-  #channel(name: 'ordinary' | 'large'): WatchChannel {
-    let channel = this.#channels.get(name)
-    if (channel === undefined) this.#channels.set(name, (channel = new WatchChannel(name)))
+  #watchChannel(name: 'ordinary' | 'large'): WatchChannel {
+    let channel = this.#watchChannels.get(name)
+    if (channel === undefined) this.#watchChannels.set(name, (channel = new WatchChannel(name)))
     return channel
   }
 
-  #lost(reason: string, messages: number): void {
-    this.#dropped.set(reason, (this.#dropped.get(reason) ?? 0) + messages)
-    this.#unreported.set(reason, (this.#unreported.get(reason) ?? 0) + messages)
+  #countDrops(reason: string, messages: number): void {
+    this.#dropCounts.set(reason, (this.#dropCounts.get(reason) ?? 0) + messages)
+    this.#unreportedDrops.set(reason, (this.#unreportedDrops.get(reason) ?? 0) + messages)
   }
 
   /** Returns the messages lost since the last call, counted by reason. */
-  takeUnreported(): ReadonlyMap<string, number> {
-    const unreported = this.#unreported
-    if (unreported.size > 0) this.#unreported = new Map()
+  takeUnreportedDrops(): ReadonlyMap<string, number> {
+    const unreported = this.#unreportedDrops
+    if (unreported.size > 0) this.#unreportedDrops = new Map()
     return unreported
   }
 
@@ -124,20 +124,20 @@ export class Association {
       address: this.address,
       uid: this.#peer?.uid,
       streams: STREAM_NAMES.map((name) => this.#streams.get(name)?.snapshot ?? { ...UNUSED, name }),
-      unacknowledged: this.unacknowledged,
-      dropped: new Map(this.#dropped),
+      unacknowledged: this.unacknowledgedCount,
+      dropped: new Map(this.#dropCounts),
     }
   }
 
-  get queued(): number {
+  get queuedCount(): number {
     let sum = 0
-    for (const stream of this.#streams.values()) sum += stream.queued
+    for (const stream of this.#streams.values()) sum += stream.queuedCount
     return sum
   }
 
   /** Whether any stream has pending data that may still be sent. */
-  get isBusy(): boolean {
-    for (const stream of this.#streams.values()) if (stream.isBusy) return true
+  get hasUnsentData(): boolean {
+    for (const stream of this.#streams.values()) if (stream.hasUnsentData) return true
     return false
   }
 
@@ -148,27 +148,27 @@ export class Association {
   }
 
   /** Watch messages that were not acknowledged yet. */
-  get unacknowledged(): number {
+  get unacknowledgedCount(): number {
     let sum = 0
-    for (const channel of this.#channels.values()) sum += channel.unacknowledged
+    for (const channel of this.#watchChannels.values()) sum += channel.unacknowledgedCount
     return sum
   }
 
   /** Lists the incarnations, connected or not, with an unacknowledged watch message older than `since`. */
-  overdue(since: number): readonly UniqueAddress[] {
-    const channels = [...this.#channels.values()]
-    const uids = new Set(channels.flatMap((channel) => channel.overdue(since)))
+  overduePeers(since: number): readonly UniqueAddress[] {
+    const channels = [...this.#watchChannels.values()]
+    const uids = new Set(channels.flatMap((channel) => channel.overduePeers(since)))
     return Array.from(uids, (uid) => ({ address: this.address, uid }))
   }
 
   /** Records a successful handshake on an inbound or outbound link. */
-  met(peer: UniqueAddress, features: number): void {
+  onHandshake(peer: UniqueAddress, features: number): void {
     if (this.#peer?.uid === peer.uid) return
     this.#peer = peer
     this.#features = features
-    for (const channel of this.#channels.values()) channel.met(peer)
-    for (const stream of this.#streams.values()) stream.met(peer)
-    this.#onMet(peer, features)
+    for (const channel of this.#watchChannels.values()) channel.onHandshake(peer)
+    for (const stream of this.#streams.values()) stream.onHandshake(peer)
+    this.#onNewIncarnation(peer, features)
   }
 
   tell(ref: RemoteRef, message: unknown, context?: MessageContext): void {
@@ -186,7 +186,7 @@ export class Association {
     uid: string | undefined,
     context?: MessageContext,
   ): void {
-    this.#stream(protocol.stream).post(this.#postOf(protocol, message, uid, context))
+    this.#stream(protocol.stream).post(this.#toServiceMessage(protocol, message, uid, context))
   }
 
   hasRoom(stream: StreamName): boolean {
@@ -202,99 +202,107 @@ export class Association {
     if (this.#peer !== undefined && this.#peer.uid !== uid) return 'NodeRestarted'
     // Only a death notice must stay behind the actor's messages. A watch need not wait behind large ones.
     const stream = message.kind === 'DeathNotice' ? this.#streamOf(ref) : 'ordinary'
-    const channel = this.#channel(stream)
+    const channel = this.#watchChannel(stream)
     const numbered = channel.add(message, uid, this.#env.platform.clock.monotonicMs())
     if (numbered === undefined) return 'Overflow'
-    this.#sendMore(channel, uid)
+    this.#sendWatchMessages(channel, uid)
     return 'Sent'
   }
 
-  #sendMore(channel: WatchChannel, uid: string): void {
+  #sendWatchMessages(channel: WatchChannel, uid: string): void {
     for (const message of channel.takeSendable(uid))
-      this.#stream(channel.stream).post(this.#reliablePost(channel, message, uid))
+      this.#stream(channel.stream).post(this.#toReliableMessage(channel, message, uid))
   }
 
   /**
    * Resends unacknowledged watch messages, on a new link if necessary; the peer detects duplicates by number. Skips a
    * stream with queued messages, because resending does not help a slow peer.
    */
-  resend(): void {
-    for (const channel of this.#channels.values()) {
+  resendWatchMessages(): void {
+    for (const channel of this.#watchChannels.values()) {
       const stream = this.#stream(channel.stream)
-      if (channel.unacknowledged === 0 || stream.queued > 0) continue
-      for (const post of this.#unacknowledgedPosts(channel)) stream.post(post)
+      if (channel.unacknowledgedCount === 0 || stream.queuedCount > 0) continue
+      for (const post of this.#messagesToResend(channel)) stream.post(post)
     }
   }
 
   /** Lists the watch messages to resend, excluding those that are still queued. */
-  #unacknowledgedPosts(channel: WatchChannel): readonly Post[] {
+  #messagesToResend(channel: WatchChannel): readonly ServiceMessage[] {
     const uid = this.#peer?.uid ?? ''
     const queued = this.#stream(channel.stream).firstQueued(channel.protocol)
     return channel
       .unacknowledgedBy(uid, queued?.number)
-      .map((message) => this.#reliablePost(channel, message, uid))
+      .map((message) => this.#toReliableMessage(channel, message, uid))
   }
 
-  #reliablePost({ protocol }: WatchChannel, message: WatchMessage, uid: string): Post {
-    return { ...this.#postOf(protocol, message, uid), isReliable: true }
+  #toReliableMessage(
+    { protocol }: WatchChannel,
+    message: WatchMessage,
+    uid: string,
+  ): ServiceMessage {
+    return { ...this.#toServiceMessage(protocol, message, uid), isReliable: true }
   }
 
-  #postOf<T>(
+  #toServiceMessage<T>(
     protocol: Protocol<T>,
     message: T,
     uid: string | undefined,
     context?: MessageContext,
-  ): Post {
+  ): ServiceMessage {
     return {
       kind: 'Post',
       protocol: protocol as Protocol<unknown>,
       message,
       uid,
       context,
-      recipient: this.#nobody,
+      recipient: this.#deadLetterRecipient,
       postedAt: this.#env.platform.clock.monotonicMs(),
       isReliable: false,
     }
   }
 
-  acknowledged(stream: 'ordinary' | 'large', from: UniqueAddress, upTo: number): void {
-    const channel = this.#channels.get(stream)
+  onWatchAcknowledged(stream: 'ordinary' | 'large', from: UniqueAddress, upTo: number): void {
+    const channel = this.#watchChannels.get(stream)
     if (channel === undefined) return
-    channel.acknowledged(from.uid, upTo)
-    this.#sendMore(channel, from.uid)
+    channel.onAcknowledged(from.uid, upTo)
+    this.#sendWatchMessages(channel, from.uid)
   }
 
   /**
    * Acknowledges a watch message, and returns whether it is next in sequence. Ignores messages from replaced
    * incarnations.
    */
-  accept(stream: 'ordinary' | 'large', from: UniqueAddress, message: WatchMessage): boolean {
+  acceptWatchMessage(
+    stream: 'ordinary' | 'large',
+    from: UniqueAddress,
+    message: WatchMessage,
+  ): boolean {
     if (this.#peer?.uid !== from.uid) return false
-    const channel = this.#channel(stream)
+    const channel = this.#watchChannel(stream)
     const { isNext, upTo } = channel.accept(message)
     this.post(channel.acknowledgeProtocol, { upTo }, from.uid)
     return isNext
   }
 
-  /** Closes links whose peer is silent. Call it every `LOOK_EVERY_MS`. */
-  look(): void {
-    for (const stream of this.#streams.values()) stream.look()
-    this.#looksAtRest = this.#isAtRest ? this.#looksAtRest + 1 : 0
+  /** Closes links whose peer is silent. Call it every `CHECK_EVERY_MS`. */
+  checkLinks(): void {
+    for (const stream of this.#streams.values()) stream.checkLiveness()
+    this.#idleChecks = this.#isIdle ? this.#idleChecks + 1 : 0
   }
 
   redial(youngMs: number): void {
     for (const stream of this.#streams.values()) stream.redial(youngMs)
   }
 
-  /** The consecutive `look` calls at which this association was unused. */
-  get looksAtRest(): number {
-    return this.#looksAtRest
+  /** The consecutive `checkLinks` calls at which this association was unused. */
+  get idleChecks(): number {
+    return this.#idleChecks
   }
 
   /** Whether there is no link, queued message or watch state to keep. */
-  get #isAtRest(): boolean {
+  get #isIdle(): boolean {
     for (const stream of this.#streams.values()) if (!stream.isIdle) return false
-    for (const channel of this.#channels.values()) if (!channel.isUnused) return false
+    for (const channel of this.#watchChannels.values()) if (!channel.isUnused) return false
     return true
   }
 
@@ -303,7 +311,7 @@ export class Association {
   }
 
   close(reason: string): void {
-    for (const channel of this.#channels.values()) channel.clear()
+    for (const channel of this.#watchChannels.values()) channel.clear()
     for (const stream of this.#streams.values()) stream.close(reason)
   }
 }

@@ -3,7 +3,7 @@ import { timerTask } from '@troupe/actor/spi'
 import type { RemoteWatch } from '../death-watch/remote-watch.ts'
 import type { LinkEnvironment } from '../links/environment.ts'
 import type { InboundLinks } from '../links/inbound-links.ts'
-import { LargePaths } from '../links/large-paths.ts'
+import { LargeMessagePaths } from '../links/large-paths.ts'
 import { compareText, type UniqueAddress } from '../node-address.ts'
 import { Association, type AssociationSnapshot } from './association.ts'
 import { DeadRef } from './remote-ref.ts'
@@ -15,10 +15,10 @@ import { DeadRef } from './remote-ref.ts'
 export class Associations {
   readonly #system: ActorSystem
   readonly #env: LinkEnvironment
-  readonly #inbound: InboundLinks
-  readonly #watch: RemoteWatch
-  readonly #onMet: (peer: UniqueAddress, features: number) => void
-  readonly #largePaths: LargePaths
+  readonly #inboundLinks: InboundLinks
+  readonly #remoteWatch: RemoteWatch
+  readonly #onNewIncarnation: (peer: UniqueAddress, features: number) => void
+  readonly #largePaths: LargeMessagePaths
   readonly #byAddress = new Map<string, Association>()
 
   constructor(
@@ -26,21 +26,21 @@ export class Associations {
     env: LinkEnvironment,
     inbound: InboundLinks,
     watch: RemoteWatch,
-    onMet: (peer: UniqueAddress, features: number) => void,
+    onNewIncarnation: (peer: UniqueAddress, features: number) => void,
   ) {
     this.#system = system
     this.#env = env
-    this.#inbound = inbound
-    this.#watch = watch
-    this.#onMet = onMet
-    this.#largePaths = new LargePaths(env.settings.largeMessagePaths)
+    this.#inboundLinks = inbound
+    this.#remoteWatch = watch
+    this.#onNewIncarnation = onNewIncarnation
+    this.#largePaths = new LargeMessagePaths(env.settings.largeMessagePaths)
   }
 
   /** Returns the association for `address`, creating it if needed. */
-  for(address: string): Association {
+  getOrCreate(address: string): Association {
     let association = this.#byAddress.get(address)
     if (association === undefined) {
-      const recipient = servicesAt(this.#system, address)
+      const recipient = serviceRecipientAt(this.#system, address)
       association = new Association(
         this.#env,
         address,
@@ -48,9 +48,12 @@ export class Associations {
         this.#largePaths,
         (peer, features) => {
           // Any earlier incarnation at that address has stopped.
-          this.#inbound.closeOthersAt(peer, 'another incarnation of this node has started')
-          this.#watch.nodeStarted(peer)
-          this.#onMet(peer, features)
+          this.#inboundLinks.closeOtherIncarnations(
+            peer,
+            'another incarnation of this node has started',
+          )
+          this.#remoteWatch.onNodeStarted(peer)
+          this.#onNewIncarnation(peer, features)
         },
       )
       this.#byAddress.set(address, association)
@@ -58,32 +61,35 @@ export class Associations {
     return association
   }
 
-  known(address: string): Association | undefined {
+  get(address: string): Association | undefined {
     return this.#byAddress.get(address)
   }
 
   /**
    * Closes silent links, resends watch messages and reports losses. Also discards unused associations, since no removal
    * is ever reported for a non-member. Returns the nodes with an unacknowledged watch message older than `since`. Call
-   * it every `LOOK_EVERY_MS`.
+   * it every `CHECK_EVERY_MS`.
    */
-  look(since: number): readonly UniqueAddress[] {
+  checkAll(since: number): readonly UniqueAddress[] {
     const overdue: UniqueAddress[] = []
     for (const association of this.#byAddress.values()) {
       this.#reportDrops(association)
-      association.look()
-      if (association.looksAtRest > AT_REST_MAX && !this.#inbound.hasLinkOf(association.peer)) {
+      association.checkLinks()
+      if (
+        association.idleChecks > IDLE_CHECKS_MAX &&
+        !this.#inboundLinks.hasLinkOf(association.peer)
+      ) {
         this.#byAddress.delete(association.address)
       }
-      if (association.unacknowledged === 0) continue
-      association.resend()
-      overdue.push(...association.overdue(since))
+      if (association.unacknowledgedCount === 0) continue
+      association.resendWatchMessages()
+      overdue.push(...association.overduePeers(since))
     }
     return overdue
   }
 
   /** Closes the association with a removed incarnation. */
-  nodeRemoved(node: UniqueAddress): void {
+  onNodeRemoved(node: UniqueAddress): void {
     const association = this.#byAddress.get(node.address)
     // Before any handshake, assume that the queued messages are for the removed incarnation.
     if (association === undefined || (association.peer ?? node).uid !== node.uid) return
@@ -96,7 +102,7 @@ export class Associations {
    * Resolves when all links have sent their pending data, or after `withinMs`. Always waits briefly, so that the last
    * messages can arrive.
    */
-  flushed(withinMs: number): Promise<void> {
+  flush(withinMs: number): Promise<void> {
     const { clock, timers } = this.#env.platform
     const deadline = clock.monotonicMs() + withinMs
     return new Promise((resolve) => {
@@ -104,7 +110,7 @@ export class Associations {
         let isBusy = false
         for (const association of this.#byAddress.values()) {
           association.flush()
-          isBusy ||= association.isBusy
+          isBusy ||= association.hasUnsentData
         }
         if (!isBusy || clock.monotonicMs() >= deadline) resolve()
         else timers.start(timerTask(look), POLL_MS)
@@ -122,19 +128,19 @@ export class Associations {
   }
 
   #reportDrops(association: Association): void {
-    for (const [reason, messages] of association.takeUnreported()) {
+    for (const [reason, messages] of association.takeUnreportedDrops()) {
       this.#env.publish({ type: 'MessagesDropped', address: association.address, reason, messages })
     }
   }
 
   /** Messages that wait for their links. */
-  get queued(): number {
-    return this.#sum(({ queued }) => queued)
+  get queuedCount(): number {
+    return this.#sum(({ queuedCount }) => queuedCount)
   }
 
   /** The total of unacknowledged watch messages. */
-  get unacknowledged(): number {
-    return this.#sum(({ unacknowledged }) => unacknowledged)
+  get unacknowledgedCount(): number {
+    return this.#sum(({ unacknowledgedCount }) => unacknowledgedCount)
   }
 
   #sum(count: (association: Association) => number): number {
@@ -152,10 +158,10 @@ export class Associations {
 }
 
 /** Returns the recipient shown in dead letters for service messages. */
-export function servicesAt(system: ActorSystem, address: string): DeadRef {
+export function serviceRecipientAt(system: ActorSystem, address: string): DeadRef {
   return new DeadRef(system, `troupe://${address}/system`)
 }
 
-/** The `look` calls after which an unused association is discarded: ten minutes. */
-const AT_REST_MAX = 600
+/** The `checkAll` calls after which an unused association is discarded: ten minutes. */
+const IDLE_CHECKS_MAX = 600
 const POLL_MS = 10

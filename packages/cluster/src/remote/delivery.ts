@@ -16,7 +16,7 @@ import { type Codec, decode } from '@troupe/crdt/wire'
 import { Fence } from '../fencing/fence.ts'
 import type { Deliver, MessageContext } from '../links/batch.ts'
 import type { LinkCounters } from '../links/link-counters.ts'
-import type { LinkPatience } from '../links/link-patience.ts'
+import type { DecodeFailureLimit } from '../links/decode-failure-limit.ts'
 import { decodeContext, takeSender } from '../links/message-context.ts'
 import type { Protocol } from '../links/protocol.ts'
 import type { UniqueAddress } from '../node-address.ts'
@@ -46,7 +46,7 @@ export class Delivery {
     this.fence = new Fence(
       HELD_MAX,
       () => livenessMs(system.platform.clock),
-      (message, cell) => this.#dropStalled(message, cell),
+      (message, cell) => this.#dropWhileFenced(message, cell),
     )
   }
 
@@ -55,63 +55,63 @@ export class Delivery {
   }
 
   /** Lets the recipient of the arriving frame run without delay. */
-  noteIo(): void {
+  onIo(): void {
     ;(this.#system as SystemCore).dispatcher.onIo()
   }
 
   /** Returns the handler for a target named by `peer`. Called once per target and link. */
-  resolve(
+  resolveTarget(
     peer: UniqueAddress,
     target: string,
     payload: PayloadCodec,
-    patience: LinkPatience,
+    failureLimit: DecodeFailureLimit,
   ): Deliver {
     return target.startsWith('p')
-      ? this.#toService(peer, target.slice(1), payload, patience)
-      : this.#toActor(peer, target, payload, patience)
+      ? this.#deliveryToService(peer, target.slice(1), payload, failureLimit)
+      : this.#deliveryToActor(peer, target, payload, failureLimit)
   }
 
   /** Finds a local actor for a peer. Returns a `DeadRef` unless the actor's ref has left the process before. */
-  find(path: string, uid: number): LocalRef | DeadRef {
+  findLocalRef(path: string, uid: number): LocalRef | DeadRef {
     const system = this.#system as SystemCore
     const ref = (uid === 0 ? system.singletonInlets.get(path) : undefined) ?? system.find(path)
     if (ref !== undefined && ref.uid === uid && ref.isPublished) return ref
     return new DeadRef(this.#system, path, uid)
   }
 
-  #toActor(
+  #deliveryToActor(
     peer: UniqueAddress,
     target: string,
     payload: PayloadCodec,
-    patience: LinkPatience,
+    failureLimit: DecodeFailureLimit,
   ): Deliver {
     const hash = target.lastIndexOf('#')
-    const ref = this.find(target.slice(1, hash), Number(target.slice(hash + 1)))
+    const ref = this.findLocalRef(target.slice(1, hash), Number(target.slice(hash + 1)))
     return (frame, start, end, context) => {
       let message: unknown
       try {
         message = payload.unpack(frame, start, end)
       } catch (error) {
-        this.#refused(peer, ref.path, error, patience)
+        this.#onDecodeError(peer, ref.path, error, failureLimit)
         if (ref instanceof PromiseRef) ref.tell(new Undelivered(ref.path, 'ReplyRefused'))
         return
       }
       this.#counters.messagesReceived++
-      patience.decoded()
-      const carried = this.#carried(context)
-      if (this.fence.isClosed) this.#hold(ref, message, carried)
+      failureLimit.onDecoded()
+      const carried = this.#decodeContext(context)
+      if (this.fence.isClosed) this.#holdWhileFenced(ref, message, carried)
       else this.#tell(ref, message, carried)
     }
   }
 
-  #hold(ref: LocalRef | DeadRef, message: unknown, carried: unknown): void {
+  #holdWhileFenced(ref: LocalRef | DeadRef, message: unknown, carried: unknown): void {
     this.fence.hold(
       () => this.#tell(ref, message, carried),
-      () => this.#dropStalled(message, ref),
+      () => this.#dropWhileFenced(message, ref),
     )
   }
 
-  #dropStalled(message: unknown, recipient: LocalRef | DeadRef): void {
+  #dropWhileFenced(message: unknown, recipient: LocalRef | DeadRef): void {
     this.#counters.drop(STALLED, 1)
     this.#system.deadLetters.drop(message, recipient, STALLED)
   }
@@ -132,7 +132,7 @@ export class Delivery {
   }
 
   /** Decodes a message's context, if this node has an observer or tracer that uses it. */
-  #carried(context: MessageContext | undefined): unknown {
+  #decodeContext(context: MessageContext | undefined): unknown {
     if (context === undefined || context instanceof Traced) return context
     if (tracerOf(this.#system) !== undefined) return takeSender(decodeContext(context))
     return (this.#system as SystemCore).observer?.handling === undefined
@@ -140,11 +140,11 @@ export class Delivery {
       : decodeContext(context)
   }
 
-  #toService(
+  #deliveryToService(
     peer: UniqueAddress,
     name: string,
     payload: PayloadCodec,
-    patience: LinkPatience,
+    failureLimit: DecodeFailureLimit,
   ): Deliver {
     let codec: Codec<never> | undefined
     let isWarned = false
@@ -170,24 +170,24 @@ export class Delivery {
       try {
         message = decode(codec, frame.subarray(start, end))
       } catch (error) {
-        this.#refused(peer, name, error, patience)
+        this.#onDecodeError(peer, name, error, failureLimit)
         return
       }
       this.#counters.messagesReceived++
-      patience.decoded()
-      const carried = this.#carried(context)
+      failureLimit.onDecoded()
+      const carried = this.#decodeContext(context)
       if (!this.fence.isClosed || PASSES_FENCE.has(name))
-        this.#serve(service, peer, message, carried)
+        this.#callService(service, peer, message, carried)
       else {
         this.fence.hold(
-          () => this.#serve(service, peer, message, carried),
+          () => this.#callService(service, peer, message, carried),
           () => this.#counters.drop(STALLED, 1),
         )
       }
     }
   }
 
-  #serve(
+  #callService(
     { protocol: { name }, handle }: Service,
     peer: UniqueAddress,
     message: never,
@@ -203,7 +203,12 @@ export class Delivery {
     }
   }
 
-  #refused(peer: UniqueAddress, target: string, error: unknown, patience: LinkPatience): void {
+  #onDecodeError(
+    peer: UniqueAddress,
+    target: string,
+    error: unknown,
+    failureLimit: DecodeFailureLimit,
+  ): void {
     if (error instanceof ValidationPending) throw error
     this.#counters.messagesReceived++
     if (error instanceof MessageRefused) {
@@ -216,7 +221,7 @@ export class Delivery {
     }
     this.#counters.drop('Undecodable', 1)
     this.#log.warn({ from: peer.address, target, err: error }, 'message could not be decoded')
-    patience.undecodable()
+    failureLimit.onDecodeFailed()
   }
 }
 

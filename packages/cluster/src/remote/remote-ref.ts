@@ -30,7 +30,7 @@ export class RemoteRef implements InternalRef {
   readonly isLocal = false
   readonly isTerminated = false
   /** How the actor is named on a link to its node. */
-  readonly target: string
+  readonly nameOnLink: string
   /** Whether this is a temporary ref, such as an ask's reply address. Links assign it no target number. */
   readonly isTemporary: boolean
   /** The stream for this actor's messages, cached on the first send. */
@@ -44,7 +44,7 @@ export class RemoteRef implements InternalRef {
     this.node = node
     this.localPath = localPath
     this.uid = uid
-    this.target = `a${localPath}#${uid}`
+    this.nameOnLink = `a${localPath}#${uid}`
     this.isTemporary = localPath.startsWith('/temp/')
   }
 
@@ -62,7 +62,7 @@ export class RemoteRef implements InternalRef {
   }
 
   get isReplyRef(): boolean {
-    return this.localPath.startsWith(QUESTION)
+    return this.localPath.startsWith(REPLY_PREFIX)
   }
 
   tell(message: unknown): void {
@@ -115,14 +115,14 @@ export class DeadRef implements LocalRef {
   }
 
   /** Creates a `DeadRef` for another path. */
-  at(path: string): DeadRef {
+  withPath(path: string): DeadRef {
     return new DeadRef(this.#system, path)
   }
 
   tell(message: unknown): void {
     this.attempt?.onReply(message)
     const reason =
-      this.path.startsWith(QUESTION) || this.path === SETTLED ? 'LateReply' : 'NoSuchActor'
+      this.path.startsWith(REPLY_PREFIX) || this.path === SETTLED ? 'LateReply' : 'NoSuchActor'
     ;(this.#system as SystemCore).tap?.earlyReplies.onLateReply(message, this)
     this.#system.deadLetters.drop(message, this, reason)
   }
@@ -154,6 +154,6 @@ export class DeadRef implements LocalRef {
 printAsText(DeadRef)
 
 /** The path prefix of asks' reply refs, which expire with the reply or timeout. */
-const QUESTION = '/temp/q'
+const REPLY_PREFIX = '/temp/q'
 /** The address of an ask that had ended before its message left the node. */
 const SETTLED = '/temp/$ask'

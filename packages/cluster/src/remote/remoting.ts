@@ -10,18 +10,18 @@ import {
   tracerOf,
 } from '@troupe/actor/spi'
 import { RemoteWatch } from '../death-watch/remote-watch.ts'
-import { Watching } from '../death-watch/watching.ts'
+import { RemoteWatchDriver } from '../death-watch/remote-watch-driver.ts'
 import { listenError } from '../errors.ts'
 import type { Fence } from '../fencing/fence.ts'
-import { type LinkEnvironment, linkRefused } from '../links/environment.ts'
+import { type LinkEnvironment, reportRefusedLink } from '../links/environment.ts'
 import { InboundLinks } from '../links/inbound-links.ts'
 import { LinkCounters, type LinkMetrics } from '../links/link-counters.ts'
 import { type LinkEvent, LinkEvents } from '../links/link-events.ts'
-import { CONFIRM_EVERY_MS, LOOK_EVERY_MS } from '../links/link-pulse.ts'
+import { ACKNOWLEDGE_EVERY_MS, CHECK_EVERY_MS } from '../links/link-liveness.ts'
 import type { LinkSettings } from '../links/link-settings.ts'
 import type { MessageContext } from '../links/batch.ts'
 import { addSender, encodeContext, encodeHeaders } from '../links/message-context.ts'
-import { dropPost } from '../links/post.ts'
+import { dropServiceMessage } from '../links/service-message.ts'
 import { LEFT, type Protocol, REMOVED, type StreamName } from '../links/protocol.ts'
 import { Quarantine } from '../links/quarantine.ts'
 import { formatAddress, nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
@@ -29,7 +29,7 @@ import { type Credentials, identityOf } from '../security/identity.ts'
 import { MessageTypes } from '../serialization/message-types.ts'
 import type { RefTranslator } from '../serialization/payload-codec.ts'
 import type { AssociationSnapshot } from './association.ts'
-import { Associations, servicesAt } from './associations.ts'
+import { Associations, serviceRecipientAt } from './associations.ts'
 import { Delivery } from './delivery.ts'
 import { KnownRefs } from './known-refs.ts'
 import { DeadRef, type RefTransport, RemoteRef } from './remote-ref.ts'
@@ -41,11 +41,11 @@ export interface RemotingOptions extends Credentials {
 /** Receives the link events that affect membership. */
 export interface RemotingObserver {
   /** Called when the peer `by` has removed this node and refuses its links. */
-  toldRemoved(by: UniqueAddress): void
+  onRemovalNotice(by: UniqueAddress): void
   /** Called when `node` has been quarantined for not acknowledging watch messages. */
-  unresponsive(node: UniqueAddress): void
+  onUnresponsive(node: UniqueAddress): void
   /** Called after the first handshake with `node`, with the feature bits that both ends support. */
-  met?(node: UniqueAddress, features: number): void
+  onHandshake?(node: UniqueAddress, features: number): void
 }
 
 /**
@@ -60,19 +60,19 @@ export class Remoting implements RefTransport {
   readonly #counters = new LinkCounters()
   readonly #knownRefs = new KnownRefs()
   readonly #delivery: Delivery
-  readonly #inbound: InboundLinks
+  readonly #inboundLinks: InboundLinks
   readonly #associations: Associations
-  readonly #watch = new RemoteWatch()
-  readonly #watching: Watching
+  readonly #remoteWatch = new RemoteWatch()
+  readonly #watchDriver: RemoteWatchDriver
   readonly #messageTypes: MessageTypes
   readonly #quarantine = new Quarantine()
   /** By node key: incarnations that have left gracefully, whose last messages are accepted until the timer fires. */
-  readonly #lastWords = new Map<string, TimerTask>()
+  readonly #pendingQuarantines = new Map<string, TimerTask>()
   readonly #tickTimer: TimerTask = { ...timerTask(() => this.#tick()), whenSkipped: 'Postpone' }
   #ticks = 0
   #observer: RemotingObserver | undefined
   #isShutDown = false
-  #ending: Promise<void> | undefined
+  #shutdownPromise: Promise<void> | undefined
 
   private constructor(
     system: ActorSystem,
@@ -85,19 +85,19 @@ export class Remoting implements RefTransport {
     this.self = self
     this.#listener = listener
     this.#messageTypes = new MessageTypes(options.settings.messageTypes)
-    const sparingLog = new RateLimitedLog(system.log, system.platform.clock)
+    const rateLimitedLog = new RateLimitedLog(system.log, system.platform.clock)
     this.#env = {
       platform: system.platform,
       network,
       identity: identityOf(options, self, options.settings),
       settings: options.settings,
       log: system.log,
-      sparingLog,
+      rateLimitedLog,
       counters: this.#counters,
       quarantine: this.#quarantine,
       translator: (peer) => this.#translatorFor(peer),
       reportsDroppedReplies: (system as SystemCore).switches.reportsDroppedReplies,
-      homeTranslator: this.#homeTranslator(),
+      queueTranslator: this.#queueTranslator(),
       drop: (message, recipient, reason) => {
         this.#counters.drop(reason, 1)
         system.deadLetters.drop(message, recipient, reason)
@@ -105,22 +105,27 @@ export class Remoting implements RefTransport {
       count: (reason, messages) => this.#counters.drop(reason, messages),
       publish: (event) => this.#publish(event),
     }
-    this.#delivery = new Delivery(system, this.#counters, sparingLog)
-    this.#inbound = new InboundLinks(
+    this.#delivery = new Delivery(system, this.#counters, rateLimitedLog)
+    this.#inboundLinks = new InboundLinks(
       this.#env,
       this.#delivery,
-      (peer, features) => this.#associations.for(peer.address).met(peer, features),
-      (peer) => this.#inboundClosed(peer),
+      (peer, features) => this.#associations.getOrCreate(peer.address).onHandshake(peer, features),
+      (peer) => this.#onInboundClosed(peer),
     )
     this.#associations = new Associations(
       system,
       this.#env,
-      this.#inbound,
-      this.#watch,
-      (peer, features) => this.#observer?.met?.(peer, features),
+      this.#inboundLinks,
+      this.#remoteWatch,
+      (peer, features) => this.#observer?.onHandshake?.(peer, features),
     )
-    this.#watching = new Watching(this, this.#associations, this.#delivery, this.#watch)
-    system.platform.timers.start(this.#tickTimer, LOOK_EVERY_MS)
+    this.#watchDriver = new RemoteWatchDriver(
+      this,
+      this.#associations,
+      this.#delivery,
+      this.#remoteWatch,
+    )
+    system.platform.timers.start(this.#tickTimer, CHECK_EVERY_MS)
   }
 
   /** Listens at `host:port`. `advertised` is the host at which peers reach this node. */
@@ -176,7 +181,7 @@ export class Remoting implements RefTransport {
       system.observer?.told === undefined && system.tap?.tracer === undefined
         ? undefined
         : this.#contextOf(system.tap?.told(ref, message))
-    this.#associations.for(ref.node.address).tell(ref, message, context)
+    this.#associations.getOrCreate(ref.node.address).tell(ref, message, context)
   }
 
   /** Sends a message to the same service on another node. Without `to.uid`, any incarnation there receives it. */
@@ -187,13 +192,13 @@ export class Remoting implements RefTransport {
   ): void {
     if (!this.#isShutDown && (to.uid === undefined || !this.#mayNotSend(to))) {
       const context = this.#contextOf((this.system as SystemCore).tap?.forwardedContext?.carried)
-      this.#associations.for(to.address).post(protocol, message, to.uid, context)
+      this.#associations.getOrCreate(to.address).post(protocol, message, to.uid, context)
       return
     }
     const reason = this.#isShutDown ? 'LinkClosed' : 'NodeRemoved'
-    dropPost(
+    dropServiceMessage(
       this.#env,
-      { protocol, recipient: servicesAt(this.system, to.address) },
+      { protocol, recipient: serviceRecipientAt(this.system, to.address) },
       message,
       reason,
     )
@@ -217,7 +222,7 @@ export class Remoting implements RefTransport {
 
   /** Backpressure: false while the stream's queue is half full or more. A bulk sender should pause then. */
   hasRoom(address: string, stream: StreamName): boolean {
-    return this.#associations.known(address)?.hasRoom(stream) ?? true
+    return this.#associations.get(address)?.hasRoom(stream) ?? true
   }
 
   /** Registers the handler of `protocol`, which runs synchronously as each message arrives. */
@@ -226,21 +231,21 @@ export class Remoting implements RefTransport {
   }
 
   remoteRef(node: UniqueAddress, path: string, uid: number): RemoteRef {
-    return this.#knownRefs.canonical(new RemoteRef(this, node, path, uid))
+    return this.#knownRefs.intern(new RemoteRef(this, node, path, uid))
   }
 
   /** Replaces the links to a silent node, on every stream, unless they were dialed within `youngMs`. */
   redial(address: string, youngMs: number): void {
-    this.#associations.known(address)?.redial(youngMs)
+    this.#associations.get(address)?.redial(youngMs)
   }
 
   /** Counts and logs a refused connection. */
-  linkRefused(remote: string, reason: string): void {
-    linkRefused(this.#env, remote, reason)
+  reportRefusedLink(remote: string, reason: string): void {
+    reportRefusedLink(this.#env, remote, reason)
   }
 
   /** Counts a message that its service did not accept. */
-  refused(reason: string): void {
+  countRefusedMessage(reason: string): void {
     this.#counters.drop(reason, 1)
   }
 
@@ -252,12 +257,12 @@ export class Remoting implements RefTransport {
     return {
       self: this.self,
       peer,
-      local: (path, uid) => this.#delivery.find(path, uid),
+      local: (path, uid) => this.#delivery.findLocalRef(path, uid),
       remote: (node, path, uid) => this.remoteRef(node, path, uid),
       system: this.system,
       messageTypes: this.#messageTypes.isEmpty ? undefined : this.#messageTypes,
       omitted: (field, err) =>
-        this.#env.sparingLog.warn(
+        this.#env.rateLimitedLog.warn(
           { field, err },
           'a field of an error could not be encoded; sending the error without it',
         ),
@@ -265,41 +270,43 @@ export class Remoting implements RefTransport {
   }
 
   /** Creates the translator for queued messages, whose peer is unknown. Local refs decode back to local refs. */
-  #homeTranslator(): RefTranslator {
-    const local = (path: string, uid: number): LocalRef | DeadRef => this.#delivery.find(path, uid)
+  #queueTranslator(): RefTranslator {
+    const local = (path: string, uid: number): LocalRef | DeadRef =>
+      this.#delivery.findLocalRef(path, uid)
     return {
-      ...this.#translatorFor(NOBODY),
+      ...this.#translatorFor(UNKNOWN_PEER),
       remote: (node, path, uid) =>
-        node === NOBODY ? local(path, uid) : this.remoteRef(node, path, uid),
+        node === UNKNOWN_PEER ? local(path, uid) : this.remoteRef(node, path, uid),
     }
   }
 
   // ---- watching ----
 
   tellSystem(ref: RemoteRef, message: SystemMessage): void {
-    if (this.#watching.tellSystem(ref, message, this.#mayNotSend(ref.node))) return
+    if (this.#watchDriver.tellSystem(ref, message, this.#mayNotSend(ref.node))) return
     this.#counters.drop('WatchQueueFull', 1)
-    this.#giveUp(ref.node, 'too many unacknowledged watch messages')
+    this.#quarantineUnresponsive(ref.node, 'too many unacknowledged watch messages')
   }
 
   /** Sends receipts, and checks the links and unacknowledged watch messages. */
   #tick(): void {
     const { clock, timers } = this.system.platform
-    if (++this.#ticks % (CONFIRM_EVERY_MS / LOOK_EVERY_MS) === 0) this.#inbound.confirm()
+    if (++this.#ticks % (ACKNOWLEDGE_EVERY_MS / CHECK_EVERY_MS) === 0)
+      this.#inboundLinks.sendAcknowledgements()
     const since = clock.monotonicMs() - this.#env.settings.watchGiveUpMs
-    for (const node of this.#associations.look(since)) {
-      this.#giveUp(node, 'watch messages unacknowledged for too long')
+    for (const node of this.#associations.checkAll(since)) {
+      this.#quarantineUnresponsive(node, 'watch messages unacknowledged for too long')
     }
-    timers.start(this.#tickTimer, LOOK_EVERY_MS)
+    timers.start(this.#tickTimer, CHECK_EVERY_MS)
   }
 
   /**
    * Quarantines a peer that does not acknowledge watch messages, so that its watches end instead of being silently
    * lost.
    */
-  #giveUp(node: UniqueAddress, reason: string): void {
+  #quarantineUnresponsive(node: UniqueAddress, reason: string): void {
     this.quarantine(node, reason)
-    this.#observer?.unresponsive(node)
+    this.#observer?.onUnresponsive(node)
   }
 
   // ---- asks ----
@@ -308,12 +315,12 @@ export class Remoting implements RefTransport {
    * Fails pending asks to a peer that has probably stopped: an outbound link has failed, and no inbound link remains.
    * An inbound link could still carry replies, even from a leaving node.
    */
-  #linkEnded(node: UniqueAddress): void {
-    if (this.#inbound.hasLinkOf(node) || this.failureOf(node.address) === undefined) return
-    this.#endAsks(node)
+  #failAsksIfDisconnected(node: UniqueAddress): void {
+    if (this.#inboundLinks.hasLinkOf(node) || this.failureOf(node.address) === undefined) return
+    this.#failAsksTo(node)
   }
 
-  #endAsks(node: UniqueAddress): void {
+  #failAsksTo(node: UniqueAddress): void {
     const system = this.system as SystemCore
     system.failAsksToLostNodes((each) => sameNode(each, node))
   }
@@ -322,21 +329,22 @@ export class Remoting implements RefTransport {
 
   #publish(event: LinkEvent): void {
     this.system.eventStream.publish(LinkEvents, event)
-    if (event.type === 'LinkClosed') this.#linkEnded(event.node)
-    else if (event.type === 'ThisNodeQuarantined') this.#observer?.toldRemoved(event.by)
+    if (event.type === 'LinkClosed') this.#failAsksIfDisconnected(event.node)
+    else if (event.type === 'ThisNodeQuarantined') this.#observer?.onRemovalNotice(event.by)
   }
 
   // ---- receiving ----
 
   #accept(link: Link): void {
     if (this.#isShutDown) link.close(1001, 'shutting down')
-    else this.#inbound.accept(link)
+    else this.#inboundLinks.accept(link)
   }
 
-  #inboundClosed(peer: UniqueAddress): void {
-    this.#linkEnded(peer)
-    const hasSaidAll = this.#lastWords.has(nodeKey(peer)) && !this.#inbound.mayBring(peer)
-    if (hasSaidAll) this.#quarantineNow(peer, 'left', false)
+  #onInboundClosed(peer: UniqueAddress): void {
+    this.#failAsksIfDisconnected(peer)
+    const hasSentAll =
+      this.#pendingQuarantines.has(nodeKey(peer)) && !this.#inboundLinks.mayStillReceiveFrom(peer)
+    if (hasSentAll) this.#quarantineNow(peer, 'left', false)
   }
 
   // ---- quarantine and shutdown ----
@@ -349,50 +357,55 @@ export class Remoting implements RefTransport {
   quarantine(node: UniqueAddress, reason: string, inOrder = false): void {
     if (this.#isShutDown || this.#quarantine.has(node)) return
     if (!inOrder) return this.#quarantineNow(node, reason, true)
-    if (this.#lastWords.has(nodeKey(node))) return
+    if (this.#pendingQuarantines.has(nodeKey(node))) return
     const timer = timerTask(() => this.#quarantineNow(node, 'left', false))
-    this.#lastWords.set(nodeKey(node), timer)
-    this.system.platform.timers.start(timer, LAST_WORDS_MS)
+    this.#pendingQuarantines.set(nodeKey(node), timer)
+    this.system.platform.timers.start(timer, QUARANTINE_DELAY_MS)
   }
 
   #quarantineNow(node: UniqueAddress, reason: string, isHarmful: boolean): void {
-    const timer = this.#lastWords.get(nodeKey(node))
+    const timer = this.#pendingQuarantines.get(nodeKey(node))
     if (timer !== undefined) this.system.platform.timers.cancel(timer)
-    this.#lastWords.delete(nodeKey(node))
+    this.#pendingQuarantines.delete(nodeKey(node))
     if (!this.#quarantine.add(node, isHarmful)) return
-    this.#inbound.closeLinksOf(node, isHarmful ? REMOVED : LEFT)
-    this.#associations.nodeRemoved(node)
-    this.#endAsks(node)
-    this.#watch.nodeRemoved(node)
+    this.#inboundLinks.closeLinksOf(node, isHarmful ? REMOVED : LEFT)
+    this.#associations.onNodeRemoved(node)
+    this.#failAsksTo(node)
+    this.#remoteWatch.onNodeRemoved(node)
     this.system.log.debug({ node: nodeKey(node), reason, isHarmful }, 'node quarantined')
     this.#publish({ type: 'NodeQuarantined', node, reason, isHarmful })
   }
 
   /** Sends pending messages for up to `shutdownFlushMs`, then closes all links and stops listening. */
   shutdown(): Promise<void> {
-    return (this.#ending ??= this.#end())
+    return (this.#shutdownPromise ??= this.#flushAndClose())
   }
 
-  async #end(): Promise<void> {
+  async #flushAndClose(): Promise<void> {
     this.system.platform.timers.cancel(this.#tickTimer)
-    for (const timer of this.#lastWords.values()) this.system.platform.timers.cancel(timer)
-    this.#lastWords.clear()
+    for (const timer of this.#pendingQuarantines.values()) this.system.platform.timers.cancel(timer)
+    this.#pendingQuarantines.clear()
     // Send final receipts, so that peers can tell which of their messages were lost.
-    this.#inbound.confirm()
-    await this.#associations.flushed(this.#env.settings.shutdownFlushMs)
+    this.#inboundLinks.sendAcknowledgements()
+    await this.#associations.flush(this.#env.settings.shutdownFlushMs)
     this.#isShutDown = true
-    this.#delivery.fence.discard()
+    this.#delivery.fence.dropHeldMessages()
     this.#associations.close()
-    this.#inbound.closeAll(1001, 'shutting down')
+    this.#inboundLinks.closeAll(1001, 'shutting down')
     await this.#listener.close()
   }
 
   // ---- diagnostics ----
 
   get metrics(): LinkMetrics {
-    const { queued, unacknowledged } = this.#associations
+    const { queuedCount, unacknowledgedCount } = this.#associations
     const { dropped, ...counts } = this.#counters
-    return { ...counts, dropped: new Map(dropped), queued, unacknowledged }
+    return {
+      ...counts,
+      dropped: new Map(dropped),
+      queued: queuedCount,
+      unacknowledged: unacknowledgedCount,
+    }
   }
 
   /** The state of each association, sorted by address. */
@@ -406,15 +419,15 @@ export class Remoting implements RefTransport {
    * @internal
    */
   featuresOf(node: UniqueAddress): number | undefined {
-    return this.#associations.known(node.address)?.featuresOf(node)
+    return this.#associations.get(node.address)?.featuresOf(node)
   }
 
   /** Returns why the last link to `address` failed, if it did. */
   failureOf(address: string): string | undefined {
-    return this.#associations.known(address)?.failure
+    return this.#associations.get(address)?.failure
   }
 }
 
 /** The placeholder peer of queued messages, whose receiving incarnation is not known yet. */
-const NOBODY: UniqueAddress = { address: '', uid: '' }
-const LAST_WORDS_MS = 5_000
+const UNKNOWN_PEER: UniqueAddress = { address: '', uid: '' }
+const QUARANTINE_DELAY_MS = 5_000

@@ -2,7 +2,7 @@ import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { AcceptorHandshake, DiallerHandshake, type Identity } from './handshake.ts'
-import { FrameOpener, FrameSealer } from './secure-frames.ts'
+import { FrameVerifier, FrameSealer } from './secure-frames.ts'
 
 /**
  * Who guesses a secret must not learn from the time of a refusal how near the guess was. A clock would
@@ -135,10 +135,10 @@ describe('constant-time verification of a sealed frame', () => {
     'rejects a frame after one HMAC and one full comparison, wherever the frame was modified: %s',
     (_, at) => {
       const frame = new FrameSealer(nonce(1)).seal(text('a frame'))
-      const opener = new FrameOpener(nonce(1))
+      const opener = new FrameVerifier(nonce(1))
       steps.length = 0
 
-      expect(opener.open(flipped(frame, at < 0 ? frame.length + at : at))).toBeUndefined()
+      expect(opener.verify(flipped(frame, at < 0 ? frame.length + at : at))).toBeUndefined()
 
       expect(steps).toEqual(['hmac sha256', 'compare 16 with 16'])
     },

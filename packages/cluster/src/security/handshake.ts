@@ -97,12 +97,12 @@ export type HandshakeResult =
 
 export class DiallerHandshake {
   readonly #identity: Identity
-  readonly #to: string
+  readonly #peerAddress: string
   readonly #hello: Uint8Array
 
   constructor(identity: Identity, to: string, stream: StreamName, nonce: Uint8Array) {
     this.#identity = identity
-    this.#to = to
+    this.#peerAddress = to
     this.#hello = encode(handshakeCodec, {
       type: 'Hello',
       magic: MAGIC,
@@ -124,7 +124,7 @@ export class DiallerHandshake {
     const message = decodeHandshake(frame)
     if (message?.type !== 'Challenge') return refuse(MALFORMED, 'expected a Challenge')
     const { secrets } = this.#identity
-    const transcript = transcriptOf(this.#hello, unproven(message))
+    const transcript = transcriptOf(this.#hello, encodeWithoutProof(message))
     const proven = provenSecret(secrets, 'acceptor', transcript, message.proof)
     if (proven === undefined) {
       return refuse(
@@ -132,11 +132,14 @@ export class DiallerHandshake {
         'authentication failed: the other node has a different cluster secret',
       )
     }
-    if (message.from.address !== this.#to) {
-      return refuse(WRONG_ADDRESS, `the node at ${this.#to} advertises a different address`)
+    if (message.from.address !== this.#peerAddress) {
+      return refuse(
+        WRONG_ADDRESS,
+        `the node at ${this.#peerAddress} advertises a different address`,
+      )
     }
     const features = commonFeatures(message.features, this.#identity.features)
-    if (isUnsealed(this.#identity, features)) return refuse(NOT_AUTHENTIC, UNSEALED)
+    if (lacksRequiredMac(this.#identity, features)) return refuse(NOT_AUTHENTIC, UNSEALED)
     const { secret } = proven
     const answer = encode(handshakeCodec, {
       type: 'Proof',
@@ -147,7 +150,7 @@ export class DiallerHandshake {
       frame: answer,
       peer: message.from,
       features,
-      frameKey: keyFor(secret, features, transcript),
+      frameKey: frameKeyIfSealed(secret, features, transcript),
     }
   }
 }
@@ -156,7 +159,7 @@ export class AcceptorHandshake {
   readonly #identity: Identity
   readonly #nonce: Uint8Array
   /** The handshake's state after the Hello. */
-  #greeting:
+  #afterHello:
     | {
         readonly transcript: Uint8Array
         readonly stream: StreamName
@@ -173,11 +176,11 @@ export class AcceptorHandshake {
   receive(frame: Uint8Array): HandshakeResult {
     const message = decodeHandshake(frame)
     if (message === undefined) return refuse(MALFORMED, 'this is not a Troupe handshake')
-    if (this.#greeting === undefined) return this.#greeted(message, frame)
-    return this.#proven(message)
+    if (this.#afterHello === undefined) return this.#onHello(message, frame)
+    return this.#onProof(message)
   }
 
-  #greeted(message: HandshakeMessage, frame: Uint8Array): HandshakeResult {
+  #onHello(message: HandshakeMessage, frame: Uint8Array): HandshakeResult {
     if (message.type !== 'Hello') return refuse(MALFORMED, 'expected a Hello')
     const { self, cluster, secrets } = this.#identity
     if (message.version !== PROTOCOL_VERSION) {
@@ -205,7 +208,7 @@ export class AcceptorHandshake {
       )
     }
     const features = commonFeatures(message.features, this.#identity.features)
-    if (isUnsealed(this.#identity, features)) return refuse(NOT_AUTHENTIC, UNSEALED)
+    if (lacksRequiredMac(this.#identity, features)) return refuse(NOT_AUTHENTIC, UNSEALED)
     const challenge = {
       type: 'Challenge' as const,
       version: PROTOCOL_VERSION,
@@ -214,14 +217,14 @@ export class AcceptorHandshake {
       nonce: this.#nonce,
       proof: NO_PROOF,
     }
-    const transcript = transcriptOf(frame, unproven(challenge))
-    this.#greeting = { transcript, stream: message.stream, from: message.from, features }
+    const transcript = transcriptOf(frame, encodeWithoutProof(challenge))
+    this.#afterHello = { transcript, stream: message.stream, from: message.from, features }
     const signed = { ...challenge, proof: proofsOf(secrets, 'acceptor', transcript) }
     return { type: 'Send', frame: encode(handshakeCodec, signed) }
   }
 
-  #proven(message: HandshakeMessage): HandshakeResult {
-    const greeting = this.#greeting
+  #onProof(message: HandshakeMessage): HandshakeResult {
+    const greeting = this.#afterHello
     if (message.type !== 'Proof' || greeting === undefined) {
       return refuse(MALFORMED, 'expected a Proof')
     }
@@ -233,17 +236,17 @@ export class AcceptorHandshake {
         'authentication failed: the connecting node has a different cluster secret',
       )
     }
-    const frameKey = keyFor(proven.secret, features, transcript)
+    const frameKey = frameKeyIfSealed(proven.secret, features, transcript)
     return { type: 'Accepted', peer: from, stream, features, frameKey }
   }
 }
 
 /** Whether this node requires frame MACs and the peer lacks them. */
-function isUnsealed({ features, toleratesUnsealed }: Identity, common: number): boolean {
+function lacksRequiredMac({ features, toleratesUnsealed }: Identity, common: number): boolean {
   return !toleratesUnsealed && (features & ~common & FEATURES.FrameMac) !== 0
 }
 
-function keyFor(
+function frameKeyIfSealed(
   secret: Uint8Array | undefined,
   features: number,
   transcript: Uint8Array,
@@ -252,7 +255,9 @@ function keyFor(
   return isSealed ? frameKeyOf(secret, transcript) : undefined
 }
 
-function unproven(challenge: HandshakeMessage & { readonly type: 'Challenge' }): Uint8Array {
+function encodeWithoutProof(
+  challenge: HandshakeMessage & { readonly type: 'Challenge' },
+): Uint8Array {
   return encode(handshakeCodec, { ...challenge, proof: NO_PROOF })
 }
 
@@ -277,7 +282,7 @@ const UNSEALED =
   'only one of the two nodes authenticates its frames (HMAC); see tolerateUnsealedFrames'
 
 /** Close codes; the numbers are part of the protocol. */
-export const NOT_GREETED_IN_TIME = 4001
+export const HANDSHAKE_TIMED_OUT = 4001
 export const MALFORMED = 4002
 const WRONG_VERSION = 4002
 const WRONG_CLUSTER = 4003

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { FrameOpener, FrameSealer } from './secure-frames.ts'
+import { FrameVerifier, FrameSealer } from './secure-frames.ts'
 
 const key = (fill: number): Uint8Array => new Uint8Array(32).fill(fill)
 const FRAMES = ['', 'one', 'two', 'three'].map((text) => new TextEncoder().encode(text))
@@ -9,8 +9,8 @@ function opened(
   sealed: readonly Uint8Array[],
   linkKey = key(1),
 ): readonly (Uint8Array | undefined)[] {
-  const opener = new FrameOpener(linkKey)
-  return sealed.map((frame) => opener.open(frame))
+  const opener = new FrameVerifier(linkKey)
+  return sealed.map((frame) => opener.verify(frame))
 }
 
 describe('frames sealed with a MAC', () => {
@@ -53,45 +53,45 @@ describe('frames sealed with a MAC', () => {
   })
 })
 
-describe('FrameSealer.openReceipt', () => {
+describe('FrameSealer.verifyReceipt', () => {
   const receipt = Uint8Array.of(42)
-  const sealed = new FrameOpener(key(1)).sealReceipt(receipt)
+  const sealed = new FrameVerifier(key(1)).sealReceipt(receipt)
   const sealer = new FrameSealer(key(1))
 
   it('accepts a delivery receipt with a valid MAC from the other end of the link, even if it arrives twice', () => {
-    expect([sealer.openReceipt(sealed), sealer.openReceipt(sealed)]).toEqual([receipt, receipt])
+    expect([sealer.verifyReceipt(sealed), sealer.verifyReceipt(sealed)]).toEqual([receipt, receipt])
   })
 
   it.each([
     ['no MAC', receipt],
-    ['a MAC from another link', new FrameOpener(key(2)).sealReceipt(receipt)],
+    ['a MAC from another link', new FrameVerifier(key(2)).sealReceipt(receipt)],
     ['modified content', Uint8Array.from([43, ...sealed.subarray(1)])],
     ['the MAC of a frame from the dialing node', new FrameSealer(key(1)).seal(receipt)],
   ])(
     'rejects a delivery receipt without a valid MAC from the other end of the link: %s',
     (_, other) => {
-      expect(sealer.openReceipt(other)).toBeUndefined()
+      expect(sealer.verifyReceipt(other)).toBeUndefined()
     },
   )
 })
 
-describe('FrameSealer.isReason', () => {
-  const said = new FrameOpener(key(1)).sealReason('you were removed')
+describe('FrameSealer.verifyCloseReason', () => {
+  const said = new FrameVerifier(key(1)).sealCloseReason('you were removed')
   const sealer = new FrameSealer(key(1))
 
   it("accepts a link's close reason that carries the other end's MAC after the readable text", () => {
-    expect(sealer.isReason(said, 'you were removed')).toBe(true)
+    expect(sealer.verifyCloseReason(said, 'you were removed')).toBe(true)
     expect(said).toMatch(/^you were removed \[[0-9a-f]{32}\]$/)
   })
 
   it.each([
     ['no MAC', 'you were removed'],
-    ['a MAC from another link', new FrameOpener(key(2)).sealReason('you were removed')],
-    ['a different reason', new FrameOpener(key(1)).sealReason('you have left')],
+    ['a MAC from another link', new FrameVerifier(key(2)).sealCloseReason('you were removed')],
+    ['a different reason', new FrameVerifier(key(1)).sealCloseReason('you have left')],
   ])(
     "rejects a link's close reason unless it has the expected text and a valid MAC: %s",
     (_, other) => {
-      expect(sealer.isReason(other, 'you were removed')).toBe(false)
+      expect(sealer.verifyCloseReason(other, 'you were removed')).toBe(false)
     },
   )
 })

@@ -12,27 +12,27 @@ import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'no
  */
 class FrameMac {
   readonly #key: KeyObject
-  readonly #number = Buffer.alloc(8)
-  #count = 0
+  readonly #seqNrBytes = Buffer.alloc(8)
+  #seqNr = 0
 
   constructor(key: Uint8Array) {
     this.#key = createSecretKey(key)
   }
 
   /** Computes the next frame's MAC, and advances the sequence number. */
-  next(frame: Uint8Array): Buffer {
-    this.#number.writeBigUInt64BE(BigInt(this.#count++))
-    const digest = createHmac('sha256', this.#key).update(this.#number).update(frame).digest()
+  nextFrameMac(frame: Uint8Array): Buffer {
+    this.#seqNrBytes.writeBigUInt64BE(BigInt(this.#seqNr++))
+    const digest = createHmac('sha256', this.#key).update(this.#seqNrBytes).update(frame).digest()
     return digest.subarray(0, MAC_BYTES)
   }
 
-  ofReceipt(receipt: Uint8Array): Buffer {
+  receiptMac(receipt: Uint8Array): Buffer {
     const digest = createHmac('sha256', this.#key).update('receipts').update(receipt).digest()
     return digest.subarray(0, MAC_BYTES)
   }
 
   /** Appends a MAC to a close reason. */
-  sealReason(reason: string): string {
+  sealCloseReason(reason: string): string {
     const digest = createHmac('sha256', this.#key).update('acceptor').update(reason).digest('hex')
     return `${reason} [${digest.slice(0, 2 * MAC_BYTES)}]`
   }
@@ -48,22 +48,22 @@ export class FrameSealer {
 
   /** Appends the MAC to the link's next frame. */
   seal(frame: Uint8Array): Uint8Array {
-    return joined(frame, this.#mac.next(frame))
+    return appendMac(frame, this.#mac.nextFrameMac(frame))
   }
 
   /** Verifies and strips a receipt's MAC. Returns undefined if it is invalid. */
-  openReceipt(sealed: Uint8Array): Uint8Array | undefined {
-    return opened(sealed, (receipt) => this.#mac.ofReceipt(receipt))
+  verifyReceipt(sealed: Uint8Array): Uint8Array | undefined {
+    return verifyAndStripMac(sealed, (receipt) => this.#mac.receiptMac(receipt))
   }
 
   /** Whether `said` is the close reason `reason` with a valid MAC. */
-  isReason(said: string, reason: string): boolean {
-    return said === this.#mac.sealReason(reason)
+  verifyCloseReason(said: string, reason: string): boolean {
+    return said === this.#mac.sealCloseReason(reason)
   }
 }
 
 /** Verifies the MACs of a link's incoming frames. */
-export class FrameOpener {
+export class FrameVerifier {
   readonly #mac: FrameMac
 
   constructor(key: Uint8Array) {
@@ -74,28 +74,31 @@ export class FrameOpener {
    * Verifies the next frame, and returns a view without its MAC. Returns undefined on a mismatch, after which the link
    * cannot be trusted.
    */
-  open(sealed: Uint8Array): Uint8Array | undefined {
-    return opened(sealed, (frame) => this.#mac.next(frame))
+  verify(sealed: Uint8Array): Uint8Array | undefined {
+    return verifyAndStripMac(sealed, (frame) => this.#mac.nextFrameMac(frame))
   }
 
   sealReceipt(receipt: Uint8Array): Uint8Array {
-    return joined(receipt, this.#mac.ofReceipt(receipt))
+    return appendMac(receipt, this.#mac.receiptMac(receipt))
   }
 
   /** Appends a MAC to a close reason, for the peer to verify. */
-  sealReason(reason: string): string {
-    return this.#mac.sealReason(reason)
+  sealCloseReason(reason: string): string {
+    return this.#mac.sealCloseReason(reason)
   }
 }
 
-function joined(bytes: Uint8Array, mac: Uint8Array): Uint8Array {
+function appendMac(bytes: Uint8Array, mac: Uint8Array): Uint8Array {
   const sealed = new Uint8Array(bytes.length + MAC_BYTES)
   sealed.set(bytes)
   sealed.set(mac, bytes.length)
   return sealed
 }
 
-function opened(sealed: Uint8Array, macOf: (bytes: Uint8Array) => Buffer): Uint8Array | undefined {
+function verifyAndStripMac(
+  sealed: Uint8Array,
+  macOf: (bytes: Uint8Array) => Buffer,
+): Uint8Array | undefined {
   const length = sealed.length - MAC_BYTES
   if (length < 0) return undefined
   const bytes = sealed.subarray(0, length)

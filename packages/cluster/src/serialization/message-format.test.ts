@@ -23,7 +23,7 @@ function link(canShare = true) {
   const read = (bytes: Uint8Array) => reader.read(bytes, 0, bytes.length)
   const cross = (value: unknown) => {
     const bytes = write(value)
-    reader.learn(records.takeNew() ?? [])
+    reader.addSharedRecords(records.takeUnannounced() ?? [])
     return read(bytes)
   }
   return { omitted, records, reader, write, read, cross }
@@ -73,7 +73,7 @@ describe.each([true, false])(
         fc.property(values, (value) => {
           const { write, records } = link(canShare)
           const bytes = write([value, value], 10_000_000)
-          const structures = (records.takeNew() ?? []).map((names) => [...names])
+          const structures = (records.takeUnannounced() ?? []).map((names) => [...names])
           while (structures.length < 64) structures.push([])
           expect(
             new Unpackr({ ...settings, getStructures: () => structures }).unpack(bytes),
@@ -91,7 +91,7 @@ describe.each([true, false])(
             ...settings,
             structures: [],
             shouldShareStructure: () => canShare,
-            saveStructures: (all) => reader.learn(all as never),
+            saveStructures: (all) => reader.addSharedRecords(all as never),
           })
           expect(read(packer.pack([value, value]))).toEqual([value, value])
         }),
@@ -204,7 +204,7 @@ describe('writeMessage', () => {
     write(Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`key${i}`, i])))
 
     expect([...write({ known: 1 })]).toEqual([0x40, 1])
-    expect(records.takeNew()).toBeUndefined()
+    expect(records.takeUnannounced()).toBeUndefined()
   })
 
   it('accepts 1,500 levels of nesting, which the reader can decode, and rejects one more', () => {

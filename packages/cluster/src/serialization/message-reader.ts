@@ -32,47 +32,47 @@ interface SharedRecord {
  */
 export class MessageReader {
   readonly #readTagged: ReadTagged
-  readonly #shared: SharedRecord[] = []
+  readonly #sharedRecords: SharedRecord[] = []
   /** Records defined by the current message. */
-  #local: Map<number, FieldNames> | undefined
+  #messageRecords: Map<number, FieldNames> | undefined
   #bytes: Uint8Array = NO_BYTES
-  #asBuffer: Buffer | undefined
-  #at = 0
+  #cachedBuffer: Buffer | undefined
+  #offset = 0
   #end = 0
 
   constructor(readTagged: ReadTagged) {
     this.#readTagged = readTagged
   }
 
-  learn(records: readonly FieldNames[]): void {
-    if (this.#shared.length + records.length > RECORDS_MAX)
+  addSharedRecords(records: readonly FieldNames[]): void {
+    if (this.#sharedRecords.length + records.length > RECORDS_MAX)
       throw new RangeError('too many records on one link')
-    for (const names of records) this.#shared.push({ names, uses: 0, compiled: undefined })
+    for (const names of records) this.#sharedRecords.push({ names, uses: 0, compiled: undefined })
   }
 
   /** Throws unless the bytes from `start` to `end` are exactly one value. */
   read(bytes: Uint8Array, start: number, end: number): unknown {
     this.#bytes = bytes
-    this.#at = start
+    this.#offset = start
     this.#end = end
     try {
-      const message = this.next()
-      if (this.#at !== end) throw malformed()
+      const message = this.readValue()
+      if (this.#offset !== end) throw malformedError()
       return message
     } finally {
       this.#bytes = NO_BYTES
-      this.#asBuffer = this.#local = undefined
+      this.#cachedBuffer = this.#messageRecords = undefined
     }
   }
 
   /** Reads the next value. Public so that generated record readers can call it. */
-  next(): unknown {
-    const token = this.#byte()
+  readValue(): unknown {
+    const token = this.#readByte()
     if (token < 0x40) return token
-    if (token < 0x80) return this.#record(this.#recordNumber(token))
-    if (token < 0x90) return this.#map(token - 0x80)
-    if (token < 0xa0) return this.#array(token - 0x90)
-    if (token < 0xc0) return this.#string(token - 0xa0)
+    if (token < 0x80) return this.#readRecord(this.#readRecordNumber(token))
+    if (token < 0x90) return this.#readMap(token - 0x80)
+    if (token < 0xa0) return this.#readArray(token - 0x90)
+    if (token < 0xc0) return this.#readString(token - 0xa0)
     if (token >= 0xe0) return token - 0x100
     switch (token) {
       case 0xc0:
@@ -84,86 +84,86 @@ export class MessageReader {
       case 0xc4:
       case 0xc5:
       case 0xc6:
-        return Buffer.from(this.#copy(this.#uint(1 << (token - 0xc4))).buffer)
+        return Buffer.from(this.#copyBytes(this.#readUint(1 << (token - 0xc4))).buffer)
       case 0xc7:
       case 0xc8:
       case 0xc9:
-        return this.#extension(this.#uint(1 << (token - 0xc7)))
+        return this.#readExtension(this.#readUint(1 << (token - 0xc7)))
       case 0xca:
-        return this.#buffer.readFloatBE(this.#skip(4))
+        return this.#buffer.readFloatBE(this.#consume(4))
       case 0xcb:
-        return this.#word().getFloat64(0)
+        return this.#readEightBytes().getFloat64(0)
       case 0xcc:
       case 0xcd:
       case 0xce:
-        return this.#uint(1 << (token - 0xcc))
+        return this.#readUint(1 << (token - 0xcc))
       case 0xcf:
-        return this.#word().getBigUint64(0)
+        return this.#readEightBytes().getBigUint64(0)
       case 0xd0:
-        return (this.#byte() << 24) >> 24
+        return (this.#readByte() << 24) >> 24
       case 0xd1:
-        return (this.#uint(2) << 16) >> 16
+        return (this.#readUint(2) << 16) >> 16
       case 0xd2:
-        return this.#uint(4) | 0
+        return this.#readUint(4) | 0
       case 0xd3:
-        return this.#word().getBigInt64(0)
+        return this.#readEightBytes().getBigInt64(0)
       case 0xd4:
       case 0xd5:
       case 0xd6:
       case 0xd7:
       case 0xd8:
-        return this.#extension(1 << (token - 0xd4))
+        return this.#readExtension(1 << (token - 0xd4))
       case 0xd9:
       case 0xda:
       case 0xdb:
-        return this.#string(this.#uint(1 << (token - 0xd9)))
+        return this.#readString(this.#readUint(1 << (token - 0xd9)))
       case 0xdc:
       case 0xdd:
-        return this.#array(this.#uint(2 << (token - 0xdc)))
+        return this.#readArray(this.#readUint(2 << (token - 0xdc)))
       case 0xde:
       case 0xdf:
-        return this.#map(this.#uint(2 << (token - 0xde)))
+        return this.#readMap(this.#readUint(2 << (token - 0xde)))
       default:
-        throw malformed()
+        throw malformedError()
     }
   }
 
   /** Consumes `length` bytes and returns where they start. Every read goes through this check. */
-  #skip(length: number): number {
-    const start = this.#at
-    if (length > this.#end - start) throw malformed()
-    this.#at = start + length
+  #consume(length: number): number {
+    const start = this.#offset
+    if (length > this.#end - start) throw malformedError()
+    this.#offset = start + length
     return start
   }
 
-  #byte(): number {
-    return this.#bytes[this.#skip(1)] as number
+  #readByte(): number {
+    return this.#bytes[this.#consume(1)] as number
   }
 
-  #uint(length: number): number {
-    const start = this.#skip(length)
+  #readUint(length: number): number {
+    const start = this.#consume(length)
     let value = 0
     for (let i = 0; i < length; i++) value = (value << 8) | (this.#bytes[start + i] as number)
     return value >>> 0
   }
 
-  #word(): DataView {
-    word.setUint32(0, this.#uint(4))
-    word.setUint32(4, this.#uint(4))
+  #readEightBytes(): DataView {
+    word.setUint32(0, this.#readUint(4))
+    word.setUint32(4, this.#readUint(4))
     return word
   }
 
   get #buffer(): Buffer {
     const bytes = this.#bytes
-    return (this.#asBuffer ??= Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
+    return (this.#cachedBuffer ??= Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
   }
 
-  #copy(length: number): Uint8Array<ArrayBuffer> {
-    return new Uint8Array(this.#bytes.subarray(this.#skip(length), this.#at))
+  #copyBytes(length: number): Uint8Array<ArrayBuffer> {
+    return new Uint8Array(this.#bytes.subarray(this.#consume(length), this.#offset))
   }
 
-  #string(length: number): string {
-    const start = this.#skip(length)
+  #readString(length: number): string {
+    const start = this.#consume(length)
     const end = start + length
     if (length > SHORT_STRING) return readWtf8(this.#buffer, start, end)
     const bytes = this.#bytes
@@ -185,82 +185,87 @@ export class MessageReader {
     return bits < 0x80 ? text : readWtf8(this.#buffer, start, end)
   }
 
-  #array(count: number): unknown[] {
+  #readArray(count: number): unknown[] {
     // An array that grows has room for 17 items, so short ones are created whole.
-    if (count === 1) return arrayOf(this.next())
-    if (count === 2) return arrayOf(this.next(), this.next())
-    if (count === 3) return arrayOf(this.next(), this.next(), this.next())
+    if (count === 1) return arrayOf(this.readValue())
+    if (count === 2) return arrayOf(this.readValue(), this.readValue())
+    if (count === 3) return arrayOf(this.readValue(), this.readValue(), this.readValue())
     const items = arrayOf()
-    for (let i = 0; i < count; i++) items.push(this.next())
+    for (let i = 0; i < count; i++) items.push(this.readValue())
     return items
   }
 
-  #map(count: number): Map<unknown, unknown> {
+  #readMap(count: number): Map<unknown, unknown> {
     const map = new Map<unknown, unknown>()
-    for (let i = 0; i < count; i++) map.set(this.next(), this.next())
+    for (let i = 0; i < count; i++) map.set(this.readValue(), this.readValue())
     return map
   }
 
-  #recordNumber(token: number): number {
-    return token - 0x40 + (token < 0x60 ? 0 : this.#byte() << 5)
+  #readRecordNumber(token: number): number {
+    return token - 0x40 + (token < 0x60 ? 0 : this.#readByte() << 5)
   }
 
-  #record(number: number): object {
-    const shared = this.#shared[number]
-    if (shared === undefined) return this.#fields(this.#local?.get(number))
+  #readRecord(number: number): object {
+    const shared = this.#sharedRecords[number]
+    if (shared === undefined) return this.#readFields(this.#messageRecords?.get(number))
     if (shared.compiled !== undefined) return shared.compiled(this)
-    if (++shared.uses === USES_BEFORE_COMPILING) shared.compiled = compile(shared.names)
-    return this.#fields(shared.names)
+    if (++shared.uses === USES_BEFORE_COMPILING) shared.compiled = compileRecordReader(shared.names)
+    return this.#readFields(shared.names)
   }
 
-  #fields(names: FieldNames | undefined): object {
-    if (names === undefined) throw malformed()
+  #readFields(names: FieldNames | undefined): object {
+    if (names === undefined) throw malformedError()
     const record: Record<string, unknown> = {}
     for (let i = 0; i < names.length; i++) {
       const name = names[i] as string
-      if (name in Object.prototype) define(record, name, this.next(), true)
-      else record[name] = this.next()
+      if (name in Object.prototype) defineProperty(record, name, this.readValue(), true)
+      else record[name] = this.readValue()
     }
     return record
   }
 
-  #extension(length: number): unknown {
-    const type = this.#byte()
-    if (length === 0) throw malformed()
-    if (type === TYPED_ARRAY) return typedArray(this.#byte(), this.#copy(length - 1))
-    if (type === DATE) return new Date(this.#time(length))
-    if (type === RECORD && length === 2) return this.#fields(this.#definition())
-    const start = this.#skip(length)
+  #readExtension(length: number): unknown {
+    const type = this.#readByte()
+    if (length === 0) throw malformedError()
+    if (type === TYPED_ARRAY) return typedArray(this.#readByte(), this.#copyBytes(length - 1))
+    if (type === DATE) return new Date(this.#readTimestamp(length))
+    if (type === RECORD && length === 2) return this.#readFields(this.#readRecordDefinition())
+    const start = this.#consume(length)
     if (type === UNDEFINED) return undefined
     if (type === BIGINT) {
-      return BigInt.asIntN(8 * length, BigInt(`0x${this.#buffer.toString('hex', start, this.#at)}`))
+      return BigInt.asIntN(
+        8 * length,
+        BigInt(`0x${this.#buffer.toString('hex', start, this.#offset)}`),
+      )
     }
-    const data = length === 1 ? this.next() : undefined
-    if (!Array.isArray(data)) throw malformed()
+    const data = length === 1 ? this.readValue() : undefined
+    if (!Array.isArray(data)) throw malformedError()
     if (type === SET) return new Set(data)
     if (type === ERROR) return errorOf(data)
     if (type === REGEXP) return new RegExp(String(data[0]), String(data[1]))
     return this.#readTagged(type, data)
   }
 
-  #definition(): FieldNames {
-    const number = this.#recordNumber(this.#byte())
-    const names = this.next()
-    if (number < RECORDS_MAX || !Array.isArray(names)) throw malformed()
-    if (!names.every((name) => typeof name === 'string' && name.length <= 0xffff)) throw malformed()
-    ;(this.#local ??= new Map()).set(number, names)
+  #readRecordDefinition(): FieldNames {
+    const number = this.#readRecordNumber(this.#readByte())
+    const names = this.readValue()
+    if (number < RECORDS_MAX || !Array.isArray(names)) throw malformedError()
+    if (!names.every((name) => typeof name === 'string' && name.length <= 0xffff))
+      throw malformedError()
+    ;(this.#messageRecords ??= new Map()).set(number, names)
     return names as FieldNames
   }
 
   /** Reads one of MessagePack's three timestamp formats. Any other length is an invalid date. */
-  #time(length: number): number {
-    if (length === 4) return this.#uint(4) * 1_000
-    if (length === 12) return this.#uint(4) / 1e6 + Number(this.#word().getBigInt64(0)) * 1_000
+  #readTimestamp(length: number): number {
+    if (length === 4) return this.#readUint(4) * 1_000
+    if (length === 12)
+      return this.#readUint(4) / 1e6 + Number(this.#readEightBytes().getBigInt64(0)) * 1_000
     if (length === 8) {
-      const high = this.#uint(4)
-      return (high >>> 2) / 1e6 + ((high & 3) * 2 ** 32 + this.#uint(4)) * 1_000
+      const high = this.#readUint(4)
+      return (high >>> 2) / 1e6 + ((high & 3) * 2 ** 32 + this.#readUint(4)) * 1_000
     }
-    this.#skip(length)
+    this.#consume(length)
     return Number.NaN
   }
 }
@@ -272,10 +277,12 @@ export class MessageReader {
  * The reader has no object literal with fields. If a link's first burst waits in a mailbox during a garbage collection,
  * V8 takes all objects of such a literal for long-lived (pretenuring), which halves the link's speed permanently.
  */
-function compile(names: FieldNames): ReadRecord | undefined {
+function compileRecordReader(names: FieldNames): ReadRecord | undefined {
   // An assignment to `__proto__` would set the prototype, and one to `constructor` fails if the prototype is frozen.
   if (names.some((name) => name in Object.prototype)) return undefined
-  const fields = names.map((name) => `record[${JSON.stringify(name)}] = reader.next();`).join('')
+  const fields = names
+    .map((name) => `record[${JSON.stringify(name)}] = reader.readValue();`)
+    .join('')
   try {
     // oxlint-disable-next-line no-new-func, no-implied-eval
     return new Function(
@@ -287,7 +294,7 @@ function compile(names: FieldNames): ReadRecord | undefined {
   }
 }
 
-/** Creates an array without a literal, which V8 could pretenure; see `compile`. */
+/** Creates an array without a literal, which V8 could pretenure; see `compileRecordReader`. */
 function arrayOf(...items: unknown[]): unknown[] {
   return items
 }
@@ -296,7 +303,7 @@ function typedArray(kind: number, bytes: Uint8Array<ArrayBuffer>): object {
   if (kind === UINT8_ARRAY) return bytes
   if (kind === ARRAY_BUFFER) return bytes.buffer
   const Kind = kind === DATA_VIEW ? DataView : TYPED_ARRAYS[kind]
-  if (Kind === undefined) throw malformed()
+  if (Kind === undefined) throw malformedError()
   return new Kind(bytes.buffer)
 }
 
@@ -304,23 +311,23 @@ function errorOf([name, message = '', cause, fields, errors, stack]: readonly un
   const Class = ERRORS.find((each) => each.name === name) ?? Error
   const text = String(message)
   const error = name === 'AggregateError' ? new AggregateError([], text) : new Class(text)
-  if (error.name !== name) define(error, 'name', name, false)
-  if (cause !== undefined) define(error, 'cause', cause, false)
-  if (errors !== undefined) define(error, 'errors', errors, false)
-  if (typeof stack === 'string') define(error, 'stack', stack, false)
+  if (error.name !== name) defineProperty(error, 'name', name, false)
+  if (cause !== undefined) defineProperty(error, 'cause', cause, false)
+  if (errors !== undefined) defineProperty(error, 'errors', errors, false)
+  if (typeof stack === 'string') defineProperty(error, 'stack', stack, false)
   if (fields instanceof Map) {
     for (const [key, value] of fields)
-      define(error, String(key), key === 'cause' ? cause : value, true)
+      defineProperty(error, String(key), key === 'cause' ? cause : value, true)
   }
   return error
 }
 
 /** Unlike an assignment, this never calls a setter such as `__proto__`. */
-function define(target: object, name: string, value: unknown, enumerable: boolean): void {
+function defineProperty(target: object, name: string, value: unknown, enumerable: boolean): void {
   Object.defineProperty(target, name, { value, enumerable, writable: true, configurable: true })
 }
 
-function malformed(): Error {
+function malformedError(): Error {
   return new TypeError('malformed message')
 }
 

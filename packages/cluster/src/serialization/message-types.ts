@@ -114,7 +114,7 @@ export class MessageTypes {
   }
 
   /** Applies the message's custom codec, if it has one. */
-  outgoing(message: unknown): unknown {
+  encodeOutgoing(message: unknown): unknown {
     const type = this.#typeOf(message)
     if (type?.codec === undefined) return message
     const bytes = type.codec.encode(message)
@@ -125,14 +125,14 @@ export class MessageTypes {
   }
 
   /** Applies an incoming message's custom codec and schema. Throws `MessageRefused`. */
-  incoming(unpacked: unknown, validator: Validator | undefined): unknown {
-    const message = unpacked instanceof CodedMessage ? this.#decoded(unpacked) : unpacked
+  decodeAndValidate(unpacked: unknown, validator: Validator | undefined): unknown {
+    const message = unpacked instanceof CodedMessage ? this.#decode(unpacked) : unpacked
     const type = this.#typeOf(message)
     if (type?.schema === undefined || validator === undefined) return message
-    return validated(type.type, type.schema, message, validator)
+    return validateOrThrow(type.type, type.schema, message, validator)
   }
 
-  #decoded({ type, bytes }: CodedMessage): unknown {
+  #decode({ type, bytes }: CodedMessage): unknown {
     const codec = this.#types.get(type)?.codec
     if (codec === undefined) {
       throw new MessageRefused('UnknownMessageType', type, `no codec for ${type} on this node`)
@@ -160,7 +160,7 @@ export class MessageTypes {
   }
 }
 
-function validated(
+function validateOrThrow(
   type: string,
   schema: StandardSchema,
   message: unknown,
@@ -175,13 +175,13 @@ function validated(
     throw new MessageRefused('InvalidMessage', type, 'its validator failed', options)
   }
   if (result.issues === undefined && result.value !== undefined) return result.value
-  const issues = result.issues?.slice(0, ISSUES_MAX).map(textOf) ?? []
+  const issues = result.issues?.slice(0, ISSUES_MAX).map(formatIssue) ?? []
   const text = issues.join('; ').slice(0, ISSUES_LENGTH_MAX)
   throw new MessageRefused('InvalidMessage', type, text, { refused: message })
 }
 
 /** Formats an issue, such as `bids.0.cents: must be above 0`. */
-function textOf({ message, path = [] }: StandardIssue): string {
+function formatIssue({ message, path = [] }: StandardIssue): string {
   const keys = path.map((part) => String(typeof part === 'object' ? part.key : part))
   return keys.length === 0 ? String(message) : `${keys.join('.')}: ${message}`
 }

@@ -37,7 +37,7 @@ async function copyOfPackages() {
     message: { inside: { ref: system, counter } },
     cross: (message: unknown) => {
       const bytes = sender.pack(message).slice()
-      receiver.learn(sender.takeNewRecords()?.slice() ?? Uint8Array.of(0))
+      receiver.addPeerRecords(sender.takeNewRecords()?.slice() ?? Uint8Array.of(0))
       return receiver.unpack(bytes) as { inside: { ref: unknown; counter: GCounter } }
     },
   }

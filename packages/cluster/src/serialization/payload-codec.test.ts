@@ -37,7 +37,7 @@ function link() {
   const receiver = new PayloadCodec(translator(B, A))
   const teach = (): void => {
     const news = sender.takeNewRecords()
-    if (news !== undefined) receiver.learn(news.slice())
+    if (news !== undefined) receiver.addPeerRecords(news.slice())
   }
   const cross = (message: unknown): unknown => {
     const bytes = sender.pack(message).slice()
@@ -291,12 +291,12 @@ describe('PayloadCodec after a bad message', () => {
   })
 })
 
-describe('PayloadCodec.learn', () => {
+describe('PayloadCodec.addPeerRecords', () => {
   it.each([
     ['garbage bytes', Uint8Array.of(255, 255, 255)],
     ['trailing bytes', Uint8Array.of(0, 0)],
   ])('rejects malformed definitions of object shapes: %s', (_, news) => {
-    expect(() => link().receiver.learn(news)).toThrow()
+    expect(() => link().receiver.addPeerRecords(news)).toThrow()
   })
 
   it('rejects more than 1,024 definitions of object shapes', () => {
@@ -307,9 +307,9 @@ describe('PayloadCodec.learn', () => {
       writer.uint(1)
       writer.string(`f${i}`)
     }
-    receiver.learn(writer.finish())
+    receiver.addPeerRecords(writer.finish())
 
-    expect(() => receiver.learn(Uint8Array.of(1, 1, 1, 0x78))).toThrow('too many records')
+    expect(() => receiver.addPeerRecords(Uint8Array.of(1, 1, 1, 0x78))).toThrow('too many records')
   })
 })
 

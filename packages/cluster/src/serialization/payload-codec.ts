@@ -67,7 +67,7 @@ interface PayloadOptions {
  * Encodes user messages as MessagePack with records, so that each set of field names crosses a link only once. There is
  * one codec per link and direction.
  *
- * New record definitions are sent separately from the first message that uses them (`takeNewRecords`, `learn`). So a
+ * New record definitions are sent separately from the first message that uses them (`takeNewRecords`, `addPeerRecords`). So a
  * message that cannot be encoded or decoded leaves both ends in sync, and affects no other.
  *
  * Refs may appear anywhere in a message. An encoded ref identifies its node as the sender, the receiver or a third
@@ -76,83 +76,94 @@ interface PayloadOptions {
 export class PayloadCodec implements Codec<unknown> {
   /** The size limit for a user message nested in a framework message, such as a request to an entity. */
   nestedBytesMax: number = FRAME_BYTES_MAX
-  readonly #refs: RefTranslator
+  readonly #refTranslator: RefTranslator
   readonly #options: PayloadOptions
-  readonly #context: WriteContext
+  readonly #writeContext: WriteContext
   readonly #reader = new MessageReader((tag, data) => {
     const value = this.#readTagged(tag, data)
-    if (data.length > TERMS_AT) this.#arriving = readAttempt(value, data.slice(TERMS_AT))
+    if (data.length > TERMS_AT) this.#incomingAttempt = readAttempt(value, data.slice(TERMS_AT))
     return value
   })
   readonly #attempts: Attempts | undefined
   /** The request attempt, if any, of the message being packed. Its `AttemptTerms` are appended to its reply ref. */
-  #leaving: Attempt | undefined
+  #outgoingAttempt: Attempt | undefined
   /** The reply ref and `AttemptTerms` found in the message being unpacked. */
-  #arriving: readonly [ReplyRef, AttemptTerms] | undefined
+  #incomingAttempt: readonly [ReplyRef, AttemptTerms] | undefined
   /** The name of the first value kind in the current message that this node cannot decode. */
-  #unknown: string | undefined
+  #unknownValueKind: string | undefined
   readonly #audit: ValueAudit | undefined
   /** Whether the current message holds an object that may lose its class. */
-  #hasInstance = false
+  #hasClassInstance = false
   /** Whether the current message includes error stacks or CRDT layouts, which are dropped if they make it too large. */
-  #extras: 'None' | 'Written' | 'Dropped' = 'None'
+  #optionalParts: 'None' | 'Written' | 'Dropped' = 'None'
 
   constructor(refs: RefTranslator, options: PayloadOptions = {}) {
-    this.#refs = refs
+    this.#refTranslator = refs
     this.#options = options
     this.#attempts = (refs.system as Partial<SystemCore> | undefined)?.dispatcher?.attempts
     this.#audit = refs.system && ValueAudit.get(refs.system)
     // Stacks hold file paths, so with them a simulation would not replay on another machine.
     const isSimulated = refs.system?.platform.clock.skippedMs !== undefined
-    this.#context = {
+    this.#writeContext = {
       records: new RecordTable(options.isSelfContained !== true),
-      tagged: (value) => this.#withTerms(value, this.#tagged(value, isSimulated)),
+      tagged: (value) => this.#withAttemptTerms(value, this.#toTagged(value, isSimulated)),
       omitted: (field, cause) => refs.omitted?.(field, cause),
       stackOf: ({ stack }) =>
-        !isSimulated && typeof stack === 'string' && this.#takesExtra() ? stack : undefined,
+        !isSimulated && typeof stack === 'string' && this.#includeOptionalPart()
+          ? stack
+          : undefined,
     }
   }
 
   /** Encodes a message. The bytes are valid until any codec packs another. Throws like `writeMessage`. */
   pack(message: unknown, bytesMax: number = FRAME_BYTES_MAX): Uint8Array {
-    const { messageTypes } = this.#refs
-    const outgoing = messageTypes === undefined ? message : messageTypes.outgoing(message)
-    this.#hasInstance = false
-    this.#extras = 'None'
-    this.#leaving = this.#attempts?.waitingAttemptOf(message)
+    const { messageTypes } = this.#refTranslator
+    const outgoing = messageTypes === undefined ? message : messageTypes.encodeOutgoing(message)
+    this.#hasClassInstance = false
+    this.#optionalParts = 'None'
+    this.#outgoingAttempt = this.#attempts?.waitingAttemptOf(message)
     let bytes: Uint8Array
     try {
-      bytes = writeMessage(outgoing, this.#context, bytesMax)
+      bytes = writeMessage(outgoing, this.#writeContext, bytesMax)
     } catch (error) {
-      bytes = this.#withoutExtras(outgoing, bytesMax, error)
+      bytes = this.#packWithoutOptionalParts(outgoing, bytesMax, error)
     }
-    if (this.#leaving !== undefined) this.#attempts?.forget(message)
-    this.#leaving = undefined
+    if (this.#outgoingAttempt !== undefined) this.#attempts?.forget(message)
+    this.#outgoingAttempt = undefined
     const type = typeOf(message)
-    const lost = this.#audit?.findMessageLoss(type, outgoing, isCarried, this.#hasInstance)
-    return lost === undefined ? bytes : this.#reported(bytes, type, lost)
+    const lost = this.#audit?.findMessageLoss(
+      type,
+      outgoing,
+      hasOwnEncoding,
+      this.#hasClassInstance,
+    )
+    return lost === undefined ? bytes : this.#reportLossAndCopy(bytes, type, lost)
   }
 
-  #withTerms(value: object, tagged: Tagged | undefined): Tagged | undefined {
-    if (tagged === undefined || value !== this.#leaving?.replyTo) return tagged
+  #withAttemptTerms(value: object, tagged: Tagged | undefined): Tagged | undefined {
+    if (tagged === undefined || value !== this.#outgoingAttempt?.replyTo) return tagged
     const data = [...tagged[1]]
     while (data.length < TERMS_AT) data.push(null)
-    return [tagged[0], [...data, ...(this.#attempts as Attempts).termsOf(this.#leaving)]]
+    return [tagged[0], [...data, ...(this.#attempts as Attempts).termsOf(this.#outgoingAttempt)]]
   }
 
-  #takesExtra(): boolean {
-    if (this.#extras === 'None') this.#extras = 'Written'
-    return this.#extras === 'Written'
+  #includeOptionalPart(): boolean {
+    if (this.#optionalParts === 'None') this.#optionalParts = 'Written'
+    return this.#optionalParts === 'Written'
   }
 
-  #withoutExtras(message: unknown, bytesMax: number, error: unknown): Uint8Array {
-    if (!(error instanceof MessageTooLarge) || this.#extras === 'None') throw error
-    this.#extras = 'Dropped'
+  #packWithoutOptionalParts(message: unknown, bytesMax: number, error: unknown): Uint8Array {
+    if (!(error instanceof MessageTooLarge) || this.#optionalParts === 'None') throw error
+    this.#optionalParts = 'Dropped'
     const lost = 'error stacks and CRDT layouts are dropped to fit the size limit; send less data'
-    return this.#reported(writeMessage(message, this.#context, bytesMax), typeOf(message), lost)
+    return this.#reportLossAndCopy(
+      writeMessage(message, this.#writeContext, bytesMax),
+      typeOf(message),
+      lost,
+    )
   }
 
-  #reported(bytes: Uint8Array, type: string, lost: string): Uint8Array {
+  #reportLossAndCopy(bytes: Uint8Array, type: string, lost: string): Uint8Array {
     // A logger may send a message, which would overwrite the bytes.
     const copy = bytes.slice()
     this.#audit?.report('message', type, lost)
@@ -164,13 +175,13 @@ export class PayloadCodec implements Codec<unknown> {
    * them.
    */
   takeNewRecords(): Uint8Array | undefined {
-    const records = this.#context.records.takeNew()
+    const records = this.#writeContext.records.takeUnannounced()
     return records === undefined ? undefined : encode(recordsCodec, records)
   }
 
   /** Adds the peer's record definitions. Throws if they are malformed, after which the link is unusable. */
-  learn(news: Uint8Array): void {
-    this.#reader.learn(decode(recordsCodec, news))
+  addPeerRecords(news: Uint8Array): void {
+    this.#reader.addSharedRecords(decode(recordsCodec, news))
   }
 
   /**
@@ -179,25 +190,26 @@ export class PayloadCodec implements Codec<unknown> {
    */
   unpack(bytes: Uint8Array, start = 0, end: number = bytes.length): unknown {
     const message = this.#unpack(bytes, start, end)
-    if (this.#arriving !== undefined) this.#attempts?.add(message, ...this.#arriving)
-    this.#arriving = undefined
+    if (this.#incomingAttempt !== undefined) this.#attempts?.add(message, ...this.#incomingAttempt)
+    this.#incomingAttempt = undefined
     return message
   }
 
   #unpack(bytes: Uint8Array, start: number, end: number): unknown {
-    const { messageTypes } = this.#refs
-    this.#unknown = this.#arriving = undefined
+    const { messageTypes } = this.#refTranslator
+    this.#unknownValueKind = this.#incomingAttempt = undefined
     const unpacked = this.#reader.read(bytes, start, end)
-    if (this.#unknown !== undefined) {
+    if (this.#unknownValueKind !== undefined) {
       const options = { refused: unpacked }
       throw new MessageRefused(
         'UnknownMessageType',
-        this.#unknown,
+        this.#unknownValueKind,
         'a value of unknown kind',
         options,
       )
     }
-    if (messageTypes !== undefined) return messageTypes.incoming(unpacked, this.#options.validator)
+    if (messageTypes !== undefined)
+      return messageTypes.decodeAndValidate(unpacked, this.#options.validator)
     if (!(unpacked instanceof CodedMessage)) return unpacked
     throw new MessageRefused('UnknownMessageType', unpacked.type, 'no codec on this node')
   }
@@ -212,49 +224,53 @@ export class PayloadCodec implements Codec<unknown> {
     return this.unpack(reader.view())
   }
 
-  #tagged(value: object, isSimulated: boolean): Tagged | undefined {
+  #toTagged(value: object, isSimulated: boolean): Tagged | undefined {
     const ref = internal(value as never)
     // Duck typing also recognizes refs from another copy of @troupe/actor. In a simulation, a test's refs can be wire
     // values instead.
     if (typeof ref.tellSystem === 'function' && !(isSimulated && isWireValue(value)))
-      return this.#options.isDryRun ? [REF, []] : taggedRef(wireRefOf(ref, this.#refs))
+      return this.#options.isDryRun ? [REF, []] : taggedRef(wireRefOf(ref, this.#refTranslator))
     if (value instanceof CodedMessage) return [CODED_MESSAGE, [value.type, value.bytes]]
     const kind = wireValueOf(value)
     if (kind === undefined) {
-      this.#hasInstance ||= !PLAIN_CLASSES.has(value.constructor)
+      this.#hasClassInstance ||= !PLAIN_CLASSES.has(value.constructor)
       return undefined
     }
     const attached: Uint8Array[] = []
-    const data = kind.write(value, (bytes) => this.#takesExtra() && attached.push(bytes))
+    const data = kind.write(value, (bytes) => this.#includeOptionalPart() && attached.push(bytes))
     const { kept } = this.#options
     return [WIRE_VALUE, [kind.name, kept === undefined ? data : kept.push(value) - 1, ...attached]]
   }
 
   #readTagged(tag: number, wire: readonly unknown[]): unknown {
-    if (tag === REF) return readRef(wire, this.#refs)
+    if (tag === REF) return readRef(wire, this.#refTranslator)
     const [name, data, attached] = wire
     if (typeof name === 'string' && name.length <= SHORT_PATH_MAX) {
       if (tag === WIRE_VALUE)
-        return this.#readValue(name, data, attached instanceof Uint8Array ? attached : undefined)
+        return this.#readWireValue(
+          name,
+          data,
+          attached instanceof Uint8Array ? attached : undefined,
+        )
       if (tag === CODED_MESSAGE && data instanceof Uint8Array) return new CodedMessage(name, data)
     }
     throw new TypeError('malformed message')
   }
 
-  #readValue(name: string, data: unknown, attached: Uint8Array | undefined): unknown {
-    if (name === LONG_REF) return readRef(data, this.#refs)
+  #readWireValue(name: string, data: unknown, attached: Uint8Array | undefined): unknown {
+    if (name === LONG_REF) return readRef(data, this.#refTranslator)
     const { kept } = this.#options
     if (kept !== undefined) return kept[data as number]
     const kind = wireValueNamed(name)
-    const { system } = this.#refs
+    const { system } = this.#refTranslator
     if (kind !== undefined && system !== undefined) return kind.read(data, system, attached)
     // Decode the rest anyway, to find the reply ref and fail the caller's ask.
-    this.#unknown ??= name.slice(0, 100)
+    this.#unknownValueKind ??= name.slice(0, 100)
     return {}
   }
 }
 
-function isCarried(value: object): boolean {
+function hasOwnEncoding(value: object): boolean {
   return (
     'tellSystem' in internal(value as never) || value instanceof CodedMessage || isWireValue(value)
   )

@@ -37,7 +37,7 @@ export function payloadRoundTrip(): (message: unknown, refs: Iterable<ActorRef<n
       // Copy the bytes, because the codec reuses its buffer.
       const bytes = new Uint8Array(codec.pack(message))
       const news = codec.takeNewRecords()
-      if (news !== undefined) codec.learn(news.slice())
+      if (news !== undefined) codec.addPeerRecords(news.slice())
       // An ask's reply ref gets its path only when it is packed.
       known = new Map([...refs].map((ref) => [keyOfRef(ref), ref]))
       return codec.unpack(bytes)
@@ -49,7 +49,7 @@ export function payloadRoundTrip(): (message: unknown, refs: Iterable<ActorRef<n
 }
 
 /** Returns a function that throws for a message which a node with these settings could not send. It has no other effect. */
-export function sendCheck({
+export function sendabilityCheck({
   messageTypes,
   messageBytesMax,
   batchBytes,

@@ -3,30 +3,30 @@ import { type FieldNames, RECORD_FIELDS_MAX, RECORDS_MAX } from './message-forma
 /** A sequence of field names: one node of a trie. */
 export class Shape {
   /** The shape's record number on the link; -1 if it is not shared. */
-  shared = -1
-  /** The shape's record number within one message; valid while the writer is in `scope`. */
-  local = 0
-  scope = 0
-  readonly name: string
-  readonly length: number
+  sharedNumber = -1
+  /** The shape's record number within one message; valid while the writer is in the scope `localNumberScope`. */
+  localNumber = 0
+  localNumberScope = 0
+  readonly lastFieldName: string
+  readonly fieldCount: number
   /** The child that was used last, which usually saves the lookup. */
-  recent: Shape | undefined = undefined
+  lastUsedChild: Shape | undefined = undefined
   children: Map<string, Shape> | undefined = undefined
 
   constructor(name: string, length: number) {
-    this.name = name
-    this.length = length
+    this.lastFieldName = name
+    this.fieldCount = length
   }
 }
 
 /** The object shapes that one link has sent, so that field names cross it once. Its memory is bounded. */
 export class RecordTable {
   readonly #sharedMax: number
-  readonly #shared: FieldNames[] = []
+  readonly #sharedRecords: FieldNames[] = []
   #root = new Shape('', 0)
   /** Approximate bytes that the trie has grown by since it was pruned. */
-  #growth = 0
-  #announced = 0
+  #bytesSincePrune = 0
+  #announcedCount = 0
   #unannouncedChars = 0
 
   constructor(canShare: boolean) {
@@ -37,9 +37,12 @@ export class RecordTable {
     let shape = this.#root
     for (const name in value) {
       if (!Object.prototype.hasOwnProperty.call(value, name)) continue
-      const { recent } = shape
-      shape = recent !== undefined && recent.name === name ? recent : this.#child(shape, name)
-      if (shape.length > FIELDS_MAX) {
+      const { lastUsedChild } = shape
+      shape =
+        lastUsedChild !== undefined && lastUsedChild.lastFieldName === name
+          ? lastUsedChild
+          : this.#ensureChild(shape, name)
+      if (shape.fieldCount > FIELDS_MAX) {
         throw new RangeError(`an object has more than ${FIELDS_MAX} fields; use a Map`)
       }
     }
@@ -48,45 +51,48 @@ export class RecordTable {
 
   /** Gives `shape` a number on the link, if it qualifies and there is room. */
   share(shape: Shape, names: FieldNames): boolean {
-    if (this.#shared.length >= this.#sharedMax || names.length > RECORD_FIELDS_MAX) return false
+    if (this.#sharedRecords.length >= this.#sharedMax || names.length > RECORD_FIELDS_MAX)
+      return false
     const chars = names.reduce((sum, name) => sum + name.length + 1, 0)
     if (chars > RECORD_CHARS_MAX || this.#unannouncedChars > UNANNOUNCED_CHARS_MAX) return false
     if (names.some((name) => /\p{Surrogate}/u.test(name))) return false
     this.#unannouncedChars += chars
-    shape.shared = this.#shared.push(names) - 1
+    shape.sharedNumber = this.#sharedRecords.push(names) - 1
     return true
   }
 
   /** Returns the records shared since the last call. */
-  takeNew(): readonly FieldNames[] | undefined {
-    if (this.#announced === this.#shared.length) return undefined
-    const records = this.#shared.slice(this.#announced)
-    this.#announced = this.#shared.length
+  takeUnannounced(): readonly FieldNames[] | undefined {
+    if (this.#announcedCount === this.#sharedRecords.length) return undefined
+    const records = this.#sharedRecords.slice(this.#announcedCount)
+    this.#announcedCount = this.#sharedRecords.length
     this.#unannouncedChars = 0
     return records
   }
 
   /** Forgets the shapes that are not shared once they take too much memory. */
   prune(): void {
-    if (this.#growth < GROWTH_MAX) return
+    if (this.#bytesSincePrune < GROWTH_MAX) return
     this.#root = new Shape('', 0)
-    for (const [number, names] of this.#shared.entries()) {
-      names.reduce((shape, name) => this.#child(shape, name), this.#root).shared = number
+    for (const [number, names] of this.#sharedRecords.entries()) {
+      names.reduce((shape, name) => this.#ensureChild(shape, name), this.#root).sharedNumber =
+        number
     }
-    this.#growth = 0
+    this.#bytesSincePrune = 0
   }
 
-  #child(parent: Shape, name: string): Shape {
-    const { recent } = parent
+  #ensureChild(parent: Shape, name: string): Shape {
+    const { lastUsedChild } = parent
     // Most shapes have one child, and need no map.
-    if (recent !== undefined) parent.children ??= new Map([[recent.name, recent]])
+    if (lastUsedChild !== undefined)
+      parent.children ??= new Map([[lastUsedChild.lastFieldName, lastUsedChild]])
     let child = parent.children?.get(name)
     if (child === undefined) {
-      child = new Shape(name, parent.length + 1)
+      child = new Shape(name, parent.fieldCount + 1)
       parent.children?.set(name, child)
-      this.#growth += SHAPE_BYTES + name.length
+      this.#bytesSincePrune += SHAPE_BYTES + name.length
     }
-    return (parent.recent = child)
+    return (parent.lastUsedChild = child)
   }
 }
 

@@ -50,8 +50,8 @@ for (const type of crdtTypes) {
   registerWireValue<Crdt>({
     name: type.typeName,
     Class: type as unknown as WireValue<Crdt>['Class'],
-    write: stateOf,
-    read: (state, system, layout) => copyOf(type.typeName, state, system, layout),
+    write: encodeCrdt,
+    read: (state, system, layout) => decodeCrdtCopy(type.typeName, state, system, layout),
   })
 }
 
@@ -60,10 +60,10 @@ for (const type of crdtTypes) {
 registerWireValue<Crdt>({
   name: 'ORMap',
   Class: ORMap as unknown as WireValue<Crdt>['Class'],
-  write: (map, attach) => [map.typeName, stateOf(map, attach)],
+  write: (map, attach) => [map.typeName, encodeCrdt(map, attach)],
   read: (data, system, layout) => {
     if (!Array.isArray(data) || typeof data[0] !== 'string') throw new TypeError('malformed map')
-    return copyOf(data[0], data[1], system, layout)
+    return decodeCrdtCopy(data[0], data[1], system, layout)
   },
 })
 
@@ -86,7 +86,7 @@ registerWireValue<Undelivered>({
   },
 })
 
-function stateOf(value: Crdt, attach: (layout: Uint8Array) => void): Uint8Array {
+function encodeCrdt(value: Crdt, attach: (layout: Uint8Array) => void): Uint8Array {
   const writer = new LayoutWriter()
   value.writeState(writer)
   const layout = writer.layout()
@@ -98,7 +98,12 @@ function stateOf(value: Crdt, attach: (layout: Uint8Array) => void): Uint8Array 
  * Decodes a CRDT as a copy for reading and merging. It gets a fresh replica id, so that writes to it cannot collide
  * with a real replica's. It has no clock, so timestamped writes throw.
  */
-function copyOf(typeName: string, state: unknown, system: ActorSystem, layout?: Uint8Array): Crdt {
+function decodeCrdtCopy(
+  typeName: string,
+  state: unknown,
+  system: ActorSystem,
+  layout?: Uint8Array,
+): Crdt {
   const type = findCrdtType(typeName, system)
   if (type === undefined)
     throw new TypeError(
@@ -106,12 +111,12 @@ function copyOf(typeName: string, state: unknown, system: ActorSystem, layout?: 
     )
   if (!(state instanceof Uint8Array)) throw new TypeError('malformed state')
   const id = Buffer.from(system.platform.random.bytes(REPLICA_ID_BYTES)).toString('hex')
-  const copy = type.create({ id, stamp: noStamp, observe: () => true })
+  const copy = type.create({ id, stamp: throwNoClock, observe: () => true })
   copy.merge(new LayoutReader(state, layout))
   return copy
 }
 
-function noStamp(): never {
+function throwNoClock(): never {
   throw new TypeError(
     'a CRDT received in a message is a copy without a clock; merge it into a local replica and update that',
   )

@@ -16,16 +16,16 @@ it.each([
   'CatchUp.isDone is true only once the services of every reachable peer have arrived (events: %s; result: %s)',
   (events, isDone) => {
     const [known, ofB] = [new KnownServices(a), new KnownServices(b)]
-    for (const peer of [b, c]) known.memberChanged(peer, true)
-    ofB.changeLocal('jobs', [{ path: '/user/worker', uid: 1 }])
+    for (const peer of [b, c]) known.onMemberChanged(peer, true)
+    ofB.setLocalInstances('jobs', [{ path: '/user/worker', uid: 1 }])
     const catchUp = new CatchUp([b, c])
 
-    if (events.includes('b replies')) catchUp.replied(b, ofB.versions())
-    if (events.includes('c replies')) catchUp.replied(c, [])
+    if (events.includes('b replies')) catchUp.onReply(b, ofB.versions())
+    if (events.includes('c replies')) catchUp.onReply(c, [])
     if (events.includes('services arrive'))
-      for (const each of ofB.missing([])) known.receive(b, each)
-    if (events.includes('c is unreachable')) known.memberChanged(c, false)
-    if (events.includes('c is removed')) known.memberRemoved(c)
+      for (const each of ofB.deltasMissingFrom([])) known.applyDelta(b, each)
+    if (events.includes('c is unreachable')) known.onMemberChanged(c, false)
+    if (events.includes('c is removed')) known.onMemberRemoved(c)
 
     expect(catchUp.isDone(known)).toBe(isDone)
   },

@@ -10,22 +10,22 @@ export const lacksServices: WeakSet<ActorSystem> = new WeakSet()
  * queried.
  */
 export class CatchUp {
-  readonly #asked: readonly UniqueAddress[]
+  readonly #queriedPeers: readonly UniqueAddress[]
   readonly #replies = new Map<string, readonly ServicesVersion[]>()
 
   constructor(asked: readonly UniqueAddress[]) {
-    this.#asked = asked
+    this.#queriedPeers = asked
   }
 
-  replied(from: UniqueAddress, versions: readonly ServicesVersion[]): void {
+  onReply(from: UniqueAddress, versions: readonly ServicesVersion[]): void {
     this.#replies.set(nodeKey(from), versions)
   }
 
   /** A peer that is unreachable or has left is not awaited. */
   isDone(known: KnownServices): boolean {
-    return this.#asked.every((node) => {
+    return this.#queriedPeers.every((node) => {
       const reply = this.#replies.get(nodeKey(node))
-      return !known.isReachable(node) || (reply !== undefined && !known.lacks(reply))
+      return !known.isReachable(node) || (reply !== undefined && !known.isBehind(reply))
     })
   }
 }

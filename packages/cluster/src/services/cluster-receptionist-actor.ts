@@ -14,7 +14,7 @@ import {
   type RemoteInstance,
 } from '@troupe/actor/spi'
 import type { ClusterEvent } from '../cluster-events.ts'
-import { isLeavingForGood, type Member } from '../membership/member.ts'
+import { isDownOrExiting, type Member } from '../membership/member.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
 import { CatchUp, lacksServices } from './catch-up.ts'
@@ -50,7 +50,7 @@ type Message =
  */
 export function clusterReceptionistActor(cluster: LocalNode): Behavior<never> {
   const behavior = Behaviors.setup<Message>((context) => {
-    const driver = new Driver(context, cluster)
+    const driver = new ClusterReceptionistDriver(context, cluster)
     return Behaviors.receive((message) => {
       driver.receive(message)
       driver.checkCatchUp()
@@ -60,18 +60,18 @@ export function clusterReceptionistActor(cluster: LocalNode): Behavior<never> {
   return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume) as Behavior<never>
 }
 
-class Driver {
+class ClusterReceptionistDriver {
   readonly #context: ActorContext<Message>
   readonly #cluster: LocalNode
-  readonly #known: KnownServices
+  readonly #knownServices: KnownServices
   readonly #receptionist: ActorRef<LinkCommand>
   /** The other members, by node key. */
   readonly #peers = new Map<string, UniqueAddress>()
   readonly #random: () => number
   /** The last local version pushed to peers. */
-  #pushed = 0
-  #isPushing = false
-  #isGossiping = false
+  #pushedVersion = 0
+  #isPushScheduled = false
+  #isGossipScheduled = false
   #hasJoined = false
   #catchUp: CatchUp | undefined
 
@@ -79,7 +79,7 @@ class Driver {
     const { self, system } = context
     this.#context = context
     this.#cluster = cluster
-    this.#known = new KnownServices(cluster.self)
+    this.#knownServices = new KnownServices(cluster.self)
     const random = system.platform.random.fork('receptionist')
     this.#random = () => random.next()
     cluster.remoting.register(servicesProtocol, (from, message) =>
@@ -93,19 +93,19 @@ class Driver {
   receive(message: Message): void {
     switch (message.type) {
       case 'LocalServices':
-        this.#localServices(message)
+        this.#onLocalServices(message)
         return
       case 'FromPeer':
-        this.#fromPeer(message.from, message.message)
+        this.#onPeerMessage(message.from, message.message)
         return
       case 'PushTick':
-        this.#push()
+        this.#pushLocalChanges()
         return
       case 'GossipTick':
         this.#gossip()
         return
       case 'Joined':
-        this.#askPeers()
+        this.#startCatchUp()
         return
       case 'CaughtUp':
         this.#catchUp = undefined
@@ -113,26 +113,27 @@ class Driver {
         return
       case 'CurrentClusterState': {
         const away = new Set(message.unreachable.map(({ node }) => nodeKey(node)))
-        for (const member of message.members) this.#member(member, !away.has(nodeKey(member.node)))
+        for (const member of message.members)
+          this.#updateMember(member, !away.has(nodeKey(member.node)))
         return
       }
       case 'MemberJoined':
       case 'MemberWeaklyUp':
       case 'MemberUp':
         // Reachability has its own events, so only a new member is assumed reachable.
-        if (!this.#peers.has(nodeKey(message.member.node))) this.#member(message.member, true)
+        if (!this.#peers.has(nodeKey(message.member.node))) this.#updateMember(message.member, true)
         return
       case 'ReachableMember':
       case 'MemberExited':
       case 'MemberDowned':
-        this.#member(message.member, true)
+        this.#updateMember(message.member, true)
         return
       case 'UnreachableMember':
-        this.#member(message.member, false)
+        this.#updateMember(message.member, false)
         return
       case 'MemberRemoved':
         this.#peers.delete(nodeKey(message.member.node))
-        this.#publish(this.#known.memberRemoved(message.member.node))
+        this.#updateReceptionist(this.#knownServices.onMemberRemoved(message.member.node))
         return
       case 'MemberLeft':
       case 'MemberPreparingForShutdown':
@@ -148,29 +149,29 @@ class Driver {
   }
 
   /** Requests the peers' versions by sending an empty digest, which every release treats as a mismatch. */
-  #askPeers(): void {
-    const peers = this.#some(CATCH_UP_PEERS)
+  #startCatchUp(): void {
+    const peers = this.#randomPeers(CATCH_UP_PEERS)
     this.#catchUp = new CatchUp(peers)
     for (const node of peers) this.#send(node, { type: 'Status', digest: [] })
     this.#context.timers.startSingleTimer('catch-up', { type: 'CaughtUp' }, CATCH_UP_MS)
   }
 
   checkCatchUp(): void {
-    if (this.#catchUp?.isDone(this.#known) !== true) return
+    if (this.#catchUp?.isDone(this.#knownServices) !== true) return
     this.#catchUp = undefined
     // The new listings first have to pass the receptionist, and reach its subscribers.
     this.#context.timers.startSingleTimer('catch-up', { type: 'CaughtUp' }, 1)
   }
 
-  #localServices({ name, instances }: LocalServices): void {
-    this.#known.changeLocal(name, this.#published(name, instances))
-    if (this.#isPushing || this.#known.ownVersion === this.#pushed) return
-    this.#isPushing = true
+  #onLocalServices({ name, instances }: LocalServices): void {
+    this.#knownServices.setLocalInstances(name, this.#publishRefs(name, instances))
+    if (this.#isPushScheduled || this.#knownServices.ownVersion === this.#pushedVersion) return
+    this.#isPushScheduled = true
     this.#context.timers.startSingleTimer('push', { type: 'PushTick' }, PUSH_AFTER_MS)
   }
 
   /** Publishes a service's refs, so that other nodes can reach them. */
-  #published(name: string, refs: readonly ActorRef<never>[]): readonly ServiceInstance[] {
+  #publishRefs(name: string, refs: readonly ActorRef<never>[]): readonly ServiceInstance[] {
     if (name.length > NAME_LENGTH_MAX || refs.length > INSTANCES_MAX) {
       this.#context.log.warn(
         { name: name.slice(0, NAME_LENGTH_MAX), instances: refs.length, INSTANCES_MAX },
@@ -186,7 +187,7 @@ class Driver {
   }
 
   /** Records a member. Down and Exiting members count as unreachable, since they no longer serve requests. */
-  #member(member: Member, isReachable: boolean): void {
+  #updateMember(member: Member, isReachable: boolean): void {
     const { node } = member
     if (sameNode(node, this.#cluster.self)) {
       // The events for the other members are in the mailbox already.
@@ -195,12 +196,14 @@ class Driver {
       return
     }
     this.#peers.set(nodeKey(node), node)
-    this.#publish(this.#known.memberChanged(node, isReachable && !isLeavingForGood(member)))
-    this.#gossipLater()
+    this.#updateReceptionist(
+      this.#knownServices.onMemberChanged(node, isReachable && !isDownOrExiting(member)),
+    )
+    this.#scheduleGossip()
   }
 
-  #fromPeer(from: UniqueAddress, message: ServicesMessage): void {
-    const known = this.#known
+  #onPeerMessage(from: UniqueAddress, message: ServicesMessage): void {
+    const known = this.#knownServices
     switch (message.type) {
       case 'Status': {
         const [high, low] = known.digest
@@ -209,49 +212,49 @@ class Driver {
         return
       }
       case 'Versions':
-        this.#catchUp?.replied(from, message.versions)
-        for (const delta of known.missing(message.versions))
+        this.#catchUp?.onReply(from, message.versions)
+        for (const delta of known.deltasMissingFrom(message.versions))
           this.#send(from, { type: 'Delta', delta })
-        if (!message.isReply && known.lacks(message.versions)) {
+        if (!message.isReply && known.isBehind(message.versions)) {
           this.#send(from, { type: 'Versions', versions: known.versions(), isReply: true })
         }
         return
       case 'Delta':
-        this.#publish(known.receive(from, message.delta))
-        this.#gossipLater()
+        this.#updateReceptionist(known.applyDelta(from, message.delta))
+        this.#scheduleGossip()
         return
       default:
         message satisfies never
     }
   }
 
-  #push(): void {
-    this.#isPushing = false
-    const deltas = this.#known.ownSince(this.#pushed)
-    this.#pushed = this.#known.ownVersion
-    for (const node of this.#some(PUSH_TO_MAX)) {
+  #pushLocalChanges(): void {
+    this.#isPushScheduled = false
+    const deltas = this.#knownServices.ownDeltasSince(this.#pushedVersion)
+    this.#pushedVersion = this.#knownServices.ownVersion
+    for (const node of this.#randomPeers(PUSH_TO_MAX)) {
       for (const delta of deltas) this.#send(node, { type: 'Delta', delta })
     }
-    this.#gossipLater()
+    this.#scheduleGossip()
   }
 
   #gossip(): void {
-    this.#isGossiping = false
-    const digest = this.#known.digest
-    for (const node of this.#some(1)) this.#send(node, { type: 'Status', digest })
-    this.#gossipLater()
+    this.#isGossipScheduled = false
+    const digest = this.#knownServices.digest
+    for (const node of this.#randomPeers(1)) this.#send(node, { type: 'Status', digest })
+    this.#scheduleGossip()
   }
 
   /** Schedules the next gossip round, unless there are no peers or no service was ever registered. */
-  #gossipLater(): void {
-    if (this.#isGossiping || this.#peers.size === 0 || this.#known.isEmpty) return
-    this.#isGossiping = true
+  #scheduleGossip(): void {
+    if (this.#isGossipScheduled || this.#peers.size === 0 || this.#knownServices.isEmpty) return
+    this.#isGossipScheduled = true
     const { gossipIntervalMs } = this.#cluster.settings
     this.#context.timers.startSingleTimer('gossip', { type: 'GossipTick' }, gossipIntervalMs)
   }
 
   /** Picks up to `count` peers, starting at a random one. */
-  #some(count: number): readonly UniqueAddress[] {
+  #randomPeers(count: number): readonly UniqueAddress[] {
     const peers = [...this.#peers.values()]
     if (peers.length <= count) return peers
     const start = Math.floor(this.#random() * peers.length)
@@ -262,10 +265,10 @@ class Driver {
     this.#cluster.remoting.post(to, servicesProtocol, message)
   }
 
-  #publish(names: readonly string[]): void {
+  #updateReceptionist(names: readonly string[]): void {
     const { remoting } = this.#cluster
     for (const name of names) {
-      const instances = this.#known
+      const instances = this.#knownServices
         .remoteInstances(name)
         .map(({ node, path, uid, isReachable }): RemoteInstance => ({
           ref: remoting.remoteRef(node, path, uid),

@@ -1,4 +1,4 @@
-import { HASH_HIGH, HASH_LOW, mixed, textHash } from '../membership/digest.ts'
+import { HASH_HIGH, HASH_LOW, mixHash, textHash } from '../membership/digest.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 
 /** Identifies a registered actor within its node. */
@@ -53,7 +53,7 @@ export class KnownServices {
   readonly #selfKey: string
   readonly #nodes = new Map<string, NodeServices>()
   /** For each service name, the keys of the other nodes that provide it. */
-  readonly #places = new Map<string, Set<string>>()
+  readonly #nodesByService = new Map<string, Set<string>>()
   #digest: readonly [number, number] | undefined
   #isEmpty: boolean | undefined
 
@@ -73,8 +73,8 @@ export class KnownServices {
       let [high, low] = [0, 0]
       for (const [key, { version }] of this.#nodes) {
         if (version === 0) continue
-        high ^= mixed(textHash(key, HASH_HIGH), version)
-        low ^= mixed(textHash(key, HASH_LOW), version)
+        high ^= mixHash(textHash(key, HASH_HIGH), version)
+        low ^= mixHash(textHash(key, HASH_LOW), version)
       }
       this.#digest = [high >>> 0, low >>> 0]
     }
@@ -82,15 +82,15 @@ export class KnownServices {
   }
 
   /** Replaces this node's registrations for `name`. */
-  changeLocal(name: string, instances: readonly ServiceInstance[]): void {
+  setLocalInstances(name: string, instances: readonly ServiceInstance[]): void {
     const own = this.#nodes.get(this.#selfKey)
-    if (own === undefined || (instances.length === 0 && !own.serves(name))) return
-    own.change(name, instances)
-    this.#changed()
+    if (own === undefined || (instances.length === 0 && !own.hasInstances(name))) return
+    own.setInstances(name, instances)
+    this.#invalidateCaches()
   }
 
   /** Adds a member or updates its reachability. Returns the names whose listings change. */
-  memberChanged(node: UniqueAddress, isReachable: boolean): readonly string[] {
+  onMemberChanged(node: UniqueAddress, isReachable: boolean): readonly string[] {
     const key = nodeKey(node)
     if (key === this.#selfKey) return []
     const known = this.#nodes.get(key)
@@ -110,14 +110,14 @@ export class KnownServices {
   }
 
   /** Discards a removed member's registrations. Returns the names whose listings change. */
-  memberRemoved(node: UniqueAddress): readonly string[] {
+  onMemberRemoved(node: UniqueAddress): readonly string[] {
     const key = nodeKey(node)
     const known = this.#nodes.get(key)
     if (known === undefined || key === this.#selfKey) return []
     const names = known.names()
     this.#nodes.delete(key)
-    for (const name of names) this.#placed(name, key, false)
-    this.#changed()
+    for (const name of names) this.#updateServiceIndex(name, key, false)
+    this.#invalidateCaches()
     return names
   }
 
@@ -125,14 +125,14 @@ export class KnownServices {
    * Applies a delta from the peer `by`, and returns the names whose listings change. Ignores a delta after a version
    * gap, which gossip repairs later.
    */
-  receive(by: UniqueAddress, delta: ServicesDelta): readonly string[] {
+  applyDelta(by: UniqueAddress, delta: ServicesDelta): readonly string[] {
     const key = nodeKey(delta.node)
     const known = this.#nodes.get(key)
     if (known === undefined || key === this.#selfKey) return []
     const changed = known.apply(nodeKey(by), delta)
     if (changed === undefined) return []
-    this.#changed()
-    for (const name of changed) this.#placed(name, key, known.serves(name))
+    this.#invalidateCaches()
+    for (const name of changed) this.#updateServiceIndex(name, key, known.hasInstances(name))
     return changed
   }
 
@@ -144,15 +144,16 @@ export class KnownServices {
   }
 
   /** Returns the deltas that a peer with these versions lacks, in bounded parts that must be sent in order. */
-  missing(theirs: readonly ServicesVersion[]): readonly ServicesDelta[] {
+  deltasMissingFrom(theirs: readonly ServicesVersion[]): readonly ServicesDelta[] {
     const versions = new Map(theirs.map(({ node, version }) => [nodeKey(node), version]))
     const deltas: ServicesDelta[] = []
-    for (const [key, known] of this.#nodes) deltas.push(...known.since(versions.get(key) ?? 0))
+    for (const [key, known] of this.#nodes)
+      deltas.push(...known.deltasSince(versions.get(key) ?? 0))
     return deltas
   }
 
   /** Whether a peer with these versions has changes that this node lacks. */
-  lacks(theirs: readonly ServicesVersion[]): boolean {
+  isBehind(theirs: readonly ServicesVersion[]): boolean {
     return theirs.some(({ node, version }) => {
       const known = this.#nodes.get(nodeKey(node))
       return known !== undefined && known.version < version
@@ -160,8 +161,8 @@ export class KnownServices {
   }
 
   /** Returns this node's changes after `version`. */
-  ownSince(version: number): readonly ServicesDelta[] {
-    return this.#nodes.get(this.#selfKey)?.since(version) ?? []
+  ownDeltasSince(version: number): readonly ServicesDelta[] {
+    return this.#nodes.get(this.#selfKey)?.deltasSince(version) ?? []
   }
 
   get ownVersion(): number {
@@ -171,7 +172,7 @@ export class KnownServices {
   /** Lists the actors registered under `name` on other nodes. */
   remoteInstances(name: string): readonly RemoteService[] {
     const found: RemoteService[] = []
-    for (const key of this.#places.get(name) ?? []) {
+    for (const key of this.#nodesByService.get(name) ?? []) {
       const known = this.#nodes.get(key)
       if (known === undefined) continue
       const { node, isReachable } = known
@@ -181,17 +182,17 @@ export class KnownServices {
     return found
   }
 
-  #changed(): void {
+  #invalidateCaches(): void {
     this.#digest = undefined
     this.#isEmpty = undefined
   }
 
-  #placed(name: string, key: string, isServed: boolean): void {
-    const places = this.#places.get(name)
+  #updateServiceIndex(name: string, key: string, isServed: boolean): void {
+    const places = this.#nodesByService.get(name)
     if (isServed) {
-      if (places === undefined) this.#places.set(name, new Set([key]))
+      if (places === undefined) this.#nodesByService.set(name, new Set([key]))
       else places.add(key)
-    } else if (places?.delete(key) === true && places.size === 0) this.#places.delete(name)
+    } else if (places?.delete(key) === true && places.size === 0) this.#nodesByService.delete(name)
   }
 }
 
@@ -202,16 +203,18 @@ class NodeServices {
   version = 0
   #services = new Map<string, NamedServices>()
   /** The version up to which deregistrations have been pruned. A peer below it needs a full snapshot. */
-  #floor = 0
-  #vacant = 0
+  #prunedUpToVersion = 0
+  #emptyServiceCount = 0
   /** The parts of a full snapshot received so far. */
-  #arriving: { readonly by: string; to: number; readonly services: NamedServices[] } | undefined
+  #partialSnapshot:
+    | { readonly by: string; to: number; readonly services: NamedServices[] }
+    | undefined
 
   constructor(node: UniqueAddress) {
     this.node = node
   }
 
-  serves(name: string): boolean {
+  hasInstances(name: string): boolean {
     return this.instances(name).length > 0
   }
 
@@ -221,11 +224,11 @@ class NodeServices {
 
   /** Lists the names with registered actors. */
   names(): readonly string[] {
-    return [...this.#services.keys()].filter((name) => this.serves(name))
+    return [...this.#services.keys()].filter((name) => this.hasInstances(name))
   }
 
-  change(name: string, instances: readonly ServiceInstance[]): void {
-    this.#put({ name, version: ++this.version, instances })
+  setInstances(name: string, instances: readonly ServiceInstance[]): void {
+    this.#putIfNewer({ name, version: ++this.version, instances })
   }
 
   /**
@@ -234,24 +237,24 @@ class NodeServices {
    */
   apply(by: string, delta: ServicesDelta): readonly string[] | undefined {
     const { from, to, isLast, services } = delta
-    if (from === 0) this.#arriving = { by, to: 0, services: [] }
-    const arriving = this.#arriving
+    if (from === 0) this.#partialSnapshot = { by, to: 0, services: [] }
+    const arriving = this.#partialSnapshot
     if (arriving !== undefined && arriving.by === by && arriving.to === from) {
       arriving.services.push(...services)
       arriving.to = to
       if (!isLast) return undefined
-      this.#arriving = undefined
-      return to > this.version ? this.#replace(to, arriving.services) : undefined
+      this.#partialSnapshot = undefined
+      return to > this.version ? this.#replaceWithSnapshot(to, arriving.services) : undefined
     }
     if (from > this.version || to <= this.version) return undefined
     this.version = to
-    return services.flatMap((each) => (this.#put(each) ? [each.name] : []))
+    return services.flatMap((each) => (this.#putIfNewer(each) ? [each.name] : []))
   }
 
   /** Returns the changes after `version`, split into bounded deltas. */
-  since(version: number): readonly ServicesDelta[] {
+  deltasSince(version: number): readonly ServicesDelta[] {
     if (version >= this.version) return []
-    let from = version < this.#floor ? 0 : version
+    let from = version < this.#prunedUpToVersion ? 0 : version
     const newer = [...this.#services.values()]
       .filter((each) => each.version > from && (from > 0 || each.instances.length > 0))
       .sort((a, b) => a.version - b.version)
@@ -273,13 +276,13 @@ class NodeServices {
     return deltas
   }
 
-  #replace(to: number, services: readonly NamedServices[]): readonly string[] {
+  #replaceWithSnapshot(to: number, services: readonly NamedServices[]): readonly string[] {
     const before = this.#services
     this.#services = new Map()
-    this.#vacant = 0
+    this.#emptyServiceCount = 0
     this.version = to
-    this.#floor = to
-    for (const each of services) this.#put(each)
+    this.#prunedUpToVersion = to
+    for (const each of services) this.#putIfNewer(each)
     const names = new Set([...before.keys(), ...this.#services.keys()])
     return [...names].filter(
       (name) => before.get(name)?.version !== this.#services.get(name)?.version,
@@ -287,23 +290,23 @@ class NodeServices {
   }
 
   /** Stores an entry. Returns false if it is not newer than the known one. */
-  #put(services: NamedServices): boolean {
+  #putIfNewer(services: NamedServices): boolean {
     const { name, version, instances } = services
     const before = this.#services.get(name)
     if (before !== undefined && before.version >= version) return false
-    if (before?.instances.length === 0) this.#vacant--
-    if (instances.length === 0) this.#vacant++
+    if (before?.instances.length === 0) this.#emptyServiceCount--
+    if (instances.length === 0) this.#emptyServiceCount++
     this.#services.set(name, services)
-    if (this.#vacant > FORGOTTEN_MAX) this.#forgetVacant()
+    if (this.#emptyServiceCount > FORGOTTEN_MAX) this.#pruneEmptyServices()
     return true
   }
 
-  #forgetVacant(): void {
+  #pruneEmptyServices(): void {
     for (const [name, { instances }] of this.#services) {
       if (instances.length === 0) this.#services.delete(name)
     }
-    this.#vacant = 0
-    this.#floor = this.version
+    this.#emptyServiceCount = 0
+    this.#prunedUpToVersion = this.version
   }
 }
 

@@ -13,14 +13,14 @@ import type { Cluster } from '../cluster.ts'
 import { FEATURES } from '../links/protocol.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
-import { Inlet, type InletOwner } from './inlet.ts'
+import { SingletonInlet, type InletOwner } from './inlet.ts'
 import { backlogProtocol, proxyPath } from './messages.ts'
 import { PacedSender } from './paced-sender.ts'
-import { Senders } from './senders.ts'
+import { SenderTracker } from './sender-tracker.ts'
 import type { BacklogState } from './singleton-manager.ts'
 
 /** A message, with its sender's trace. */
-export interface Kept {
+export interface BacklogEntry {
   readonly value: unknown
   readonly carried: unknown
 }
@@ -29,16 +29,16 @@ export interface Kept {
  * The unhandled messages sent to this node through a singleton's ref. While an instance runs, they are in its mailbox
  * and stash, tagged with this object as their `Gate`. Between instances, this object stores them.
  */
-export class Backlog implements Gate, InletOwner {
+export class SingletonBacklog implements Gate, InletOwner {
   /** The nodes that may still send to the current instance. */
-  senders: Senders
+  senders: SenderTracker
   /** How many backlog messages the instance has taken and not stashed. */
-  consumed = 0
+  consumedCount = 0
   readonly #cluster: Cluster
   readonly #system: SystemCore
   readonly #name: string
-  readonly #waitMs: number
-  readonly #changed: () => void
+  readonly #senderWaitMs: number
+  readonly #onStateChanged: () => void
   readonly #log: RateLimitedLog
   /**
    * `Cut`: the instance still runs, but gets no further messages. `Growing`: messages in flight are being collected.
@@ -46,54 +46,54 @@ export class Backlog implements Gate, InletOwner {
    */
   #stage: 'Open' | 'Cut' | 'Growing' | 'Sealed' | 'Ended' = 'Sealed'
   #cell: ActorCell | undefined
-  #inlet: Inlet | undefined
-  #kept: Kept[] = []
+  #inlet: SingletonInlet | undefined
+  #messages: BacklogEntry[] = []
   /** The message that the instance took last, in case it stashes it. */
-  #current: unknown
-  /** The messages taken before `#current`. A persistent actor that pipelines commands may still stash them. */
-  #earlier: unknown[] = []
+  #currentMessage: unknown
+  /** The messages taken before `#currentMessage`. A persistent actor that pipelines commands may still stash them. */
+  #earlierMessages: unknown[] = []
   /** Whether to collect the remaining stash after the instance's cleanup (`PostStop`, resources). */
   #awaitsStash = false
   /**
-   * Whether an unstash after `cut` moves the whole stash into the backlog. Until then it stays available to `PostStop`.
+   * Whether an unstash after `cutOffFromInstance` moves the whole stash into the backlog. Until then it stays available to `PostStop`.
    */
-  #cutsStash = false
-  #sending: PacedSender<Kept | undefined> | undefined
+  #takesStashAfterCutOff = false
+  #pacedSender: PacedSender<BacklogEntry | undefined> | undefined
 
-  /** `changed` is called when `state` may have changed. */
-  constructor(cluster: Cluster, name: string, waitMs: number, changed: () => void) {
+  /** `onStateChanged` is called when `state` may have changed. */
+  constructor(cluster: Cluster, name: string, waitMs: number, onStateChanged: () => void) {
     this.#cluster = cluster
     this.#system = cluster.system as SystemCore
     this.#name = name
-    this.#waitMs = waitMs
-    this.#changed = changed
+    this.#senderWaitMs = waitMs
+    this.#onStateChanged = onStateChanged
     this.#log = new RateLimitedLog(cluster.system.log, cluster.system.platform.clock)
-    this.senders = new Senders(waitMs)
+    this.senders = new SenderTracker(waitMs)
   }
 
   /** Returns the backlog's state, first sealing it if all senders have finished. */
   state(now: number): BacklogState {
     if (this.#stage === 'Growing' && !this.#awaitsStash) {
       const members = this.#cluster.state.members.map(({ node }) => nodeKey(node))
-      if (this.senders.haveFinished(members, now)) this.end('Sealed')
+      if (this.senders.haveFinished(members, now)) this.close('Sealed')
     }
     if (this.#stage === 'Open' || this.#stage === 'Cut') return 'Open'
     if (this.#stage === 'Growing') return this.#awaitsStash ? 'AwaitingStash' : 'Growing'
-    return this.#kept.length > 0 ? 'Complete' : 'None'
+    return this.#messages.length > 0 ? 'Complete' : 'None'
   }
 
   /** Gives the kept messages to a new instance, before any proxy knows of it. */
-  open(cell: ActorCell): void {
+  openForInstance(cell: ActorCell): void {
     const { singletonInlets } = this.#system
-    this.end('Ended')
+    this.close('Ended')
     singletonInlets.delete(this.#inlet?.path ?? '')
-    singletonInlets.set(cell.path, (this.#inlet = new Inlet(cell, this)))
-    this.senders = new Senders(this.#waitMs)
-    this.consumed = 0
+    singletonInlets.set(cell.path, (this.#inlet = new SingletonInlet(cell, this)))
+    this.senders = new SenderTracker(this.#senderWaitMs)
+    this.consumedCount = 0
     this.#cell = cell
     this.#stage = 'Open'
-    cell.extra().inherited = this.#kept.length
-    for (const { value, carried } of this.#kept.splice(0))
+    cell.extra().inherited = this.#messages.length
+    for (const { value, carried } of this.#messages.splice(0))
       cell.enqueueObserved(carried, value, this)
   }
 
@@ -103,37 +103,40 @@ export class Backlog implements Gate, InletOwner {
     if (cell.dispatcher.tap?.tracer?.holds(cell, message, cell, isLocal) === true) return
     const carried = captureCarried(this.#system, cell, message)
     if (this.#stage === 'Open') cell.enqueueObserved(carried, message, this)
-    else if (this.#stage !== 'Sealed') this.#kept.push({ value: message, carried })
-    else this.#lose([{ value: message, carried }])
+    else if (this.#stage !== 'Sealed') this.#messages.push({ value: message, carried })
+    else this.#dropAsDeadLetters([{ value: message, carried }])
   }
 
-  watchChanged(proxy: InternalRef, isWatching: boolean): void {
+  onWatchChanged(proxy: InternalRef, isWatching: boolean): void {
     const node = nodeKey(proxy instanceof RemoteRef ? proxy.node : this.#cluster.self)
-    if (isWatching) this.senders.watched(node)
-    else this.senders.unwatched(node)
-    if (this.#stage === 'Growing') this.#changed()
+    if (isWatching) this.senders.onWatch(node)
+    else this.senders.onUnwatch(node)
+    if (this.#stage === 'Growing') this.#onStateChanged()
   }
 
   withholds(entry: RuntimeEntry): boolean {
-    if (this.#stage === 'Cut' && this.#cutsStash) {
+    if (this.#stage === 'Cut' && this.#takesStashAfterCutOff) {
       const cell = this.#cell as ActorCell
       // The unstashed messages are older than the rest of the stash.
       const unstashed = [entry, ...takeGated(cell, this, false)]
-      this.#kept = [...unstashed, ...takeGated(cell, this, true), ...this.#kept]
+      this.#messages = [...unstashed, ...takeGated(cell, this, true), ...this.#messages]
       return true
     }
-    if (isPipelining(this.#cell as ActorCell) && this.#earlier.push(this.#current) > EARLIER_MAX)
-      this.#earlier.shift()
-    this.#current = entry.value
-    this.consumed++
+    if (
+      isPipelining(this.#cell as ActorCell) &&
+      this.#earlierMessages.push(this.#currentMessage) > EARLIER_MAX
+    )
+      this.#earlierMessages.shift()
+    this.#currentMessage = entry.value
+    this.consumedCount++
     return false
   }
 
   /** Returns this gate if the message being stashed belongs to the backlog, so that it stays tagged. */
-  stashing(message: unknown): Gate | undefined {
-    if (message === this.#current) this.#current = undefined
-    else if (!this.#earlier.includes(message)) return undefined
-    this.consumed--
+  gateForStash(message: unknown): Gate | undefined {
+    if (message === this.#currentMessage) this.#currentMessage = undefined
+    else if (!this.#earlierMessages.includes(message)) return undefined
+    this.consumedCount--
     return this
   }
 
@@ -141,13 +144,13 @@ export class Backlog implements Gate, InletOwner {
    * Removes the backlog from the mailbox, so that the instance can stop. Waits for the running handler, which may use
    * the stash.
    */
-  cut(withStash: boolean): void {
+  cutOffFromInstance(withStash: boolean): void {
     const cell = this.#cell as ActorCell
     const withholds = (): boolean => {
       if (this.#stage !== 'Open') return true
-      this.#kept = takeGated(cell, this, false)
+      this.#messages = takeGated(cell, this, false)
       // A pipelining actor may yet stash commands that are newer than its stash.
-      this.#cutsStash = withStash && !isPipelining(cell)
+      this.#takesStashAfterCutOff = withStash && !isPipelining(cell)
       this.#stage = 'Cut'
       return true
     }
@@ -155,12 +158,12 @@ export class Backlog implements Gate, InletOwner {
   }
 
   /** Takes the messages from an instance that begins to stop, and collects those in flight. */
-  collect(withStash: boolean): void {
+  collectFromInstance(withStash: boolean): void {
     const cell = this.#cell as ActorCell
-    this.#kept = [...takeGated(cell, this, false), ...this.#kept]
+    this.#messages = [...takeGated(cell, this, false), ...this.#messages]
     this.#awaitsStash = withStash && cell.extras?.stash?.isEmpty === false
     this.#stage = 'Growing'
-    this.#changed()
+    this.#onStateChanged()
   }
 
   /** Moves the remaining stash into the backlog, after the instance's cleanup. */
@@ -168,12 +171,12 @@ export class Backlog implements Gate, InletOwner {
     if (!this.#awaitsStash) return
     this.#awaitsStash = false
     const stashed = takeGated(this.#cell as ActorCell, this, true)
-    if (this.#stage !== 'Growing') return this.#lose(stashed)
-    this.#kept = [...stashed, ...this.#kept]
-    this.#changed()
+    if (this.#stage !== 'Growing') return this.#dropAsDeadLetters(stashed)
+    this.#messages = [...stashed, ...this.#messages]
+    this.#onStateChanged()
   }
 
-  end(stage: 'Sealed' | 'Ended'): void {
+  close(stage: 'Sealed' | 'Ended'): void {
     this.#stage = stage
     this.#inlet?.terminate()
   }
@@ -182,17 +185,17 @@ export class Backlog implements Gate, InletOwner {
    * Adopts a predecessor's backlog. No instance runs while a backlog moves, so a second one is a duplicate and is
    * ignored.
    */
-  inherit(messages: Kept[]): void {
-    if (this.#kept.length === 0) this.#kept = messages
+  adoptFromPredecessor(messages: BacklogEntry[]): void {
+    if (this.#messages.length === 0) this.#messages = messages
   }
 
   /** Sends a copy, and keeps the messages until `clear`. False if that node cannot receive them. */
-  passOn(to: UniqueAddress): boolean {
+  sendToSuccessor(to: UniqueAddress): boolean {
     const { remoting } = this.#cluster
     if (((remoting.featuresOf(to) ?? 0) & FEATURES.SingletonBacklog) === 0) return false
     const name = this.#name
-    this.#sending?.takeAll()
-    this.#sending = new PacedSender(this.#system, {
+    this.#pacedSender?.takeAll()
+    this.#pacedSender = new PacedSender(this.#system, {
       hasRoom: () => remoting.hasRoom(to.address, 'ordinary'),
       send: (each) =>
         withCarried(this.#system, each?.carried, () =>
@@ -202,18 +205,18 @@ export class Backlog implements Gate, InletOwner {
           }),
         ),
     })
-    for (const each of [...this.#kept, undefined]) this.#sending.send(each)
+    for (const each of [...this.#messages, undefined]) this.#pacedSender.send(each)
     return true
   }
 
-  clear(): Kept[] {
-    this.#sending?.takeAll()
-    return this.#kept.splice(0)
+  clear(): BacklogEntry[] {
+    this.#pacedSender?.takeAll()
+    return this.#messages.splice(0)
   }
 
-  drop(): void {
-    if (this.#stage === 'Growing') this.end('Sealed')
-    this.#lose(this.clear())
+  dropAll(): void {
+    if (this.#stage === 'Growing') this.close('Sealed')
+    this.#dropAsDeadLetters(this.clear())
   }
 
   warnOfLoss(messages: number): void {
@@ -224,7 +227,7 @@ export class Backlog implements Gate, InletOwner {
     )
   }
 
-  #lose(messages: readonly Kept[]): void {
+  #dropAsDeadLetters(messages: readonly BacklogEntry[]): void {
     this.warnOfLoss(messages.length)
     const recipient = new DeadRef(this.#system, proxyPath(this.#name))
     for (const { value, carried } of messages)

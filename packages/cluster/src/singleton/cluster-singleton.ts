@@ -69,8 +69,8 @@ export class ClusterSingleton {
   readonly #cluster: Cluster
   readonly #singletons = new Map<string, Started>()
   /** The singletons that this node has promised its peers never to host. */
-  readonly #promised = new Set<string>()
-  #exitMs = 0
+  readonly #declinedNames = new Set<string>()
+  #exitTimeoutMs = 0
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster
@@ -78,7 +78,7 @@ export class ClusterSingleton {
       const known = this.#singletons.get(name)
       if (known?.manager !== undefined) this.#dispatch(from, { name, message: { type: 'WhereIs' } })
       else if (known !== undefined || appSetups.get(cluster.system) === 'Ended')
-        this.#decline(from, name)
+        this.#declineToHost(from, name)
     })
   }
 
@@ -98,7 +98,8 @@ export class ClusterSingleton {
    */
   get locations(): ReadonlyMap<string, UniqueAddress | undefined> {
     const locations = new Map<string, UniqueAddress | undefined>()
-    for (const [name, { location }] of this.#singletons) locations.set(name, location.found?.node)
+    for (const [name, { location }] of this.#singletons)
+      locations.set(name, location.instance?.node)
     return locations
   }
 
@@ -111,14 +112,14 @@ export class ClusterSingleton {
     checkNames(options, OPTIONS, ClusterError)
     const known = this.#singletons.get(options.name)
     if (known !== undefined) {
-      refuseOthers(options.name, known.options, options)
+      checkSameOptions(options.name, known.options, options)
       return known.proxy as ActorRef<M>
     }
     const { name, role, behavior, stopMessage, isAppActor = false } = options
     const { stopTimeoutMs = DEFAULTS.stopTimeoutMs, bufferSize = DEFAULTS.bufferSize } = options
     checkName(name)
-    check('bufferSize', bufferSize, BUFFER_MAX)
-    check('stopTimeoutMs', stopTimeoutMs, STOP_TIMEOUT_MAX)
+    checkRange('bufferSize', bufferSize, BUFFER_MAX)
+    checkRange('stopTimeoutMs', stopTimeoutMs, STOP_TIMEOUT_MAX)
     const cluster = this.#cluster
     const { system } = cluster
     // Register only at the first `init`, so that merely reading `locations` does not make this node decline handovers.
@@ -134,8 +135,8 @@ export class ClusterSingleton {
       })
     }
     const location = new SingletonLocation(role)
-    const say = (to: UniqueAddress, message: SingletonMessage['message']): void => {
-      this.#say(to, { name, message })
+    const send = (to: UniqueAddress, message: SingletonMessage['message']): void => {
+      this.#send(to, { name, message })
       if (!isAppActor || message.type !== 'WhereIs') return
       for (const { node } of cluster.state.members)
         if (!sameNode(node, cluster.self)) cluster.remoting.post(node, searchProtocol, name)
@@ -147,11 +148,11 @@ export class ClusterSingleton {
       location,
       bufferSize,
       outageBufferSize,
-      say,
+      send,
     })
     const isRunner = role === undefined || cluster.settings.roles.includes(role)
     const manager =
-      isRunner && options.mayHost !== false && !this.#promised.has(name)
+      isRunner && options.mayHost !== false && !this.#declinedNames.has(name)
         ? system.systemActorOf(
             singletonManagerActor<M>(cluster, {
               name,
@@ -161,7 +162,7 @@ export class ClusterSingleton {
               instanceName: isAppActor ? 'actor' : 'instance',
               stopMessage,
               stopTimeoutMs,
-              say,
+              send,
             }),
             `singleton-${name}`,
           )
@@ -198,8 +199,8 @@ export class ClusterSingleton {
   #handOverAtExit(name: string, manager: ActorRef<ManagerCommand>, stopTimeoutMs: number): void {
     const { coordinatedShutdown, log } = this.#cluster.system
     const timeoutMs = stopTimeoutMs + HAND_OVER_MS
-    this.#exitMs = Math.max(this.#exitMs, timeoutMs + 1_000)
-    coordinatedShutdown.phaseTimeout('cluster-exiting', this.#exitMs)
+    this.#exitTimeoutMs = Math.max(this.#exitTimeoutMs, timeoutMs + 1_000)
+    coordinatedShutdown.phaseTimeout('cluster-exiting', this.#exitTimeoutMs)
     coordinatedShutdown.addTask('cluster-exiting', `hand over singleton ${name}`, async () => {
       try {
         await manager.ask<'HandedOver'>((replyTo) => ({ type: 'WhenHandedOver', replyTo }), {
@@ -214,7 +215,7 @@ export class ClusterSingleton {
     })
   }
 
-  #say(to: UniqueAddress, message: SingletonMessage): void {
+  #send(to: UniqueAddress, message: SingletonMessage): void {
     if (sameNode(to, this.#cluster.self)) this.#dispatch(to, message)
     else this.#cluster.remoting.post(to, singletonProtocol, message)
   }
@@ -224,19 +225,19 @@ export class ClusterSingleton {
     if (message.type === 'InstanceAt' || message.type === 'InstanceGone') {
       known?.proxy.tell(new ProxyNews(from, message))
     }
-    if (message.type === 'HandOverDone') known?.location.declined(from)
+    if (message.type === 'HandOverDone') known?.location.onDeclined(from)
     if (known?.manager !== undefined) {
       known.manager.tell({ type: 'FromManager', from, message })
-    } else if (message.type === 'HandOverToMe') this.#decline(from, name)
+    } else if (message.type === 'HandOverToMe') this.#declineToHost(from, name)
     // Decline early, because a leaving host waits for the next oldest member unless it has declined.
     else if (known?.options.mayHost === false && FROM_HOST.includes(message.type))
-      this.#decline(from, name)
+      this.#declineToHost(from, name)
   }
 
   /** Promises that the singleton never runs on this node. */
-  #decline(to: UniqueAddress, name: string): void {
-    this.#promised.add(name)
-    this.#say(to, { name, message: { type: 'HandOverDone', epoch: 0 } })
+  #declineToHost(to: UniqueAddress, name: string): void {
+    this.#declinedNames.add(name)
+    this.#send(to, { name, message: { type: 'HandOverDone', epoch: 0 } })
   }
 }
 
@@ -248,8 +249,8 @@ interface Started {
   readonly location: SingletonLocation
 }
 
-function refuseOthers(name: string, first: object, second: object): void {
-  const others = differingOptions(comparable(first), comparable(second), OPTIONS)
+function checkSameOptions(name: string, first: object, second: object): void {
+  const others = differingOptions(normalizeOptions(first), normalizeOptions(second), OPTIONS)
   if (others.length === 0) return
   throw clusterError(
     'SINGLETON_STARTED_OTHERWISE',
@@ -259,12 +260,12 @@ function refuseOthers(name: string, first: object, second: object): void {
 }
 
 /** A program may name the former default of `bufferSize` in one call, and leave it out in another. */
-function comparable(options: object): object {
+function normalizeOptions(options: object): object {
   const all = { ...DEFAULTS, ...options }
   return all.bufferSize === OUTAGE_BUFFER_SIZE ? { ...all, bufferSize: DEFAULTS.bufferSize } : all
 }
 
-function check(name: string, value: number, max: number): void {
+function checkRange(name: string, value: number, max: number): void {
   if (Number.isSafeInteger(value) && value >= 0 && value <= max) return
   throw clusterError(
     'INVALID_SETTING',

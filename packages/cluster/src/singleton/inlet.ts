@@ -12,14 +12,14 @@ import {
 export interface InletOwner {
   /** `isLocal`: the message comes from this node's proxy, so no link has serialized it. */
   tell(message: unknown, isLocal: boolean): void
-  watchChanged(proxy: InternalRef, isWatching: boolean): void
+  onWatchChanged(proxy: InternalRef, isWatching: boolean): void
 }
 
 /**
  * The address at which proxies reach an instance of a singleton: its path, with uid 0. It separates the messages sent
  * through the singleton's ref from those sent to `context.self`, and it outlives the instance.
  */
-export class Inlet extends TempRef implements LocalRef {
+export class SingletonInlet extends TempRef implements LocalRef {
   readonly path: string
   readonly isPublished = true
   isTerminated = false
@@ -43,7 +43,7 @@ export class Inlet extends TempRef implements LocalRef {
     if (type === 'Watch') this.#watchers.set(ref.identity, ref)
     else this.#watchers.delete(ref.identity)
     if (this.isTerminated) this.terminate()
-    else this.#owner.watchChanged(ref, type === 'Watch')
+    else this.#owner.onWatchChanged(ref, type === 'Watch')
   }
 
   terminate(): void {

@@ -1,5 +1,5 @@
 import type { ActorContext } from '@troupe/actor'
-import { isLeaseHeld, type Lease, leaseAnswer } from '../lease.ts'
+import { isLeaseHeld, type Lease, callLease } from '../lease.ts'
 
 /** A reply of the lease store, or its timeout. The actor that owns the lease calls `resume` in its turn. */
 export interface LeaseAnswered {
@@ -18,9 +18,9 @@ export class InstanceLease {
   readonly #context: ActorContext<LeaseAnswered>
   readonly #timerKey: string
   #state: 'Free' | 'Asked' | 'Held' = 'Free'
-  #questions = 0
+  #requestCount = 0
   /** The release in progress, if any. */
-  #return: Promise<boolean> | undefined
+  #pendingRelease: Promise<boolean> | undefined
 
   constructor(lease: Lease, context: ActorContext<LeaseAnswered>, timerKey: string) {
     this.#lease = lease
@@ -35,27 +35,27 @@ export class InstanceLease {
 
   /** Requests the lease, and passes the result to `then`. `hasAnswered` is false after a failure or timeout. */
   acquire(then: (isOurs: boolean, hasAnswered: boolean) => void): void {
-    const question = ++this.#questions
+    const requestId = ++this.#requestCount
     this.#state = 'Asked'
     let hasAnswered = false
     const settle = (isOurs: boolean): void => {
-      if (this.#state !== 'Asked' || question !== this.#questions) {
-        if (isOurs && this.#state === 'Free') this.#giveBack()
+      if (this.#state !== 'Asked' || requestId !== this.#requestCount) {
+        if (isOurs && this.#state === 'Free') this.#startRelease()
         return
       }
       this.#state = isOurs ? 'Held' : 'Free'
       then(isOurs, hasAnswered)
     }
     const ask = async (): Promise<boolean> => {
-      const isOurs = await leaseAnswer(() => this.#lease.acquire())
+      const isOurs = await callLease(() => this.#lease.acquire())
       hasAnswered = true
       return isOurs
     }
-    const given = this.#return
-    this.#onReply(given === undefined ? ask() : given.then(ask, ask), settle)
-    this.#onTimeout(() => {
+    const given = this.#pendingRelease
+    this.#pipeReply(given === undefined ? ask() : given.then(ask, ask), settle)
+    this.#startTimeout(() => {
       // A release that never completes may block only this request.
-      if (this.#return === given) this.#return = undefined
+      if (this.#pendingRelease === given) this.#pendingRelease = undefined
       settle(false)
     })
   }
@@ -64,22 +64,22 @@ export class InstanceLease {
   release(): void {
     const wasHeld = this.#state === 'Held'
     this.#state = 'Free'
-    if (wasHeld) this.#giveBack()
+    if (wasHeld) this.#startRelease()
   }
 
-  #giveBack(): void {
-    const given = leaseAnswer(() => this.#lease.release())
+  #startRelease(): void {
+    const given = callLease(() => this.#lease.release())
     const isOver = (): void => {
-      if (this.#return === given) this.#return = undefined
+      if (this.#pendingRelease === given) this.#pendingRelease = undefined
     }
-    this.#return = given
-    this.#onReply(given, isOver)
+    this.#pendingRelease = given
+    this.#pipeReply(given, isOver)
     // A release that hangs must not block requests made after its timeout.
-    this.#onTimeout(isOver)
+    this.#startTimeout(isOver)
   }
 
   /** A failed request counts as a refusal. */
-  #onReply(request: Promise<boolean>, then: (isYes: boolean) => void): void {
+  #pipeReply(request: Promise<boolean>, then: (isYes: boolean) => void): void {
     const answered = (isYes: boolean): LeaseAnswered => ({
       type: 'LeaseAnswered',
       resume: () => then(isYes),
@@ -87,14 +87,14 @@ export class InstanceLease {
     this.#context.pipeToSelf(request, answered, () => answered(false))
   }
 
-  #onTimeout(resume: () => void): void {
+  #startTimeout(resume: () => void): void {
     this.#context.timers.startSingleTimer(
       this.#timerKey,
       { type: 'LeaseAnswered', resume },
-      ANSWER_MS,
+      REQUEST_TIMEOUT_MS,
     )
   }
 }
 
 /** The timeout of a lease request, after which it counts as refused. */
-const ANSWER_MS = 5_000
+const REQUEST_TIMEOUT_MS = 5_000

@@ -43,12 +43,12 @@ export interface SingletonMessage {
   readonly message: HandOverMessage | LocationMessage
 }
 
-type Spoken = SingletonMessage['message']
+type ControlMessage = SingletonMessage['message']
 
 const TEXT_BYTES_MAX = 4 * 1_024
 const epoch = uint()
 
-const spokenCodec: Codec<Spoken> = union<Spoken>({
+const controlCodec: Codec<ControlMessage> = union<ControlMessage>({
   HandOverToMe: record({ type: literal('HandOverToMe') }),
   HandOverInProgress: record({ type: literal('HandOverInProgress') }),
   HandOverDone: record({ type: literal('HandOverDone'), epoch }),
@@ -104,7 +104,7 @@ export function proxyPath(name: string): string {
 export const singletonProtocol: Protocol<SingletonMessage> = {
   name: 'singleton',
   stream: 'control',
-  codec: () => record({ name: string({ maxBytes: TEXT_BYTES_MAX }), message: spokenCodec }),
+  codec: () => record({ name: string({ maxBytes: TEXT_BYTES_MAX }), message: controlCodec }),
   expiresAfterMs: 5_000,
   isRepeated: true,
 }

@@ -1,4 +1,4 @@
-import { compareAge, isLeavingForGood, type Member, UP_NUMBER_NONE } from '../membership/member.ts'
+import { compareAge, isDownOrExiting, type Member, UP_NUMBER_NONE } from '../membership/member.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 
 /** A singleton instance that accepts messages. */
@@ -13,20 +13,20 @@ export interface FoundInstance {
  */
 export class SingletonLocation {
   readonly #role: string | undefined
-  #found: FoundInstance | undefined
-  #goneEpoch = 0
+  #instance: FoundInstance | undefined
+  #lastStoppedEpoch = 0
   /** The Up members that may host the singleton, oldest first. */
-  #staying: readonly UniqueAddress[] = []
+  #upCandidates: readonly UniqueAddress[] = []
   /** Keys of the members that have promised never to host the singleton. */
-  #declined = new Set<string>()
+  #declinedNodes = new Set<string>()
   #oldest: UniqueAddress | undefined
 
   constructor(role: string | undefined) {
     this.#role = role
   }
 
-  get found(): FoundInstance | undefined {
-    return this.#found
+  get instance(): FoundInstance | undefined {
+    return this.#instance
   }
 
   /** The oldest eligible member, which is queried while no instance is known. */
@@ -36,46 +36,49 @@ export class SingletonLocation {
 
   /** The oldest Up member that can host an instance. */
   get successor(): UniqueAddress | undefined {
-    return this.#staying.find((node) => !this.#declined.has(nodeKey(node)))
+    return this.#upCandidates.find((node) => !this.#declinedNodes.has(nodeKey(node)))
   }
 
   /** Records that `node` will never host an instance. */
-  declined(node: UniqueAddress): void {
-    this.#declined.add(nodeKey(node))
+  onDeclined(node: UniqueAddress): void {
+    this.#declinedNodes.add(nodeKey(node))
   }
 
   /**
    * Updates the members. With `servesWhileExiting`, an Exiting host stays in use, because it passes on its backlog and
    * announces when it stops.
    */
-  viewed(members: readonly Member[], servesWhileExiting = false): void {
-    const candidates = members.filter((member) => this.#mayRun(member)).sort(compareAge)
+  onMembersChanged(members: readonly Member[], servesWhileExiting = false): void {
+    const candidates = members.filter((member) => this.#mayHost(member)).sort(compareAge)
     this.#oldest = candidates[0]?.node
-    this.#staying = candidates.flatMap(({ status, node }) => (status === 'Up' ? node : []))
-    this.#declined = new Set(this.#staying.map(nodeKey).filter((key) => this.#declined.has(key)))
-    const found = this.#found
+    this.#upCandidates = candidates.flatMap(({ status, node }) => (status === 'Up' ? node : []))
+    this.#declinedNodes = new Set(
+      this.#upCandidates.map(nodeKey).filter((key) => this.#declinedNodes.has(key)),
+    )
+    const found = this.#instance
     if (found === undefined) return
     const host = members.find(({ node }) => sameNode(node, found.node))
     const isServing = servesWhileExiting && host?.status === 'Exiting'
-    if (!isServing && (host === undefined || !this.#mayRun(host))) this.gone(found.epoch)
+    if (!isServing && (host === undefined || !this.#mayHost(host))) this.onInstanceGone(found.epoch)
   }
 
   /** Records an instance's location. Returns false for a known or stale epoch. */
-  isAt(node: UniqueAddress, epoch: number): boolean {
-    if (epoch <= this.#goneEpoch || epoch <= (this.#found?.epoch ?? 0)) return false
-    this.#found = { node, epoch }
+  onInstanceAt(node: UniqueAddress, epoch: number): boolean {
+    if (epoch <= this.#lastStoppedEpoch || epoch <= (this.#instance?.epoch ?? 0)) return false
+    this.#instance = { node, epoch }
     return true
   }
 
   /** Records that the instances up to `epoch` no longer accept messages. */
-  gone(epoch: number): void {
-    this.#goneEpoch = Math.max(this.#goneEpoch, epoch)
-    if (this.#found !== undefined && this.#found.epoch <= this.#goneEpoch) this.#found = undefined
+  onInstanceGone(epoch: number): void {
+    this.#lastStoppedEpoch = Math.max(this.#lastStoppedEpoch, epoch)
+    if (this.#instance !== undefined && this.#instance.epoch <= this.#lastStoppedEpoch)
+      this.#instance = undefined
   }
 
-  #mayRun(member: Member): boolean {
+  #mayHost(member: Member): boolean {
     const { status, roles, upNumber } = member
     if (status === 'Joining' || status === 'WeaklyUp' || upNumber === UP_NUMBER_NONE) return false
-    return !isLeavingForGood(member) && (this.#role === undefined || roles.includes(this.#role))
+    return !isDownOrExiting(member) && (this.#role === undefined || roles.includes(this.#role))
   }
 }

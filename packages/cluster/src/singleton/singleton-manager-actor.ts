@@ -17,7 +17,7 @@ import type { Lease } from '../lease.ts'
 import { HeldMessages } from '../fencing/held-messages.ts'
 import { type Isolated, Isolation } from '../fencing/isolation.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import { Backlog, type Kept } from './backlog.ts'
+import { SingletonBacklog, type BacklogEntry } from './backlog.ts'
 import { InstanceLease, type LeaseAnswered } from './instance-lease.ts'
 import {
   type BacklogMessage,
@@ -39,7 +39,7 @@ export interface ManagedSingleton<M> {
   readonly stopMessage: M | undefined
   readonly stopTimeoutMs: number
   /** Sends a control message about this singleton to a node, which may be this one. */
-  say(to: UniqueAddress, message: SingletonMessage['message']): void
+  send(to: UniqueAddress, message: SingletonMessage['message']): void
 }
 
 export type ManagerCommand =
@@ -78,23 +78,23 @@ export function singletonManagerActor<M>(
   singleton: ManagedSingleton<M>,
 ): Behavior<ManagerCommand> {
   return Behaviors.setup<Message>((context) => {
-    const driver = new Driver(context, cluster, singleton)
+    const driver = new SingletonManagerDriver(context, cluster, singleton)
     return Behaviors.receive(
       (message) => {
         driver.receive(message)
         return Behaviors.same
       },
       (signal) => {
-        if (signal.type === 'PostStop') driver.stopped()
+        if (signal.type === 'PostStop') driver.onPostStop()
         if (signal.type !== 'Terminated') return Behaviors.unhandled
-        driver.instanceEnded()
+        driver.onInstanceTerminated()
         return Behaviors.same
       },
     )
   }) as Behavior<ManagerCommand>
 }
 
-class Driver<M> {
+class SingletonManagerDriver<M> {
   readonly #context: ActorContext<Message>
   readonly #cluster: Cluster
   readonly #singleton: ManagedSingleton<M>
@@ -104,27 +104,27 @@ class Driver<M> {
   /** Whether membership changed while the node was fenced. */
   #isViewStale = false
   /** Holds the instance's next message while the node is fenced. */
-  readonly #held: HeldMessages<M>
-  readonly #backlog: Backlog
+  readonly #heldMessages: HeldMessages<M>
+  readonly #backlog: SingletonBacklog
   /** By node key: the part of that node's backlog that has arrived. */
-  readonly #incoming = new Map<string, Kept[]>()
-  #isRefused = false
+  readonly #incomingBacklogs = new Map<string, BacklogEntry[]>()
+  #wasLeaseRefused = false
   #instance: { readonly ref: ActorRef<M>; readonly epoch: number } | undefined
   /** Whether the stop is waiting for busy descendants, piped results, or messages stashed behind such a result. */
   #isStopPostponed = false
   /** When a stop no longer waits for `pipeToSelf` results, since an instance may pipe endlessly. */
-  #resultsDeadline = 0
-  /** The upper limit of `#resultsDeadline` for a stopping instance that still accepts messages. */
-  #servingDeadline: number | undefined
+  #pipedResultsDeadline = 0
+  /** The upper limit of `#pipedResultsDeadline` for a stopping instance that still accepts messages. */
+  #pipedResultsDeadlineMax: number | undefined
   /** Whether the instance has started a `pipeToSelf` or `context.ask` since its stop began. */
-  #hasNewResults = false
-  /** The backlog's `consumed` when the instance was told to stop. */
+  #hasPipedSinceStop = false
+  /** The backlog's `consumedCount` when the instance was told to stop. */
   #consumedAtStop = 0
   #isStopping = false
-  #forced: 'TimedOut' | 'Killed' | undefined
-  #waiting: ActorRef<'HandedOver'>[] = []
+  #forcedStopCause: 'TimedOut' | 'Killed' | undefined
+  #handOverWaiters: ActorRef<'HandedOver'>[] = []
   /** Resumes the node's shutdown, which is delayed while the backlog waits for the instance's cleanup. */
-  #endDelay: (() => void) | undefined
+  #releaseShutdown: (() => void) | undefined
 
   constructor(context: ActorContext<Message>, cluster: Cluster, singleton: ManagedSingleton<M>) {
     const { removalMarginMs } = cluster
@@ -132,7 +132,7 @@ class Driver<M> {
     this.#cluster = cluster
     this.#singleton = singleton
     this.#isolation = new Isolation(context, cluster)
-    this.#held = new HeldMessages(cluster, context.system.deadLetters)
+    this.#heldMessages = new HeldMessages(cluster, context.system.deadLetters)
     this.#manager = new SingletonManager(cluster.self, {
       role: singleton.role,
       removalMarginMs,
@@ -141,7 +141,7 @@ class Driver<M> {
       backlogMs: singleton.stopTimeoutMs + BACKLOG_MS,
     })
     const inFlightMs = Math.min(IN_FLIGHT_MS, (singleton.stopTimeoutMs + BACKLOG_MS) / 2)
-    this.#backlog = new Backlog(cluster, singleton.name, inFlightMs, () =>
+    this.#backlog = new SingletonBacklog(cluster, singleton.name, inFlightMs, () =>
       context.self.tell({ type: 'BacklogChanged' }),
     )
     const { lease } = singleton
@@ -155,23 +155,23 @@ class Driver<M> {
   receive(message: Message): void {
     switch (message.type) {
       case 'FromManager':
-        this.#fromManager(message.from, message.message)
+        this.#onManagerMessage(message.from, message.message)
         break
       case 'FromBacklog':
-        this.#fromBacklog(message)
+        this.#onBacklogMessage(message)
         break
       case 'BacklogChanged':
         break
       case 'WhenHandedOver':
-        this.#waiting.push(message.replyTo)
-        this.#look()
+        this.#handOverWaiters.push(message.replyTo)
+        this.#updateMembers()
         // A handover happens only once this node is Exiting.
         if (this.#cluster.selfMember?.status !== 'Exiting')
           this.#perform(this.#manager.abort(this.#cluster.isShutDown ? 'Kill' : 'Stop'))
         break
       case 'Tick':
         this.#checkLease()
-        if (this.#isViewStale) this.#look()
+        if (this.#isViewStale) this.#updateMembers()
         if (!this.#cluster.isFenced) this.#perform(this.#manager.tick(this.#now()))
         break
       case 'LeaseAnswered':
@@ -181,7 +181,8 @@ class Driver<M> {
         if (this.#isStopPostponed) this.#stopAfterMailbox()
         break
       case 'CutShort':
-        if (this.#manager.hasSuccessor) this.#backlog.cut(this.#singleton.stopMessage === undefined)
+        if (this.#manager.hasSuccessor)
+          this.#backlog.cutOffFromInstance(this.#singleton.stopMessage === undefined)
         break
       case 'StopTimedOut':
         this.#context.log.warn(
@@ -191,34 +192,34 @@ class Driver<M> {
         this.#stopNow('TimedOut')
         break
       case 'DelayTimedOut':
-        this.#endDelay?.()
+        this.#releaseShutdown?.()
         break
       case 'Isolated':
         this.#isolation.timeIsUp()
-        if (this.#isolation.mustPause) this.#pause()
+        if (this.#isolation.mustPause) this.#stopForPartition()
         break
       case 'ClusterChanged':
-        this.#clusterChanged(message.event)
+        this.#onClusterEvent(message.event)
         break
       default:
         message satisfies never
     }
-    this.#settle()
+    this.#advanceHandOver()
   }
 
-  instanceEnded(): void {
+  onInstanceTerminated(): void {
     const { log, timers } = this.#context
     const epoch = this.#instance?.epoch
     timers.cancel('stop')
     timers.cancel('retry stop')
     timers.cancel('cut')
-    if (this.#endDelay !== undefined)
+    if (this.#releaseShutdown !== undefined)
       timers.startSingleTimer(
         'delay',
         { type: 'DelayTimedOut' },
         this.#singleton.stopTimeoutMs + BACKLOG_MS,
       )
-    this.#held.allEnded()
+    this.#heldMessages.allEnded()
     if (this.#isStopping) log.info({ epoch }, 'singleton stopped')
     else {
       log.warn({ epoch }, 'singleton stopped unexpectedly; restarting it')
@@ -226,42 +227,43 @@ class Driver<M> {
     }
     this.#announceGone()
     this.#instance = undefined
-    this.#isStopping = this.#hasNewResults = false
-    this.#forced = this.#servingDeadline = undefined
+    this.#isStopping = this.#hasPipedSinceStop = false
+    this.#forcedStopCause = this.#pipedResultsDeadlineMax = undefined
     this.#lease?.release()
-    this.#perform(this.#manager.stopped(this.#now()))
-    this.#settle()
+    this.#perform(this.#manager.onInstanceStopped(this.#now()))
+    this.#advanceHandOver()
   }
 
-  stopped(): void {
-    this.#backlog.drop()
-    this.#endDelay?.()
+  onPostStop(): void {
+    this.#backlog.dropAll()
+    this.#releaseShutdown?.()
   }
 
-  #clusterChanged(event: ClusterEvent): void {
+  #onClusterEvent(event: ClusterEvent): void {
     this.#isolation.membersChanged()
-    if (event.type === 'MemberRemoved' && event.isReplaced) this.#manager.ended(event.member.node)
+    if (event.type === 'MemberRemoved' && event.isReplaced)
+      this.#manager.onNodeStopped(event.member.node)
     if (event.type === 'ClusterShuttingDown') this.#perform(this.#manager.abort())
-    else this.#look()
+    else this.#updateMembers()
   }
 
-  #look(): void {
+  #updateMembers(): void {
     this.#isViewStale = this.#cluster.isFenced && !this.#cluster.isShutDown
     if (this.#isViewStale) return
     const { members, unreachable } = this.#cluster.state
-    this.#perform(this.#manager.viewed(members, this.#now(), unreachable))
+    this.#perform(this.#manager.onMembersChanged(members, this.#now(), unreachable))
   }
 
-  #fromManager(from: UniqueAddress, message: HandOverMessage | LocationMessage): void {
+  #onManagerMessage(from: UniqueAddress, message: HandOverMessage | LocationMessage): void {
     switch (message.type) {
       case 'InstanceAt':
-        this.#manager.located(from, message.epoch)
+        this.#manager.onInstanceAt(from, message.epoch)
         return
       case 'InstanceGone':
-        this.#manager.heard(message.epoch)
+        this.#manager.observeEpoch(message.epoch)
         return
       case 'WhereIs':
-        this.#announceAt(from)
+        this.#announceLocation(from)
         return
       case 'HandOverToMe':
       case 'HandOverInProgress':
@@ -274,48 +276,49 @@ class Driver<M> {
     }
   }
 
-  #fromBacklog({ from, message, carried }: FromBacklog): void {
+  #onBacklogMessage({ from, message, carried }: FromBacklog): void {
     const key = nodeKey(from)
-    const incoming = this.#incoming.get(key) ?? []
+    const incoming = this.#incomingBacklogs.get(key) ?? []
     if (message.type === 'Backlog') {
-      if (incoming.push({ value: message.value, carried }) === 1) this.#incoming.set(key, incoming)
+      if (incoming.push({ value: message.value, carried }) === 1)
+        this.#incomingBacklogs.set(key, incoming)
     } else if (message.type === 'BacklogEnd') {
       const { acceptsBacklog } = this.#manager
-      this.#incoming.delete(key)
-      if (acceptsBacklog) this.#backlog.inherit(incoming)
+      this.#incomingBacklogs.delete(key)
+      if (acceptsBacklog) this.#backlog.adoptFromPredecessor(incoming)
       this.#cluster.remoting.post(from, backlogProtocol, {
         name: this.#singleton.name,
         message: { type: acceptsBacklog ? 'BacklogTaken' : 'BacklogRefused' },
       })
     } else if (message.type === 'BacklogTaken') {
       this.#backlog.clear()
-      this.#manager.backlogTaken(from)
-    } else this.#manager.backlogRefused(from)
+      this.#manager.onBacklogTaken(from)
+    } else this.#manager.onBacklogRefused(from)
   }
 
   #perform(effects: readonly ManagerEffect[]): void {
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
-          this.#singleton.say(effect.to, effect.message)
+          this.#singleton.send(effect.to, effect.message)
           break
         case 'Start':
           // The start is retried every second, until the partition heals or the node shuts down.
-          if (this.#isolation.mustPause) this.#perform(this.#manager.stopped(this.#now()))
-          else if (this.#lease === undefined) this.#start(effect.epoch)
-          else this.#startWith(this.#lease)
+          if (this.#isolation.mustPause) this.#perform(this.#manager.onInstanceStopped(this.#now()))
+          else if (this.#lease === undefined) this.#startInstance(effect.epoch)
+          else this.#startWithLease(this.#lease)
           break
         case 'Stop':
-          this.#stop()
+          this.#stopGracefully()
           break
         case 'Kill':
           this.#stopNow()
           break
         case 'PassOn':
-          if (!this.#backlog.passOn(effect.to)) this.#backlog.drop()
+          if (!this.#backlog.sendToSuccessor(effect.to)) this.#backlog.dropAll()
           break
         case 'DropBacklog':
-          this.#backlog.drop()
+          this.#backlog.dropAll()
           break
         case 'Stuck':
           this.#context.log.error(
@@ -329,40 +332,42 @@ class Driver<M> {
     }
   }
 
-  #start(epoch: number): void {
+  #startInstance(epoch: number): void {
     const { log } = this.#context
     log.info({ epoch, singleton: this.#singleton.name }, 'singleton started')
     // Call the factory inside the instance, so that an exception does not stop the manager.
     const instance = Behaviors.setup<M>(() => this.#singleton.behavior({ epoch }))
     const behavior = gated(instance, {
-      ...this.#held.gatekeeper,
-      stopping: ({ self }) => this.#instanceStopping(self as ActorCell),
+      ...this.#heldMessages.gatekeeper,
+      stopping: ({ self }) => this.#onInstanceStopping(self as ActorCell),
       stopped: () => this.#backlog.collectStash(),
       isAskedToStop: () => this.#isStopping,
-      stashing: (message) => this.#backlog.stashing(message),
-      piping: () => this.#instancePiping(),
+      stashing: (message) => this.#backlog.gateForStash(message),
+      piping: () => this.#onInstancePipe(),
     })
     const ref = this.#context.spawn(behavior, `${this.#singleton.instanceName}-${epoch}`)
     this.#context.watch(ref)
     this.#instance = { ref, epoch }
-    this.#incoming.clear()
-    this.#backlog.open(ref as ActorCell)
-    for (const { node } of this.#cluster.state.members) this.#announceAt(node)
+    this.#incomingBacklogs.clear()
+    this.#backlog.openForInstance(ref as ActorCell)
+    for (const { node } of this.#cluster.state.members) this.#announceLocation(node)
   }
 
   /** Runs in the instance's turn, and decides whether its messages outlive it. */
-  #instanceStopping(cell: ActorCell): void {
+  #onInstanceStopping(cell: ActorCell): void {
     const failure = cell.extra().failure as Failure | undefined
     // Each failure must consume a message, or the same backlog would fail one instance after another.
-    const isRetried = failure?.isSupervised === false && this.#backlog.consumed > 0
-    if (this.#forced === 'Killed' || !(this.#isStopping || isRetried))
-      return this.#backlog.end('Ended')
+    const isRetried = failure?.isSupervised === false && this.#backlog.consumedCount > 0
+    if (this.#forcedStopCause === 'Killed' || !(this.#isStopping || isRetried))
+      return this.#backlog.close('Ended')
     // The `stopMessage` handler may have dealt with the stash, so it is not passed on. Without a successor, it is left
     // to `PostStop`.
     const hasObeyed =
-      this.#singleton.stopMessage !== undefined && failure === undefined && !this.#forced
+      this.#singleton.stopMessage !== undefined && failure === undefined && !this.#forcedStopCause
     this.#announceGone()
-    this.#backlog.collect(!this.#isStopping || (!hasObeyed && this.#manager.hasSuccessor))
+    this.#backlog.collectFromInstance(
+      !this.#isStopping || (!hasObeyed && this.#manager.hasSuccessor),
+    )
     if (this.#isStopping && !hasObeyed && !this.#manager.hasSuccessor)
       this.#backlog.warnOfLoss(cell.extras?.stash?.size ?? 0)
   }
@@ -371,16 +376,16 @@ class Driver<M> {
    * Handles new piped work in a stopping instance, which then accepts no more messages, or it might never finish. If it
    * has handled a message since the stop began, the deadline for results is extended once.
    */
-  #instancePiping(): void {
+  #onInstancePipe(): void {
     if (!this.#isStopping) return
-    const isFirst = !this.#hasNewResults
-    this.#hasNewResults = true
-    if (this.#servingDeadline === undefined) return
+    const isFirst = !this.#hasPipedSinceStop
+    this.#hasPipedSinceStop = true
+    if (this.#pipedResultsDeadlineMax === undefined) return
     if (isFirst) this.#context.self.tell({ type: 'RetryStop' })
-    if (this.#backlog.consumed === this.#consumedAtStop) return
+    if (this.#backlog.consumedCount === this.#consumedAtStop) return
     const deadline = this.#now() + this.#singleton.stopTimeoutMs / 2
-    this.#resultsDeadline = Math.min(deadline, this.#servingDeadline)
-    this.#servingDeadline = undefined
+    this.#pipedResultsDeadline = Math.min(deadline, this.#pipedResultsDeadlineMax)
+    this.#pipedResultsDeadlineMax = undefined
   }
 
   // ---- the lease ----
@@ -389,20 +394,20 @@ class Driver<M> {
    * Starts the instance once the lease is acquired. The manager already counts it as running, so a refusal is reported
    * as a stop, which causes a retry.
    */
-  #startWith(lease: InstanceLease): void {
+  #startWithLease(lease: InstanceLease): void {
     lease.acquire((isOurs) => {
       const { mustPause } = this.#isolation
       if (isOurs && mustPause) lease.release()
-      if (isOurs && !mustPause) this.#start(this.#manager.nextEpoch())
-      else this.#perform(this.#manager.stopped(this.#now()))
-      if (!isOurs && !this.#isRefused) {
+      if (isOurs && !mustPause) this.#startInstance(this.#manager.nextEpoch())
+      else this.#perform(this.#manager.onInstanceStopped(this.#now()))
+      if (!isOurs && !this.#wasLeaseRefused) {
         const { name } = this.#singleton
         this.#context.log.warn(
           { singleton: name },
           'singleton is waiting for its lease; its messages are buffered. If this persists, check the lease store',
         )
       }
-      this.#isRefused = !isOurs
+      this.#wasLeaseRefused = !isOurs
     })
   }
 
@@ -415,7 +420,7 @@ class Driver<M> {
 
   // ---- stopping ----
 
-  #pause(): void {
+  #stopForPartition(): void {
     if (this.#instance === undefined) return
     this.#context.log.warn(
       { singleton: this.#singleton.name },
@@ -424,7 +429,7 @@ class Driver<M> {
     this.#stopNow()
   }
 
-  #stop(): void {
+  #stopGracefully(): void {
     if (this.#isStopping) return
     const { stopMessage, stopTimeoutMs } = this.#singleton
     if (this.#instance === undefined) {
@@ -433,8 +438,8 @@ class Driver<M> {
     }
     if (stopMessage !== undefined) this.#announceGone()
     this.#isStopping = true
-    this.#consumedAtStop = this.#backlog.consumed
-    this.#resultsDeadline = this.#now() + stopTimeoutMs / 2
+    this.#consumedAtStop = this.#backlog.consumedCount
+    this.#pipedResultsDeadline = this.#now() + stopTimeoutMs / 2
     this.#context.timers.startTimerWithFixedDelay('retry stop', { type: 'RetryStop' }, STOP_POLL_MS)
     if (stopMessage === undefined) this.#stopAfterMailbox()
     else this.#instance.ref.tell(stopMessage)
@@ -447,9 +452,13 @@ class Driver<M> {
     const cell = internal(this.#instance.ref) as ActorCell
     // An instance that only waits for earlier results, such as a long poll, goes on handling messages.
     const { pendingPipes } = cell.extra()
-    const isWaiting = pendingPipes > 0 && !this.#hasNewResults
-    if (isWaiting && !this.#backlog.senders.isGone && this.#now() < this.#resultsDeadline) {
-      this.#servingDeadline ??= this.#now() + this.#singleton.stopTimeoutMs * WORK_SHARE
+    const isWaiting = pendingPipes > 0 && !this.#hasPipedSinceStop
+    if (
+      isWaiting &&
+      !this.#backlog.senders.isGoneAnnounced &&
+      this.#now() < this.#pipedResultsDeadline
+    ) {
+      this.#pipedResultsDeadlineMax ??= this.#now() + this.#singleton.stopTimeoutMs * WORK_SHARE
       this.#isStopPostponed = true
       return
     }
@@ -460,7 +469,7 @@ class Driver<M> {
       // refill a mailbox endlessly.
       const requeues = isFirst && mailboxSize(cell) > 0
       isFirst = false
-      const leftMs = this.#resultsDeadline - this.#now()
+      const leftMs = this.#pipedResultsDeadline - this.#now()
       const hasWork = cell.extra().pendingPipes > 0 || hasWorkingDescendant(cell, leftMs)
       const awaitsResults = hasWork && leftMs > 0
       if (requeues) stopAfterMailbox(cell, { withholds })
@@ -476,12 +485,12 @@ class Driver<M> {
     if (this.#instance === undefined) {
       // The instance was still waiting for its lease.
       this.#lease?.release()
-      this.#perform(this.#manager.stopped(this.#now()))
+      this.#perform(this.#manager.onInstanceStopped(this.#now()))
       return
     }
     this.#announceGone()
     this.#isStopping = true
-    this.#forced = cause
+    this.#forcedStopCause = cause
     failAsk((internal(this.#instance.ref) as ActorCell).extras?.awaited, {
       code: 'OUTCOME_UNKNOWN',
       message: `singleton ${this.#singleton.name} was stopped by force while it handled the request, which may or may not take effect; see its node's log`,
@@ -492,36 +501,36 @@ class Driver<M> {
   /** Notifies all proxies to buffer further messages. */
   #announceGone(): void {
     const { senders } = this.#backlog
-    if (this.#instance === undefined || senders.isGone) return
-    senders.gone(this.#now())
+    if (this.#instance === undefined || senders.isGoneAnnounced) return
+    senders.onGoneAnnounced(this.#now())
     const gone = { type: 'InstanceGone', epoch: this.#instance.epoch } as const
-    for (const { node } of this.#cluster.state.members) this.#singleton.say(node, gone)
+    for (const { node } of this.#cluster.state.members) this.#singleton.send(node, gone)
   }
 
-  #announceAt(to: UniqueAddress): void {
+  #announceLocation(to: UniqueAddress): void {
     const { senders } = this.#backlog
-    if (this.#instance === undefined || senders.isGone) return
+    if (this.#instance === undefined || senders.isGoneAnnounced) return
     const { ref, epoch } = this.#instance
     if ((ref as ActorCell).extras?.held === 'Stopping') return
-    senders.told(nodeKey(to), this.#now())
-    this.#singleton.say(to, { type: 'InstanceAt', epoch, path: ref.path, uid: 0 })
+    senders.onLocationSent(nodeKey(to), this.#now())
+    this.#singleton.send(to, { type: 'InstanceAt', epoch, path: ref.path, uid: 0 })
   }
 
-  #settle(): void {
+  #advanceHandOver(): void {
     const now = this.#now()
     for (let isSettled = false; !isSettled;) {
-      const effects = this.#manager.backlogIs(this.#backlog.state(now), now)
+      const effects = this.#manager.onBacklogState(this.#backlog.state(now), now)
       this.#perform(effects)
       isSettled = effects.length === 0
     }
-    if (this.#waiting.length === 0) return
+    if (this.#handOverWaiters.length === 0) return
     const backlog = this.#backlog.state(now)
     if (backlog === 'AwaitingStash')
-      this.#endDelay ??= delayShutdown(this.#context.system.coordinatedShutdown)
-    else if (backlog === 'None') this.#endDelay?.()
+      this.#releaseShutdown ??= delayShutdown(this.#context.system.coordinatedShutdown)
+    else if (backlog === 'None') this.#releaseShutdown?.()
     if (!this.#manager.isHandedOver) return
-    for (const replyTo of this.#waiting) replyTo.tell('HandedOver')
-    this.#waiting = []
+    for (const replyTo of this.#handOverWaiters) replyTo.tell('HandedOver')
+    this.#handOverWaiters = []
   }
 
   #now(): number {

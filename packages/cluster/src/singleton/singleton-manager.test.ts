@@ -40,32 +40,34 @@ function ageAndCount(epoch: number): string {
 describe('SingletonManager on the oldest member', () => {
   it("starts the instance with an epoch derived from the member's upNumber", () => {
     const manager = managerOf(a)
-    expect(said(manager.viewed(members('Up', 'Up', 'Up'), 0))).toBe('Start 1.0')
+    expect(said(manager.onMembersChanged(members('Up', 'Up', 'Up'), 0))).toBe('Start 1.0')
   })
 
   it('stops the instance when the member is Exiting, and sends HandOverDone only after it has stopped', () => {
     const manager = managerOf(a)
-    manager.viewed(members('Up', 'Up', 'Up'), 0)
-    expect(said(manager.viewed(members('Leaving', 'Up', 'Up'), 0))).toBe('')
-    expect(said(manager.viewed(members('Exiting', 'Up', 'Up'), 0))).toBe('Stop, b TakeOverFromMe')
+    manager.onMembersChanged(members('Up', 'Up', 'Up'), 0)
+    expect(said(manager.onMembersChanged(members('Leaving', 'Up', 'Up'), 0))).toBe('')
+    expect(said(manager.onMembersChanged(members('Exiting', 'Up', 'Up'), 0))).toBe(
+      'Stop, b TakeOverFromMe',
+    )
     expect(said(manager.receive(b, { type: 'HandOverToMe' }, 0))).toBe('b HandOverInProgress')
     expect(manager.isHandedOver).toBe(false)
-    expect(said(manager.stopped(0))).toBe('b HandOverDone')
+    expect(said(manager.onInstanceStopped(0))).toBe('b HandOverDone')
     expect(manager.isHandedOver).toBe(true)
     expect(said(manager.receive(b, { type: 'HandOverToMe' }, 0))).toBe('b HandOverDone')
-    expect(said(manager.viewed(members('Up', 'Up', 'Up'), 0))).toBe('')
+    expect(said(manager.onMembersChanged(members('Up', 'Up', 'Up'), 0))).toBe('')
   })
 
   it('kills the instance when the member is downed', () => {
     const manager = managerOf(a)
-    manager.viewed(members('Up', 'Up', 'Up'), 0)
-    expect(said(manager.viewed(members('Down', 'Up', 'Up'), 0))).toBe('Kill')
+    manager.onMembersChanged(members('Up', 'Up', 'Up'), 0)
+    expect(said(manager.onMembersChanged(members('Down', 'Up', 'Up'), 0))).toBe('Kill')
   })
 
   it('restarts an instance that stopped by itself after restartAfterMs, with a higher epoch', () => {
     const manager = managerOf(a)
-    manager.viewed(members('Up'), 0)
-    expect(said(manager.stopped(10))).toBe('')
+    manager.onMembersChanged(members('Up'), 0)
+    expect(said(manager.onInstanceStopped(10))).toBe('')
     expect(said(manager.tick(1_000))).toBe('')
     expect(said(manager.tick(1_010))).toBe('Start 1.1')
   })
@@ -74,55 +76,55 @@ describe('SingletonManager on the oldest member', () => {
 describe('SingletonManager on the second-oldest member', () => {
   it('starts the instance with a higher epoch only after HandOverDone from the oldest member', () => {
     const manager = managerOf(b)
-    expect(said(manager.viewed(members('Up', 'Up', 'Up'), 0))).toBe('')
-    expect(said(manager.viewed(members('Exiting', 'Up', 'Up'), 0))).toBe('a HandOverToMe')
+    expect(said(manager.onMembersChanged(members('Up', 'Up', 'Up'), 0))).toBe('')
+    expect(said(manager.onMembersChanged(members('Exiting', 'Up', 'Up'), 0))).toBe('a HandOverToMe')
     expect(said(manager.receive(a, { type: 'HandOverInProgress' }, 0))).toBe('')
     expect(said(manager.receive(a, done(), 0))).toBe('Start 2.0')
   })
 
   it('starts the instance with a higher epoch than the one in HandOverDone, even if its own upNumber gives a lower epoch', () => {
     const manager = managerOf(b)
-    manager.viewed(members('Exiting', 'Up'), 0)
+    manager.onMembersChanged(members('Exiting', 'Up'), 0)
     expect(said(manager.receive(a, done(7 * 2 ** 20), 0))).toBe('Start 7.1')
   })
 
   it('sends HandOverToMe as soon as it receives TakeOverFromMe from the oldest member', () => {
     const manager = managerOf(b)
-    manager.viewed(members('Up', 'Up', 'Up'), 0)
+    manager.onMembersChanged(members('Up', 'Up', 'Up'), 0)
     expect(said(manager.receive(a, { type: 'TakeOverFromMe' }, 0))).toBe('a HandOverToMe')
   })
 
   it('waits for the removal margin before it starts the instance if the oldest member is removed without a handover', () => {
     const manager = managerOf(b)
-    manager.viewed(members('Up', 'Up', 'Up'), 0)
-    expect(said(manager.viewed(members('Down', 'Up', 'Up'), 0))).toBe('a HandOverToMe')
-    expect(said(manager.viewed(members('-', 'Up', 'Up'), 1_000))).toBe('')
+    manager.onMembersChanged(members('Up', 'Up', 'Up'), 0)
+    expect(said(manager.onMembersChanged(members('Down', 'Up', 'Up'), 0))).toBe('a HandOverToMe')
+    expect(said(manager.onMembersChanged(members('-', 'Up', 'Up'), 1_000))).toBe('')
     expect(said(manager.tick(999 + MARGIN))).toBe('')
     expect(said(manager.tick(1_000 + MARGIN))).toBe('Start 2.0')
   })
 
   it('starts the instance without waiting for the removal margin if a new process has replaced the removed oldest member', () => {
     const manager = managerOf(b)
-    manager.viewed(members('Up', 'Up', 'Up'), 0)
+    manager.onMembersChanged(members('Up', 'Up', 'Up'), 0)
     const again = { node: { address: a.address, uid: 'a2' }, upNumber: 4, status: 'Up' } as const
     const view = [...members('-', 'Up', 'Up'), { ...again, roles: [], isReplaced: false }]
-    expect(said(manager.viewed(view, 0))).toBe('Start 2.0')
+    expect(said(manager.onMembersChanged(view, 0))).toBe('Start 2.0')
   })
 
   it('starts the instance without waiting for the removal margin if ended() reports that the oldest member has stopped', () => {
     const [early, late] = [managerOf(b), managerOf(b)]
-    for (const manager of [early, late]) manager.viewed(members('Up', 'Up', 'Up'), 0)
+    for (const manager of [early, late]) manager.onMembersChanged(members('Up', 'Up', 'Up'), 0)
 
-    early.ended(a)
-    expect(said(early.viewed(members('-', 'Up', 'Up'), 0))).toBe('Start 2.0')
-    expect(said(late.viewed(members('-', 'Up', 'Up'), 0))).toBe('')
-    late.ended(a)
-    expect(said(late.viewed(members('-', 'Up', 'Up'), 0))).toBe('Start 2.0')
+    early.onNodeStopped(a)
+    expect(said(early.onMembersChanged(members('-', 'Up', 'Up'), 0))).toBe('Start 2.0')
+    expect(said(late.onMembersChanged(members('-', 'Up', 'Up'), 0))).toBe('')
+    late.onNodeStopped(a)
+    expect(said(late.onMembersChanged(members('-', 'Up', 'Up'), 0))).toBe('Start 2.0')
   })
 
   it('repeats HandOverToMe, reports Stuck and does not start the instance while the oldest member does not reply', () => {
     const manager = managerOf(b)
-    manager.viewed(members('Exiting', 'Up', 'Up'), 0)
+    manager.onMembersChanged(members('Exiting', 'Up', 'Up'), 0)
     const ticks = Array.from({ length: 9 }, (_, i) => said(manager.tick(i)))
     expect(ticks.filter((tick) => tick === 'Stuck')).toHaveLength(2)
     expect(ticks.filter((tick) => tick === 'a HandOverToMe')).toHaveLength(7)
@@ -130,8 +132,8 @@ describe('SingletonManager on the second-oldest member', () => {
 
   it('does not start the instance during a shutdown of the whole cluster', () => {
     const manager = managerOf(b)
-    manager.viewed(members('ReadyForShutdown', 'ReadyForShutdown'), 0)
-    manager.viewed(members('Exiting', 'Leaving'), 0)
+    manager.onMembersChanged(members('ReadyForShutdown', 'ReadyForShutdown'), 0)
+    manager.onMembersChanged(members('Exiting', 'Leaving'), 0)
     expect(said(manager.receive(a, done(), 0))).toBe('')
   })
 })
@@ -140,9 +142,9 @@ describe('SingletonManager after the oldest member is downed and then becomes un
   it('starts the instance only when twice the removal margin has passed since the member became unreachable', () => {
     const manager = managerOf(b)
     const cutOff = members('Down', 'Up')
-    manager.viewed(cutOff, 0)
-    manager.viewed(cutOff, 5_000, cutOff.slice(0, 1))
-    manager.viewed(members('-', 'Up'), 5_100)
+    manager.onMembersChanged(cutOff, 0)
+    manager.onMembersChanged(cutOff, 5_000, cutOff.slice(0, 1))
+    manager.onMembersChanged(members('-', 'Up'), 5_100)
 
     expect(said(manager.tick(5_100 + MARGIN))).toBe('')
     expect(said(manager.tick(4_999 + 2 * MARGIN))).toBe('')
@@ -154,25 +156,25 @@ describe('SingletonManager on the third-oldest member', () => {
   it('starts the instance only after HandOverDone from both older members', () => {
     const manager = managerOf(c)
     const view = members('Exiting', 'Exiting', 'Up')
-    expect(said(manager.viewed(view, 0))).toBe('a HandOverToMe, b HandOverToMe')
+    expect(said(manager.onMembersChanged(view, 0))).toBe('a HandOverToMe, b HandOverToMe')
     expect(said(manager.receive(b, done(), 0))).toBe('a HandOverToMe')
     expect(said(manager.receive(a, done(9), 0))).toBe('Start 3.0')
   })
 
   it("does not wait for a removed member's removal margin if the second-oldest member has since run the instance", () => {
     const manager = managerOf(c)
-    manager.viewed(members('Exiting', 'Up', 'Up'), 0)
-    manager.viewed(members('-', 'Up', 'Up'), 0)
-    manager.located(b, 7)
-    manager.viewed(members('-', 'Exiting', 'Up'), 1_000)
+    manager.onMembersChanged(members('Exiting', 'Up', 'Up'), 0)
+    manager.onMembersChanged(members('-', 'Up', 'Up'), 0)
+    manager.onInstanceAt(b, 7)
+    manager.onMembersChanged(members('-', 'Exiting', 'Up'), 1_000)
     expect(said(manager.receive(b, done(7), 1_000))).toBe('Start 3.0')
   })
 
   it('does not wait for the removal margin of a member that left while an older member was running the instance', () => {
     const manager = managerOf(c)
-    manager.viewed(members('Up', 'Exiting', 'Up'), 0)
-    manager.viewed(members('Up', '-', 'Up'), 500)
-    manager.viewed(members('Exiting', '-', 'Up'), 1_000)
+    manager.onMembersChanged(members('Up', 'Exiting', 'Up'), 0)
+    manager.onMembersChanged(members('Up', '-', 'Up'), 500)
+    manager.onMembersChanged(members('Exiting', '-', 'Up'), 1_000)
     expect(said(manager.receive(a, done(7), 1_000))).toBe('Start 3.0')
   })
 })
@@ -182,17 +184,17 @@ describe('SingletonManager handing over the message backlog of a singleton', () 
   const steps: Record<string, (manager: SingletonManager) => readonly ManagerEffect[] | void> = {
     'b asks': (manager) => manager.receive(b, ASK, 0),
     'c asks': (manager) => manager.receive(c, ASK, 0),
-    'b takes': (manager) => manager.backlogTaken(b),
-    'c takes': (manager) => manager.backlogTaken(c),
-    'b refuses': (manager) => manager.backlogRefused(b),
-    'b exits': (manager) => manager.viewed(members('Exiting', 'Exiting', 'Up'), 0),
-    'b is removed': (manager) => manager.viewed(members('Exiting', '-', 'Up'), 0),
-    'all exit': (manager) => manager.viewed(members('Exiting', 'Exiting', 'Exiting'), 0),
+    'b takes': (manager) => manager.onBacklogTaken(b),
+    'c takes': (manager) => manager.onBacklogTaken(c),
+    'b refuses': (manager) => manager.onBacklogRefused(b),
+    'b exits': (manager) => manager.onMembersChanged(members('Exiting', 'Exiting', 'Up'), 0),
+    'b is removed': (manager) => manager.onMembersChanged(members('Exiting', '-', 'Up'), 0),
+    'all exit': (manager) => manager.onMembersChanged(members('Exiting', 'Exiting', 'Exiting'), 0),
     downed: (manager) => manager.abort(),
-    growing: (manager) => manager.backlogIs('Growing', 0),
-    complete: (manager) => manager.backlogIs('Complete', 0),
-    late: (manager) => manager.backlogIs('Complete', 13_000),
-    none: (manager) => manager.backlogIs('None', 0),
+    growing: (manager) => manager.onBacklogState('Growing', 0),
+    complete: (manager) => manager.onBacklogState('Complete', 0),
+    late: (manager) => manager.onBacklogState('Complete', 13_000),
+    none: (manager) => manager.onBacklogState('None', 0),
   }
 
   it.each([
@@ -213,10 +215,10 @@ describe('SingletonManager handing over the message backlog of a singleton', () 
     'produces the expected effects on the leaving member (events: %s; effects: %s)',
     (script, expected) => {
       const manager = managerOf(a)
-      manager.viewed(members('Up', 'Up', 'Up'), 0)
-      manager.viewed(members('Exiting', 'Up', 'Up'), 0)
-      manager.backlogIs('Open', 0)
-      manager.stopped(0)
+      manager.onMembersChanged(members('Up', 'Up', 'Up'), 0)
+      manager.onMembersChanged(members('Exiting', 'Up', 'Up'), 0)
+      manager.onBacklogState('Open', 0)
+      manager.onInstanceStopped(0)
       const effects = script.split(', ').flatMap((step) => steps[step]?.(manager) ?? [])
 
       const isNudge = (each: ManagerEffect) =>
@@ -227,9 +229,10 @@ describe('SingletonManager handing over the message backlog of a singleton', () 
 
   it('the successor accepts the backlog only until it is Exiting itself or has started the instance', () => {
     const [leaving, starting] = [managerOf(b), managerOf(b)]
-    for (const manager of [leaving, starting]) manager.viewed(members('Exiting', 'Up', 'Up'), 0)
+    for (const manager of [leaving, starting])
+      manager.onMembersChanged(members('Exiting', 'Up', 'Up'), 0)
     expect(leaving.acceptsBacklog).toBe(true)
-    leaving.viewed(members('Exiting', 'Exiting', 'Up'), 0)
+    leaving.onMembersChanged(members('Exiting', 'Exiting', 'Up'), 0)
     starting.receive(a, done(), 0)
     expect([leaving.acceptsBacklog, starting.acceptsBacklog]).toEqual([false, false])
   })

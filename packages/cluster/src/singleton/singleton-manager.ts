@@ -1,4 +1,4 @@
-import { compareAge, isLeavingForGood, type Member, UP_NUMBER_NONE } from '../membership/member.ts'
+import { compareAge, isDownOrExiting, type Member, UP_NUMBER_NONE } from '../membership/member.ts'
 import { RemovalMargin } from '../fencing/removal-margin.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import type { HandOverMessage } from './messages.ts'
@@ -49,11 +49,11 @@ export type ManagerPhase =
 export type ManagerEffect =
   | { readonly type: 'Send'; readonly to: UniqueAddress; readonly message: HandOverMessage }
   | { readonly type: 'Start'; readonly epoch: number }
-  /** Stop the instance gracefully, then call `stopped`. */
+  /** Stop the instance gracefully, then call `onInstanceStopped`. */
   | { readonly type: 'Stop' }
   /** Stop the instance immediately, because this node is no longer a member. */
   | { readonly type: 'Kill' }
-  /** Send the backlog; `backlogTaken` or `backlogRefused` is called with the reply. */
+  /** Send the backlog; `onBacklogTaken` or `onBacklogRefused` is called with the reply. */
   | { readonly type: 'PassOn'; readonly to: UniqueAddress }
   | { readonly type: 'DropBacklog' }
   /** These nodes do not reply. The handover is retried, and no instance starts until it completes. */
@@ -77,24 +77,27 @@ export type ManagerEffect =
 export class SingletonManager {
   readonly #self: UniqueAddress
   readonly #rules: ManagerRules
-  readonly #margin: RemovalMargin
+  readonly #marginTracker: RemovalMargin
   #phase: ManagerPhase = 'Younger'
   #members: readonly Member[] = []
   /** The eligible members older than this node. */
-  #older: readonly Member[] = []
+  #olderMembers: readonly Member[] = []
   /** Keys of the members that will never run another instance. */
-  readonly #done = new Set<string>()
+  readonly #handedOverNodes = new Set<string>()
   /** Keys of the members that have announced their exit, which gossip may not show yet. */
-  readonly #going = new Set<string>()
+  readonly #exitingNodes = new Set<string>()
   /** Removed members, and until when each may still run an instance. */
-  readonly #margins = new Map<string, { readonly member: Member; readonly untilMs: number }>()
+  readonly #removalMargins = new Map<
+    string,
+    { readonly member: Member; readonly untilMs: number }
+  >()
   /** The nodes waiting for `HandOverDone`, by node key. */
-  readonly #asking = new Map<string, UniqueAddress>()
-  readonly #answered = new Set<string>()
-  #backlog: BacklogState = 'None'
+  readonly #handOverRequesters = new Map<string, UniqueAddress>()
+  readonly #notifiedOfHandOver = new Set<string>()
+  #backlogState: BacklogState = 'None'
   #backlogDeadline: number | undefined
   /** The node that the backlog was sent to. */
-  #heir: UniqueAddress | undefined
+  #backlogRecipient: UniqueAddress | undefined
   #hasInstance = false
   #isAborted = false
   /** Whether the whole cluster is shutting down, which makes a handover pointless. */
@@ -103,12 +106,12 @@ export class SingletonManager {
   #retries = 0
   #epoch = 0
   /** The lowest epoch for an instance on this node. */
-  #ownEpochs = 0
+  #firstOwnEpoch = 0
 
   constructor(self: UniqueAddress, rules: ManagerRules) {
     this.#self = self
     this.#rules = rules
-    this.#margin = new RemovalMargin(rules.removalMarginMs)
+    this.#marginTracker = new RemovalMargin(rules.removalMarginMs)
   }
 
   get phase(): ManagerPhase {
@@ -122,9 +125,9 @@ export class SingletonManager {
 
   /** Whether this node may exit: it has no instance or backlog, and has notified its successor, if any. */
   get isHandedOver(): boolean {
-    if (this.#hasInstance || this.#backlog !== 'None') return false
+    if (this.#hasInstance || this.#backlogState !== 'None') return false
     const next = this.#successor()
-    return this.#isAborted || next === undefined || this.#answered.has(nodeKey(next.node))
+    return this.#isAborted || next === undefined || this.#notifiedOfHandOver.has(nodeKey(next.node))
   }
 
   /** False once this node has started an instance, or is leaving. */
@@ -139,89 +142,89 @@ export class SingletonManager {
 
   /** Allocates the epoch for a new instance. */
   nextEpoch(): number {
-    this.#epoch = Math.max(this.#epoch + 1, this.#ownEpochs)
+    this.#epoch = Math.max(this.#epoch + 1, this.#firstOwnEpoch)
     return this.#epoch
   }
 
   /** Records an epoch reported by any node. */
-  heard(epoch: number): void {
+  observeEpoch(epoch: number): void {
     this.#epoch = Math.max(this.#epoch, epoch)
   }
 
   /** Records an instance on `node`, which proves that no member older than that host still runs one. */
-  located(node: UniqueAddress, epoch: number): void {
-    this.heard(epoch)
-    const host = this.#older.find((member) => sameNode(member.node, node))
+  onInstanceAt(node: UniqueAddress, epoch: number): void {
+    this.observeEpoch(epoch)
+    const host = this.#olderMembers.find((member) => sameNode(member.node, node))
     if (host === undefined) return
-    for (const member of this.#older) {
-      if (compareAge(member, host) < 0) this.#done.add(nodeKey(member.node))
+    for (const member of this.#olderMembers) {
+      if (compareAge(member, host) < 0) this.#handedOverNodes.add(nodeKey(member.node))
     }
-    for (const [key, { member }] of this.#margins) {
-      if (compareAge(member, host) < 0) this.#margins.delete(key)
+    for (const [key, { member }] of this.#removalMargins) {
+      if (compareAge(member, host) < 0) this.#removalMargins.delete(key)
     }
   }
 
   /**
-   * Records that a removed node has certainly stopped, so it needs no removal margin. `viewed` can miss this, because a
+   * Records that a removed node has certainly stopped, so it needs no removal margin. `onMembersChanged` can miss this, because a
    * member may be marked `isReplaced` and removed within one turn.
    */
-  ended(node: UniqueAddress): void {
-    this.#margins.delete(nodeKey(node))
-    this.#older = this.#older.filter((member) => !sameNode(member.node, node))
+  onNodeStopped(node: UniqueAddress): void {
+    this.#removalMargins.delete(nodeKey(node))
+    this.#olderMembers = this.#olderMembers.filter((member) => !sameNode(member.node, node))
   }
 
   /** Handles a new membership view. */
-  viewed(
+  onMembersChanged(
     members: readonly Member[],
     now: number,
     unreachable: readonly Member[] = [],
   ): readonly ManagerEffect[] {
-    this.#margin.viewed(members, unreachable, now)
-    this.#members = members.filter((member) => this.#counts(member))
+    this.#marginTracker.viewed(members, unreachable, now)
+    this.#members = members.filter((member) => this.#mayHost(member))
     const self = members.find(({ node }) => sameNode(node, this.#self))
-    const isRanked = self !== undefined && this.#counts(self)
+    const isRanked = self !== undefined && this.#mayHost(self)
     // Until this node is Up, every eligible member counts as older.
     const older = this.#members.filter((member) => !isRanked || compareAge(member, self) < 0)
-    for (const gone of this.#older) this.#accountFor(gone, older, members, now)
-    this.#older = older
+    for (const gone of this.#olderMembers) this.#startRemovalMargin(gone, older, members, now)
+    this.#olderMembers = older
     if (!isRanked) return []
-    this.#ownEpochs = self.upNumber * EPOCHS_PER_NODE
+    this.#firstOwnEpoch = self.upNumber * EPOCHS_PER_NODE
     if (self.status === 'Down') return this.abort()
-    if (self.status === 'Exiting') return this.#go()
+    if (self.status === 'Exiting') return this.#beginHandOver()
     if (self.status !== 'Up' && self.status !== 'Leaving') this.#isFullShutdown = true
-    return this.#proceed(now, false)
+    return this.#tryToBecomeOldest(now, false)
   }
 
   /** Retries a handover or restart. Call it every second, and soon after an instance has failed. */
   tick(now: number): readonly ManagerEffect[] {
-    if (this.#phase === 'HandingOver' || this.#phase === 'End') return this.#nudge()
-    return this.#proceed(now, true)
+    if (this.#phase === 'HandingOver' || this.#phase === 'End') return this.#requestTakeOver()
+    return this.#tryToBecomeOldest(now, true)
   }
 
   receive(from: UniqueAddress, message: HandOverMessage, now: number): readonly ManagerEffect[] {
     switch (message.type) {
       case 'HandOverToMe':
-        return this.#askedBy(from)
+        return this.#onHandOverToMe(from)
       case 'HandOverInProgress':
         this.#retries = 0
         return []
       case 'HandOverDone':
-        this.heard(message.epoch)
-        this.#done.add(nodeKey(from))
-        return this.#proceed(now, false)
+        this.observeEpoch(message.epoch)
+        this.#handedOverNodes.add(nodeKey(from))
+        return this.#tryToBecomeOldest(now, false)
       case 'TakeOverFromMe':
-        this.#going.add(nodeKey(from))
-        return this.#proceed(now, false)
+        this.#exitingNodes.add(nodeKey(from))
+        return this.#tryToBecomeOldest(now, false)
       default:
         return message satisfies never
     }
   }
 
   /** Records that the instance has stopped, whether on request or not. */
-  stopped(now: number): readonly ManagerEffect[] {
+  onInstanceStopped(now: number): readonly ManagerEffect[] {
     this.#hasInstance = false
     this.#restartAt = now + this.#rules.restartAfterMs
-    return this.#phase === 'HandingOver' || this.#phase === 'End' ? this.#end() : []
+    return this.#phase === 'HandingOver' || this.#phase === 'End' ? this.#finishHandOver() : []
   }
 
   /** Ends hosting permanently, because this node was downed or removed, or is terminating without leaving. */
@@ -235,11 +238,11 @@ export class SingletonManager {
   // ---- passing on the backlog ----
 
   /** Updates the backlog's state. Call it after each of the other methods, and whenever that state changes. */
-  backlogIs(state: BacklogState, now: number): readonly ManagerEffect[] {
-    const wasHeld = this.#backlog !== 'None'
-    this.#backlog = state
+  onBacklogState(state: BacklogState, now: number): readonly ManagerEffect[] {
+    const wasHeld = this.#backlogState !== 'None'
+    this.#backlogState = state
     if (this.#phase !== 'HandingOver' && this.#phase !== 'End') return []
-    if (state === 'None') return wasHeld && !this.#hasInstance ? this.#end() : []
+    if (state === 'None') return wasHeld && !this.#hasInstance ? this.#finishHandOver() : []
     if (state === 'AwaitingStash' && this.hasSuccessor) {
       this.#backlogDeadline = undefined
       return []
@@ -247,54 +250,63 @@ export class SingletonManager {
     this.#backlogDeadline ??= now + this.#rules.backlogMs
     if (state === 'Open') return []
     if (!this.hasSuccessor || now >= this.#backlogDeadline) return [{ type: 'DropBacklog' }]
-    if (state === 'Growing' || (this.#heir !== undefined && this.#stays(this.#heir))) return []
-    const to = (this.#heir = [...this.#asking.values()].find((node) => this.#stays(node)))
+    if (
+      state === 'Growing' ||
+      (this.#backlogRecipient !== undefined && this.#isStaying(this.#backlogRecipient))
+    )
+      return []
+    const to = (this.#backlogRecipient = [...this.#handOverRequesters.values()].find((node) =>
+      this.#isStaying(node),
+    ))
     return to === undefined ? [] : [{ type: 'PassOn', to }]
   }
 
   /**
-   * Records that `heir` has the backlog. Members older than it are leaving, and get no `HandOverDone`, or one could
+   * Records that `recipient` has the backlog. Members older than it are leaving, and get no `HandOverDone`, or one could
    * start without the backlog.
    */
-  backlogTaken(heir: UniqueAddress): void {
-    const taker = this.#member(heir)
+  onBacklogTaken(recipient: UniqueAddress): void {
+    const taker = this.#findMember(recipient)
     for (const member of this.#members)
-      if (taker !== undefined && compareAge(member, taker) < 0) this.#passOver(member.node)
+      if (taker !== undefined && compareAge(member, taker) < 0) this.#skipAsSuccessor(member.node)
   }
 
-  backlogRefused(heir: UniqueAddress): void {
-    if (this.#heir !== undefined && sameNode(heir, this.#heir)) this.#heir = undefined
-    this.#passOver(heir)
+  onBacklogRefused(recipient: UniqueAddress): void {
+    if (this.#backlogRecipient !== undefined && sameNode(recipient, this.#backlogRecipient))
+      this.#backlogRecipient = undefined
+    this.#skipAsSuccessor(recipient)
   }
 
-  #passOver(node: UniqueAddress): void {
-    this.#done.add(nodeKey(node))
-    this.#asking.delete(nodeKey(node))
+  #skipAsSuccessor(node: UniqueAddress): void {
+    this.#handedOverNodes.add(nodeKey(node))
+    this.#handOverRequesters.delete(nodeKey(node))
   }
 
-  #stays(node: UniqueAddress): boolean {
-    const member = this.#member(node)
-    return member !== undefined && !isLeavingForGood(member)
+  #isStaying(node: UniqueAddress): boolean {
+    const member = this.#findMember(node)
+    return member !== undefined && !isDownOrExiting(member)
   }
 
-  #member(address: UniqueAddress): Member | undefined {
+  #findMember(address: UniqueAddress): Member | undefined {
     return this.#members.find(({ node }) => sameNode(node, address))
   }
 
   // ---- becoming the oldest ----
 
-  #proceed(now: number, isTick: boolean): readonly ManagerEffect[] {
+  #tryToBecomeOldest(now: number, isTick: boolean): readonly ManagerEffect[] {
     // A node cannot host before it is Up.
     if (!this.#members.some(({ node }) => sameNode(node, this.#self))) return []
     if (this.#phase === 'End' || this.#phase === 'HandingOver' || this.#isFullShutdown) return []
     if (this.#phase === 'Oldest') {
       // Skip the restart delay for a backlog, which may hold many messages that each fail an instance.
-      const isDue = now >= this.#restartAt || (isTick && this.#backlog === 'Complete')
+      const isDue = now >= this.#restartAt || (isTick && this.#backlogState === 'Complete')
       return this.#hasInstance || !isDue ? [] : this.#start()
     }
-    const before = this.#older.filter(({ node }) => !this.#done.has(nodeKey(node)))
+    const before = this.#olderMembers.filter(
+      ({ node }) => !this.#handedOverNodes.has(nodeKey(node)),
+    )
     const isNext = before.every(
-      (member) => isLeavingForGood(member) || this.#going.has(nodeKey(member.node)),
+      (member) => isDownOrExiting(member) || this.#exitingNodes.has(nodeKey(member.node)),
     )
     if (!isNext) {
       this.#phase = 'Younger'
@@ -303,7 +315,7 @@ export class SingletonManager {
     if (this.#phase !== 'BecomingOldest') this.#retries = 0
     this.#phase = 'BecomingOldest'
     if (before.length === 0) {
-      const isSafe = [...this.#margins.values()].every(({ untilMs }) => now >= untilMs)
+      const isSafe = [...this.#removalMargins.values()].every(({ untilMs }) => now >= untilMs)
       return isSafe ? this.#start() : []
     }
     if (isTick && ++this.#retries > this.#rules.retriesMax) {
@@ -316,12 +328,12 @@ export class SingletonManager {
   #start(): readonly ManagerEffect[] {
     this.#phase = 'Oldest'
     this.#hasInstance = true
-    this.#margins.clear()
+    this.#removalMargins.clear()
     return [{ type: 'Start', epoch: this.nextEpoch() }]
   }
 
   /** Starts the removal margin for an older member that was removed and may still run an instance. */
-  #accountFor(
+  #startRemovalMargin(
     member: Member,
     older: readonly Member[],
     members: readonly Member[],
@@ -329,7 +341,7 @@ export class SingletonManager {
   ): void {
     const { node, isReplaced, status } = member
     const key = nodeKey(node)
-    if (older.some((each) => sameNode(each.node, node)) || this.#done.has(key)) return
+    if (older.some((each) => sameNode(each.node, node)) || this.#handedOverNodes.has(key)) return
     const hasSuccessor = members.some((each) => each.node.address === node.address)
     if (isReplaced || hasSuccessor) return
     // A member that left gracefully while an even older one was the host never ran an instance.
@@ -338,54 +350,54 @@ export class SingletonManager {
       older.some(
         (each) =>
           compareAge(each, member) < 0 &&
-          !isLeavingForGood(each) &&
-          !this.#done.has(nodeKey(each.node)),
+          !isDownOrExiting(each) &&
+          !this.#handedOverNodes.has(nodeKey(each.node)),
       )
-    const untilMs = this.#margin.stoppedAt(node, now)
-    if (!isInnocent) this.#margins.set(key, { member, untilMs })
+    const untilMs = this.#marginTracker.stoppedAt(node, now)
+    if (!isInnocent) this.#removalMargins.set(key, { member, untilMs })
   }
 
   // ---- leaving ----
 
-  #go(): readonly ManagerEffect[] {
-    if (this.#phase === 'End' || this.#phase === 'HandingOver') return this.#nudge()
-    if (!this.#hasInstance) return this.#end()
+  #beginHandOver(): readonly ManagerEffect[] {
+    if (this.#phase === 'End' || this.#phase === 'HandingOver') return this.#requestTakeOver()
+    if (!this.#hasInstance) return this.#finishHandOver()
     this.#phase = 'HandingOver'
-    return [{ type: 'Stop' }, ...this.#nudge()]
+    return [{ type: 'Stop' }, ...this.#requestTakeOver()]
   }
 
-  #askedBy(from: UniqueAddress): readonly ManagerEffect[] {
-    if (this.#done.has(nodeKey(from))) return []
+  #onHandOverToMe(from: UniqueAddress): readonly ManagerEffect[] {
+    if (this.#handedOverNodes.has(nodeKey(from))) return []
     if (!this.#hasInstance) {
-      this.#asking.set(nodeKey(from), from)
-      return this.#end()
+      this.#handOverRequesters.set(nodeKey(from), from)
+      return this.#finishHandOver()
     }
     const isFirst = this.#phase !== 'HandingOver'
     this.#phase = this.#phase === 'End' ? 'End' : 'HandingOver'
-    this.#asking.set(nodeKey(from), from)
+    this.#handOverRequesters.set(nodeKey(from), from)
     const answer = { type: 'Send', to: from, message: { type: 'HandOverInProgress' } } as const
     return isFirst ? [{ type: 'Stop' }, answer] : [answer]
   }
 
   /** Ends hosting permanently, and sends `HandOverDone` to the waiting nodes once no backlog remains. */
-  #end(): readonly ManagerEffect[] {
+  #finishHandOver(): readonly ManagerEffect[] {
     this.#phase = 'End'
-    if (this.#backlog !== 'None') return this.#nudge()
+    if (this.#backlogState !== 'None') return this.#requestTakeOver()
     const answers: ManagerEffect[] = []
-    for (const [key, to] of this.#asking) {
-      this.#answered.add(key)
+    for (const [key, to] of this.#handOverRequesters) {
+      this.#notifiedOfHandOver.add(key)
       answers.push({ type: 'Send', to, message: { type: 'HandOverDone', epoch: this.#epoch } })
     }
-    this.#asking.clear()
-    return [...answers, ...this.#nudge()]
+    this.#handOverRequesters.clear()
+    return [...answers, ...this.#requestTakeOver()]
   }
 
   /** Prompts the successor, which may not yet know that this node is leaving. */
-  #nudge(): readonly ManagerEffect[] {
+  #requestTakeOver(): readonly ManagerEffect[] {
     const next = this.#successor()
     if (next === undefined) return []
     const key = nodeKey(next.node)
-    if (this.#asking.has(key) || this.#answered.has(key)) return []
+    if (this.#handOverRequesters.has(key) || this.#notifiedOfHandOver.has(key)) return []
     return [{ type: 'Send', to: next.node, message: { type: 'TakeOverFromMe' } }]
   }
 
@@ -394,14 +406,14 @@ export class SingletonManager {
     if (this.#isFullShutdown) return undefined
     const [next] = this.#members
       .filter(({ node, status }) => {
-        if (this.#done.has(nodeKey(node))) return false
+        if (this.#handedOverNodes.has(nodeKey(node))) return false
         return (status === 'Up' || status === 'Leaving') && !sameNode(node, this.#self)
       })
       .sort(compareAge)
-    return next === undefined || this.#older.includes(next) ? undefined : next
+    return next === undefined || this.#olderMembers.includes(next) ? undefined : next
   }
 
-  #counts({ status, roles, upNumber }: Member): boolean {
+  #mayHost({ status, roles, upNumber }: Member): boolean {
     const { role } = this.#rules
     if (status === 'Joining' || status === 'WeaklyUp' || upNumber === UP_NUMBER_NONE) return false
     return role === undefined || roles.includes(role)

@@ -4,7 +4,7 @@ import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
 import { FEATURES } from '../links/protocol.ts'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
-import { Inlet } from './inlet.ts'
+import { SingletonInlet } from './inlet.ts'
 import { backlogProtocol, type LocationMessage, type SingletonMessage } from './messages.ts'
 import { PacedSender } from './paced-sender.ts'
 import type { SingletonLocation } from './singleton-location.ts'
@@ -18,7 +18,7 @@ export interface ProxiedSingleton {
   readonly bufferSize: number
   /** Replaces `bufferSize` once no instance has run for `OUTAGE_TICKS` and no member is leaving. */
   readonly outageBufferSize: number
-  say(to: UniqueAddress, message: SingletonMessage['message']): void
+  send(to: UniqueAddress, message: SingletonMessage['message']): void
 }
 
 /** A location update for the proxy. It is a class so that no user message can be mistaken for it. */
@@ -57,20 +57,20 @@ export function startProxy<M>(
   type Message = M | ProxyNews | WhenFlushed | MembersChanged | Tick
   const behavior = Behaviors.setup<Message>((context) => {
     cluster.subscribe(context.messageAdapter<ClusterEvent>(() => new MembersChanged()))
-    context.timers.startTimerWithFixedDelay('tick', new Tick(), ASK_MS)
+    context.timers.startTimerWithFixedDelay('tick', new Tick(), TICK_MS)
     return Behaviors.receive(
       (message) => {
-        if (message instanceof ProxyNews) proxy.heard(message.from, message.message)
-        else if (message instanceof MembersChanged) proxy.membersChanged()
+        if (message instanceof ProxyNews) proxy.onLocationMessage(message.from, message.message)
+        else if (message instanceof MembersChanged) proxy.onMembersChanged()
         else if (message instanceof Tick) proxy.tick()
-        else if (message instanceof WhenFlushed) proxy.whenFlushed(message)
-        else proxy.pass(message)
+        else if (message instanceof WhenFlushed) proxy.replyWhenFlushed(message)
+        else proxy.forwardOrBuffer(message)
         return Behaviors.same
       },
       (signal) => {
-        if (signal.type === 'PostStop') proxy.stopped()
+        if (signal.type === 'PostStop') proxy.onPostStop()
         if (signal.type !== 'Terminated') return Behaviors.unhandled
-        proxy.instanceEnded(signal.ref)
+        proxy.onInstanceTerminated(signal.ref)
         return Behaviors.same
       },
     )
@@ -79,7 +79,7 @@ export function startProxy<M>(
     behavior,
     `singleton-proxy-${singleton.name}`,
   ) as ActorCell
-  const proxy = new Proxy<M>(cell, cluster, singleton)
+  const proxy = new SingletonProxy<M>(cell, cluster, singleton)
   cell.dispatcher.attempts.forwardingActors.add(cell)
   if (cell.system.switches.ordersReplies) {
     // The app's messages bypass the proxy's mailbox, where a later reply to the singleton would overtake them.
@@ -87,29 +87,29 @@ export function startProxy<M>(
     cell.tell = (message) => {
       const isOwn = message instanceof ProxyNews || message instanceof WhenFlushed
       if (isOwn || message === undefined || cell.isTerminated) enqueue(message)
-      else proxy.pass(message as M)
+      else proxy.forwardOrBuffer(message as M)
     }
   }
   return cell
 }
 
-class Proxy<M> {
+class SingletonProxy<M> {
   readonly #context: ActorContext<never>
   readonly #cluster: Cluster
   readonly #singleton: ProxiedSingleton
   readonly #location: SingletonLocation
   #instance: ActorRef<M> | undefined
-  #waiting: Buffered<M>[] = []
+  #buffer: Buffered<M>[] = []
   /** Sends the buffer to the current instance. */
-  #flush: PacedSender<Buffered<M>> | undefined
+  #bufferSender: PacedSender<Buffered<M>> | undefined
   /** The seconds for which messages have been buffered while the expected host, if any, stayed the same. */
-  #ticksInVain = 0
+  #unexplainedWaitTicks = 0
   /** For how many seconds there has been neither an instance nor a leaving member. */
-  #ticksAway = 0
+  #outageTicks = 0
   /** The time at which this stopping node gives up waiting for an instance, and relays its buffer. */
   #relayAt: number | undefined
   /** The node to which the buffer was relayed. Later messages also go there, to keep their order. */
-  #heir: UniqueAddress | undefined
+  #relayTarget: UniqueAddress | undefined
   /** When the buffer was last given to a link. */
   #flushedAt = -Infinity
 
@@ -120,46 +120,46 @@ class Proxy<M> {
     this.#location = singleton.location
   }
 
-  pass(message: M): void {
-    const flush = this.#flush
+  forwardOrBuffer(message: M): void {
+    const flush = this.#bufferSender
     if (flush?.size === 0) {
-      if (this.#heir === undefined) this.#forward(message)
+      if (this.#relayTarget === undefined) this.#forward(message)
       else flush.send({ message, carried: undefined })
       return
     }
     const { system, self } = this.#context
     const buffered = { message, carried: captureCarried(system, self, message) }
     if (flush === undefined) {
-      this.#waiting.push(buffered)
+      this.#buffer.push(buffered)
       this.#dropOldest()
     } else if (flush.size < this.#singleton.bufferSize) flush.send(buffered)
     else this.#drop(message, 'SingletonBufferFull')
   }
 
   #forward(message: M): void {
-    if (this.#instance instanceof Inlet) this.#instance.tell(message, true)
+    if (this.#instance instanceof SingletonInlet) this.#instance.tell(message, true)
     else this.#instance?.tell(message)
   }
 
   #dropOldest(): void {
     const { bufferSize, outageBufferSize } = this.#singleton
-    const limit = this.#ticksAway < OUTAGE_TICKS ? bufferSize : outageBufferSize
-    const excess = this.#waiting.length - limit
+    const limit = this.#outageTicks < OUTAGE_TICKS ? bufferSize : outageBufferSize
+    const excess = this.#buffer.length - limit
     if (excess <= 0) return
-    for (const { message } of this.#waiting.splice(0, excess))
+    for (const { message } of this.#buffer.splice(0, excess))
       this.#drop(message, 'SingletonBufferFull')
   }
 
-  heard(from: UniqueAddress, message: LocationMessage): void {
-    if (this.#heir !== undefined) return
+  onLocationMessage(from: UniqueAddress, message: LocationMessage): void {
+    if (this.#relayTarget !== undefined) return
     if (message.type === 'InstanceGone') {
-      this.#location.gone(message.epoch)
-      this.#forgetUnlessFound()
-    } else if (message.type === 'InstanceAt' && this.#location.isAt(from, message.epoch)) {
+      this.#location.onInstanceGone(message.epoch)
+      this.#forgetInstanceIfGone()
+    } else if (message.type === 'InstanceAt' && this.#location.onInstanceAt(from, message.epoch)) {
       const ref = this.#refTo(from, message.path, message.uid)
-      this.#forget()
+      this.#forgetInstance()
       this.#instance = ref
-      this.#ticksAway = 0
+      this.#outageTicks = 0
       const { system, self } = this.#context
       // The entry stays until the next instance is found, because failures of asks sent to this one may still arrive.
       const whereabouts = { node: from, localPath: ref.path, actorPath: message.path }
@@ -172,12 +172,12 @@ class Proxy<M> {
 
   #flushTo({ address }: UniqueAddress, send: (message: M) => void): void {
     const { remoting, system } = this.#cluster
-    if (this.#waiting.length > 0) this.#flushedAt = this.#now()
-    this.#flush = new PacedSender(system, {
+    if (this.#buffer.length > 0) this.#flushedAt = this.#now()
+    this.#bufferSender = new PacedSender(system, {
       hasRoom: () => remoting.hasRoom(address, 'ordinary') && remoting.hasRoom(address, 'large'),
       send: (each) => withCarried(system, each.carried, () => send(each.message)),
     })
-    for (const each of this.#waiting.splice(0)) this.#flush.send(each)
+    for (const each of this.#buffer.splice(0)) this.#bufferSender.send(each)
   }
 
   #refTo(node: UniqueAddress, path: string, uid: number): ActorRef<M> {
@@ -188,29 +188,29 @@ class Proxy<M> {
     return (local ?? remoting.remoteRef(node, path, uid)) as ActorRef<M>
   }
 
-  membersChanged(): void {
+  onMembersChanged(): void {
     const before = this.#location.oldest
     const { remoting, self, state } = this.#cluster
-    const host = this.#location.found?.node ?? self
+    const host = this.#location.instance?.node ?? self
     const features = sameNode(host, self) ? ~0 : (remoting.featuresOf(host) ?? 0)
-    this.#location.viewed(state.members, (features & FEATURES.SingletonBacklog) !== 0)
-    this.#forgetUnlessFound()
+    this.#location.onMembersChanged(state.members, (features & FEATURES.SingletonBacklog) !== 0)
+    this.#forgetInstanceIfGone()
     if (this.#location.oldest?.uid === before?.uid) return
-    this.#ticksInVain = 0
-    this.ask()
+    this.#unexplainedWaitTicks = 0
+    this.requestLocation()
   }
 
   /** Looks for the instance, and warns about a long outage. Runs every second. */
   tick(): void {
-    this.ask()
+    this.requestLocation()
     const isMoving = this.#cluster.state.members.some(({ status }) => LEAVING.includes(status))
-    this.#ticksAway = this.#flush !== undefined || isMoving ? 0 : this.#ticksAway + 1
-    if (this.#ticksAway === OUTAGE_TICKS) this.#dropOldest()
-    this.#ticksInVain = this.#waitsInVain() ? this.#ticksInVain + 1 : 0
-    if (this.#ticksInVain === 0) return
+    this.#outageTicks = this.#bufferSender !== undefined || isMoving ? 0 : this.#outageTicks + 1
+    if (this.#outageTicks === OUTAGE_TICKS) this.#dropOldest()
+    this.#unexplainedWaitTicks = this.#isWaitUnexplained() ? this.#unexplainedWaitTicks + 1 : 0
+    if (this.#unexplainedWaitTicks === 0) return
     const { oldest } = this.#location
-    const waiting = this.#waiting.length
-    if (oldest === undefined && this.#ticksInVain === OWNERLESS_TICKS) {
+    const waiting = this.#buffer.length
+    if (oldest === undefined && this.#unexplainedWaitTicks === OWNERLESS_TICKS) {
       const { role } = this.#singleton
       this.#context.log.warn(
         { role, waiting },
@@ -218,8 +218,8 @@ class Proxy<M> {
       )
     }
     // A successor stays silent during the previous host's removal margin, so warn only after that.
-    const ownerMs = this.#cluster.removalMarginMs + OWNERLESS_TICKS * ASK_MS
-    if (oldest !== undefined && this.#ticksInVain === Math.ceil(ownerMs / ASK_MS)) {
+    const ownerMs = this.#cluster.removalMarginMs + OWNERLESS_TICKS * TICK_MS
+    if (oldest !== undefined && this.#unexplainedWaitTicks === Math.ceil(ownerMs / TICK_MS)) {
       this.#context.log.warn(
         { node: oldest.address, waiting },
         'singleton not responding; its messages are buffered. Start it on every node that may run it',
@@ -228,41 +228,41 @@ class Proxy<M> {
   }
 
   /** Whether messages are buffered without a normal cause, such as an unreachable host or this node still joining. */
-  #waitsInVain(): boolean {
-    const { found, oldest } = this.#location
+  #isWaitUnexplained(): boolean {
+    const { instance, oldest } = this.#location
     const { unreachable } = this.#cluster.state
     return (
-      this.#waiting.length > 0 &&
-      found === undefined &&
+      this.#buffer.length > 0 &&
+      instance === undefined &&
       (oldest !== undefined || this.#singleton.role !== undefined) &&
       this.#cluster.selfMember?.status === 'Up' &&
       !unreachable.some(({ node }) => node.uid === oldest?.uid)
     )
   }
 
-  ask(): void {
-    const { found, oldest } = this.#location
-    if (found === undefined && oldest !== undefined)
-      this.#singleton.say(oldest, { type: 'WhereIs' })
+  requestLocation(): void {
+    const { instance, oldest } = this.#location
+    if (instance === undefined && oldest !== undefined)
+      this.#singleton.send(oldest, { type: 'WhereIs' })
   }
 
-  instanceEnded(ref: ActorRef<never>): void {
+  onInstanceTerminated(ref: ActorRef<never>): void {
     if (this.#instance?.equals(ref) !== true) return
-    this.#location.gone(this.#location.found?.epoch ?? 0)
-    this.#bufferAgain()
+    this.#location.onInstanceGone(this.#location.instance?.epoch ?? 0)
+    this.#resumeBuffering()
   }
 
-  stopped(): void {
-    this.#bufferAgain()
-    if (this.#waiting.length === 0) return
+  onPostStop(): void {
+    this.#resumeBuffering()
+    if (this.#buffer.length === 0) return
     this.#context.log.warn(
-      { messages: this.#waiting.length },
+      { messages: this.#buffer.length },
       'node stopped before its singleton was available; the buffered messages are dead letters',
     )
-    for (const { message } of this.#waiting) this.#drop(message, 'SingletonUnavailable')
+    for (const { message } of this.#buffer) this.#drop(message, 'SingletonUnavailable')
   }
 
-  whenFlushed(request: WhenFlushed): void {
+  replyWhenFlushed(request: WhenFlushed): void {
     if (!this.#isFlushing()) request.replyTo.tell('Flushed')
     else this.#context.timers.startSingleTimer('flush', request as never, FLUSH_POLL_MS)
   }
@@ -270,9 +270,9 @@ class Proxy<M> {
   #isFlushing(): boolean {
     const { selfMember, isShutDown, remoting } = this.#cluster
     if (selfMember?.status !== 'Exiting' || isShutDown) return false
-    const target = this.#heir ?? this.#location.found?.node
-    if (target === undefined) return this.#waiting.length > 0 && this.#relay()
-    if (this.#flush?.size !== 0) return true
+    const target = this.#relayTarget ?? this.#location.instance?.node
+    if (target === undefined) return this.#buffer.length > 0 && this.#relayToSuccessor()
+    if (this.#bufferSender?.size !== 0) return true
     // Wait for queued messages, because a link to a new host may take longer to open than `shutdownFlushMs` allows.
     const link = remoting.associations.find(({ address }) => address === target.address)
     const isQueued = link?.streams.some(({ queued }) => queued > 0) === true
@@ -280,16 +280,16 @@ class Proxy<M> {
   }
 
   /** Waits briefly for an instance, and then gives the buffer to its next host. False if no node can take it. */
-  #relay(): boolean {
+  #relayToSuccessor(): boolean {
     const { remoting } = this.#cluster
-    const heir = this.#location.successor
-    if (heir === undefined) return false
+    const recipient = this.#location.successor
+    if (recipient === undefined) return false
     if (this.#now() < (this.#relayAt ??= this.#now() + RELAY_AFTER_MS)) return true
-    if (((remoting.featuresOf(heir) ?? 0) & FEATURES.SingletonBacklog) === 0) return false
+    if (((remoting.featuresOf(recipient) ?? 0) & FEATURES.SingletonBacklog) === 0) return false
     const { name } = this.#singleton
-    this.#heir = heir
-    this.#flushTo(heir, (value) =>
-      remoting.post(heir, backlogProtocol, { name, message: { type: 'Relayed', value } }),
+    this.#relayTarget = recipient
+    this.#flushTo(recipient, (value) =>
+      remoting.post(recipient, backlogProtocol, { name, message: { type: 'Relayed', value } }),
     )
     return true
   }
@@ -298,18 +298,19 @@ class Proxy<M> {
     return this.#context.system.platform.clock.monotonicMs()
   }
 
-  #forgetUnlessFound(): void {
-    if (this.#location.found === undefined && this.#heir === undefined) this.#forget()
+  #forgetInstanceIfGone(): void {
+    if (this.#location.instance === undefined && this.#relayTarget === undefined)
+      this.#forgetInstance()
   }
 
-  #forget(): void {
+  #forgetInstance(): void {
     if (this.#instance !== undefined) this.#context.unwatch(this.#instance)
-    this.#bufferAgain()
+    this.#resumeBuffering()
   }
 
-  #bufferAgain(): void {
-    if (this.#flush !== undefined) this.#waiting = this.#flush.takeAll()
-    this.#flush = undefined
+  #resumeBuffering(): void {
+    if (this.#bufferSender !== undefined) this.#buffer = this.#bufferSender.takeAll()
+    this.#bufferSender = undefined
     this.#instance = undefined
   }
 
@@ -318,7 +319,7 @@ class Proxy<M> {
   }
 }
 
-const ASK_MS = 1_000
+const TICK_MS = 1_000
 const FLUSH_POLL_MS = 10
 /**
  * The delay before relaying the buffer. It lets the successor learn that the old instance has stopped, so that it does

@@ -24,10 +24,10 @@ describe('BusyPoll', () => {
   it('does not poll while several frames are in flight', () => {
     const loop = new Loop()
     for (let i = 0; i < 100; i++) {
-      loop.poll.sent()
-      loop.poll.sent()
+      loop.poll.onFrameSent()
+      loop.poll.onFrameSent()
       loop.pass(0.05)
-      loop.poll.arrived()
+      loop.poll.onFrameReceived()
     }
     expect(loop.turns).toBe(0)
   })
@@ -48,9 +48,9 @@ class Loop {
   }
 
   exchange({ answerAfterMs }: { readonly answerAfterMs: number }): void {
-    this.poll.sent()
+    this.poll.onFrameSent()
     this.pass(answerAfterMs)
-    this.poll.arrived()
+    this.poll.onFrameReceived()
   }
 
   pass(ms: number): void {

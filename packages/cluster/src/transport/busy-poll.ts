@@ -13,56 +13,56 @@ export class BusyPoll {
   /** When the last frame was sent; undefined once a frame has arrived. */
   #sentAt: number | undefined
   /** Consecutive replies that arrived within the limit. */
-  #quick = 0
+  #quickReplyCount = 0
   /** When to stop polling; undefined if no reply is expected. */
-  #until: number | undefined
-  #isAwake = false
-  readonly #turn = (): void => this.#goRound()
+  #pollUntil: number | undefined
+  #isPolling = false
+  readonly #pollCallback = (): void => this.#poll()
 
   constructor(limitMs: number, platform: Pick<Platform, 'clock' | 'executor'>) {
     this.#limitMs = limitMs
     this.#platform = platform
   }
 
-  sent(): void {
+  onFrameSent(): void {
     const now = this.#platform.clock.monotonicMs()
-    if (this.#sentAt !== undefined) this.#notInTurn()
-    else if (this.#quick >= QUICK_MIN) this.#stayAwake(now + this.#limitMs)
+    if (this.#sentAt !== undefined) this.#stopPolling()
+    else if (this.#quickReplyCount >= QUICK_MIN) this.#startPolling(now + this.#limitMs)
     this.#sentAt = now
   }
 
-  arrived(): void {
+  onFrameReceived(): void {
     const sentAt = this.#sentAt
     const isQuick =
       sentAt !== undefined && this.#platform.clock.monotonicMs() - sentAt <= this.#limitMs
-    if (isQuick) this.#quick++
-    else this.#notInTurn()
+    if (isQuick) this.#quickReplyCount++
+    else this.#stopPolling()
     this.#sentAt = undefined
-    this.#until = undefined
+    this.#pollUntil = undefined
   }
 
   /** Stops polling, which helps only when requests and quick replies alternate. */
-  #notInTurn(): void {
-    this.#quick = 0
-    this.#until = undefined
+  #stopPolling(): void {
+    this.#quickReplyCount = 0
+    this.#pollUntil = undefined
   }
 
-  #stayAwake(until: number): void {
-    this.#until = until
-    if (this.#isAwake) return
-    this.#isAwake = true
-    this.#platform.executor.afterIo(this.#turn)
+  #startPolling(until: number): void {
+    this.#pollUntil = until
+    if (this.#isPolling) return
+    this.#isPolling = true
+    this.#platform.executor.afterIo(this.#pollCallback)
   }
 
-  #goRound(): void {
-    if (this.#until !== undefined) {
-      if (this.#platform.clock.monotonicMs() < this.#until) {
-        this.#platform.executor.afterIo(this.#turn)
+  #poll(): void {
+    if (this.#pollUntil !== undefined) {
+      if (this.#platform.clock.monotonicMs() < this.#pollUntil) {
+        this.#platform.executor.afterIo(this.#pollCallback)
         return
       }
-      this.#notInTurn()
+      this.#stopPolling()
     }
-    this.#isAwake = false
+    this.#isPolling = false
   }
 }
 

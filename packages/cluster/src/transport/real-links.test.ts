@@ -38,11 +38,11 @@ class Witness extends BusyPoll {
     super(1, nodePlatform())
   }
 
-  override sent(): void {
+  override onFrameSent(): void {
     this.seen.push('sent')
   }
 
-  override arrived(): void {
+  override onFrameReceived(): void {
     this.seen.push('arrived')
   }
 }

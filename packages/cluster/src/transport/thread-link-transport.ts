@@ -1,10 +1,10 @@
 import { BroadcastChannel } from 'node:worker_threads'
 import type { Link, LinkHandlers } from '@troupe/actor'
 import type { BusyPoll } from './busy-poll.ts'
-import { SharedWay } from './shared-way.ts'
+import { FlowControl } from './flow-control.ts'
 
 /** A control message between the ends of a link. Everything else is a binary frame. */
-type Word =
+type ControlMessage =
   | { readonly type: 'Open' }
   /** The receiver has caught up, so sending can resume. */
   | { readonly type: 'Room' }
@@ -19,10 +19,10 @@ type Word =
 export class ThreadLink implements Link {
   readonly remote: string
   readonly #channel: BroadcastChannel
-  readonly #out: SharedWay
-  readonly #in: SharedWay
+  readonly #outboundFlow: FlowControl
+  readonly #inboundFlow: FlowControl
   readonly #onEnd: () => void
-  readonly #poll: BusyPoll | undefined
+  readonly #busyPoll: BusyPoll | undefined
   #handlers: LinkHandlers | undefined
   #isOpen = false
   #isClosed = false
@@ -37,16 +37,16 @@ export class ThreadLink implements Link {
     onEnd: () => void,
   ) {
     this.remote = remote
-    this.#poll = poll
+    this.#busyPoll = poll
     this.#onEnd = onEnd
-    const [there, back] = SharedWay.bothOf(flow)
-    this.#out = end === 'dialled' ? there : back
-    this.#in = end === 'dialled' ? back : there
+    const [there, back] = FlowControl.forBothDirections(flow)
+    this.#outboundFlow = end === 'dialled' ? there : back
+    this.#inboundFlow = end === 'dialled' ? back : there
     this.#channel = new BroadcastChannel(`troupe link ${id}`)
     this.#channel.onmessage = (event) => {
-      const { data } = event as { readonly data: Uint8Array | Word }
-      if (data instanceof Uint8Array) this.#took(data)
-      else this.#heard(data)
+      const { data } = event as { readonly data: Uint8Array | ControlMessage }
+      if (data instanceof Uint8Array) this.#onFrame(data)
+      else this.#onControl(data)
     }
   }
 
@@ -58,49 +58,49 @@ export class ThreadLink implements Link {
   open(): void {
     if (this.#isClosed) return
     this.#isOpen = true
-    this.#say({ type: 'Open' })
+    this.#sendControl({ type: 'Open' })
   }
 
   send(frame: Uint8Array): void {
     if (!this.#isOpen || this.#isClosed) return
-    this.#out.sent(frame.length)
+    this.#outboundFlow.onSent(frame.length)
     // Posting a view would copy its whole underlying buffer.
     this.#channel.postMessage(frame.length === frame.buffer.byteLength ? frame : frame.slice())
-    this.#poll?.sent()
+    this.#busyPoll?.onFrameSent()
   }
 
   get bufferedBytes(): number {
-    return this.#isClosed ? 0 : this.#out.waiting
+    return this.#isClosed ? 0 : this.#outboundFlow.bufferedBytes
   }
 
   close(_code: number, reason: string): void {
     if (this.#isClosed) return
-    this.#say({ type: 'Close', reason })
-    this.#ended(reason)
+    this.#sendControl({ type: 'Close', reason })
+    this.#markClosed(reason)
   }
 
-  #say(word: Word): void {
-    this.#channel.postMessage(word)
+  #sendControl(message: ControlMessage): void {
+    this.#channel.postMessage(message)
   }
 
-  #took(frame: Uint8Array): void {
+  #onFrame(frame: Uint8Array): void {
     if (this.#isClosed) return
-    if (this.#in.took(frame.length)) this.#say({ type: 'Room' })
-    this.#poll?.arrived()
+    if (this.#inboundFlow.onReceived(frame.length)) this.#sendControl({ type: 'Room' })
+    this.#busyPoll?.onFrameReceived()
     this.#handlers?.onFrame(frame)
   }
 
-  #heard(word: Word): void {
+  #onControl(message: ControlMessage): void {
     if (this.#isClosed) return
-    if (word.type === 'Close') this.#ended(word.reason)
-    else if (word.type === 'Room') this.#handlers?.onDrain()
-    else if (word.type === 'Open') {
+    if (message.type === 'Close') this.#markClosed(message.reason)
+    else if (message.type === 'Room') this.#handlers?.onDrain()
+    else if (message.type === 'Open') {
       this.#isOpen = true
       this.#handlers?.onOpen()
     }
   }
 
-  #ended(reason: string): void {
+  #markClosed(reason: string): void {
     this.#isClosed = true
     this.#channel.close()
     this.#onEnd()

@@ -3,7 +3,7 @@ import { BroadcastChannel, threadId } from 'node:worker_threads'
 import type { Link, LinkHandlers, Listener, Network } from '@troupe/actor'
 import { formatAddress } from '../node-address.ts'
 import type { BusyPoll } from './busy-poll.ts'
-import { SharedWay } from './shared-way.ts'
+import { FlowControl } from './flow-control.ts'
 import { ThreadLink } from './thread-link-transport.ts'
 
 /**
@@ -13,13 +13,13 @@ import { ThreadLink } from './thread-link-transport.ts'
 export function threadNetwork(poll?: BusyPoll): Network {
   return {
     listen: (host, port, onLink) =>
-      port === 0 ? listenAnywhere(host, onLink, poll) : listen(host, port, onLink, poll),
+      port === 0 ? listenOnFreePort(host, onLink, poll) : listen(host, port, onLink, poll),
     connect: (host, port, handlers) => connect(formatAddress(host, port), handlers, poll),
   }
 }
 
 /** A message on the channel of an address. */
-type AtAddress =
+type AddressMessage =
   /** Claims the address. Its owner, or a claimant with a lower `id`, replies with `Taken`. */
   | { readonly type: 'Claim'; readonly id: string }
   | { readonly type: 'Taken'; readonly id: string }
@@ -32,7 +32,7 @@ type AtAddress =
       readonly flow: SharedArrayBuffer
     }
 
-async function listenAnywhere(
+async function listenOnFreePort(
   host: string,
   onLink: (link: Link) => void,
   poll: BusyPoll | undefined,
@@ -53,15 +53,15 @@ async function listen(
   poll: BusyPoll | undefined,
 ): Promise<Listener> {
   const address = formatAddress(host, port)
-  const channel = new BroadcastChannel(nameOf(address))
-  const say = (message: AtAddress): void => channel.postMessage(message)
-  if (!(await isFree(channel, say))) {
+  const channel = new BroadcastChannel(channelName(address))
+  const send = (message: AddressMessage): void => channel.postMessage(message)
+  if (!(await claimAddress(channel, send))) {
     channel.close()
     throw Object.assign(new Error(`${address} is in use`), { code: 'EADDRINUSE' })
   }
   const links = new Set<string>()
-  hear(channel, (message) => {
-    if (message.type === 'Claim') say({ type: 'Taken', id: message.id })
+  setListener(channel, (message) => {
+    if (message.type === 'Claim') send({ type: 'Taken', id: message.id })
     else if (message.type === 'Dial' && !links.has(message.id)) {
       const { id, thread, flow } = message
       links.add(id)
@@ -72,7 +72,7 @@ async function listen(
       link.open()
     }
   })
-  say({ type: 'Listening' })
+  send({ type: 'Listening' })
   return {
     host,
     port,
@@ -84,14 +84,17 @@ async function listen(
 }
 
 /** Claims an address, and reports it free if no owner objects in time. An owner whose thread is blocked is missed. */
-function isFree(channel: BroadcastChannel, say: (message: AtAddress) => void): Promise<boolean> {
+function claimAddress(
+  channel: BroadcastChannel,
+  send: (message: AddressMessage) => void,
+): Promise<boolean> {
   const id = randomUUID()
   return new Promise((resolve) => {
-    hear(channel, (message) => {
+    setListener(channel, (message) => {
       if (message.type === 'Taken' && message.id === id) resolve(false)
-      else if (message.type === 'Claim' && id < message.id) say({ type: 'Taken', id: message.id })
+      else if (message.type === 'Claim' && id < message.id) send({ type: 'Taken', id: message.id })
     })
-    say({ type: 'Claim', id })
+    send({ type: 'Claim', id })
     setTimeout(() => resolve(true), CLAIM_MS)
   })
 }
@@ -99,12 +102,12 @@ function isFree(channel: BroadcastChannel, say: (message: AtAddress) => void): P
 /** Dials until a listener accepts or the link is closed. */
 function connect(address: string, handlers: LinkHandlers, poll: BusyPoll | undefined): Link {
   const id = randomUUID()
-  const flow = SharedWay.newFlow()
-  const channel = new BroadcastChannel(nameOf(address))
+  const flow = FlowControl.allocateCounters()
+  const channel = new BroadcastChannel(channelName(address))
   const dial = (): void => {
-    channel.postMessage({ type: 'Dial', id, thread: threadId, flow } satisfies AtAddress)
+    channel.postMessage({ type: 'Dial', id, thread: threadId, flow } satisfies AddressMessage)
   }
-  hear(channel, ({ type }) => {
+  setListener(channel, ({ type }) => {
     if (type === 'Listening') dial()
   })
   const link = new ThreadLink(id, address, flow, 'dialled', poll, () => channel.close())
@@ -121,11 +124,11 @@ function connect(address: string, handlers: LinkHandlers, poll: BusyPoll | undef
   return link
 }
 
-function hear(channel: BroadcastChannel, listener: (message: AtAddress) => void): void {
-  channel.onmessage = (event) => listener((event as { readonly data: AtAddress }).data)
+function setListener(channel: BroadcastChannel, listener: (message: AddressMessage) => void): void {
+  channel.onmessage = (event) => listener((event as { readonly data: AddressMessage }).data)
 }
 
-function nameOf(address: string): string {
+function channelName(address: string): string {
   return `troupe node ${address}`
 }
 

@@ -4,7 +4,7 @@ import type { ConnectionOptions, SecureContextOptions, TLSSocket } from 'node:tl
 import type { TlsSettings } from '../security-settings.ts'
 
 /** Returns the options for both ends: TLS 1.3 or later, trusting only `ca`. */
-export function certified({ key, cert, ca }: TlsSettings): SecureContextOptions {
+export function tlsOptions({ key, cert, ca }: TlsSettings): SecureContextOptions {
   return { key, cert, ca: withIntermediatesTrusted(ca), minVersion: 'TLSv1.3' }
 }
 
@@ -42,14 +42,14 @@ function intermediatesWithoutIssuer(ca: string): X509Certificate[] {
 }
 
 /** Returns client options that require the server's certificate to name `host`. */
-export function certifiedAs(host: string, tls: TlsSettings): ConnectionOptions {
+export function tlsClientOptions(host: string, tls: TlsSettings): ConnectionOptions {
   return {
-    ...certified(tls),
+    ...tlsOptions(tls),
     // Without this option, OpenSSL does not check the validity period of an intermediate that ends the chain.
     allowPartialTrustChain: intermediatesWithoutIssuer(tls.ca).length > 0,
     rejectUnauthorized: true,
     checkServerIdentity: (_, { raw }) =>
-      isFor(new X509Certificate(raw), host)
+      namesHost(new X509Certificate(raw), host)
         ? undefined
         : new Error(`the certificate of the other node is not for ${host}`),
   }
@@ -59,7 +59,7 @@ export function certifiedAs(host: string, tls: TlsSettings): ConnectionOptions {
  * Whether the certificate names `host` exactly. Wildcards are ignored, because they would let nodes impersonate each
  * other.
  */
-export function isFor(certificate: X509Certificate, host: string): boolean {
+export function namesHost(certificate: X509Certificate, host: string): boolean {
   // To OpenSSL a leading dot means any subdomain.
   if (host.startsWith('.')) return false
   const options = { subject: 'never', wildcards: false } as const
@@ -75,7 +75,7 @@ export function certificateProblem({ cert }: TlsSettings, host?: string): string
   if (Date.parse(validTo) <= Date.now()) return `${subject} expired on ${validTo}; renew it`
   if (Date.parse(validFrom) > Date.now())
     return `${subject} is not valid before ${validFrom}; check the clock`
-  if (host !== undefined && !isFor(new X509Certificate(cert), host))
+  if (host !== undefined && !namesHost(new X509Certificate(cert), host))
     return `${subject} does not name the advertised host ${host}; reissue it`
   if (keyUsage === undefined || USAGES.every((usage) => keyUsage.includes(usage))) return undefined
   return `${subject} needs both extended key usages, serverAuth and clientAuth; reissue it`

@@ -3,20 +3,20 @@ import type { Link, LinkHandlers } from '@troupe/actor'
 import { WebSocket } from 'ws'
 import type { AttestedLink } from './attested-link.ts'
 import type { BusyPoll } from './busy-poll.ts'
-import { isFor } from './websocket-certificates.ts'
+import { namesHost } from './websocket-certificates.ts'
 
 /** A link over a WebSocket, with one binary message per frame. */
 export class WebSocketLink implements Link {
   readonly remote: string
-  readonly #poll: BusyPoll | undefined
-  readonly #written = (): void => this.#guarded(() => this.#handlers?.onDrain())
+  readonly #busyPoll: BusyPoll | undefined
+  readonly #onWritten = (): void => this.#runOrClose(() => this.#handlers?.onDrain())
   #webSocket: WebSocket | undefined
   #handlers: LinkHandlers | undefined
   #isClosed = false
 
   constructor(remote: string, poll: BusyPoll | undefined) {
     this.remote = remote
-    this.#poll = poll
+    this.#busyPoll = poll
   }
 
   attach(handlers: LinkHandlers): void {
@@ -24,31 +24,31 @@ export class WebSocketLink implements Link {
   }
 
   /** Binds the link to `webSocket`. `explain` turns an error during opening into a close reason. */
-  use(webSocket: WebSocket, explain: (error: Error) => string = reasonOf): void {
+  bindSocket(webSocket: WebSocket, explain: (error: Error) => string = reasonOf): void {
     this.#webSocket = webSocket
     let failure: string | undefined
     let hasOpened = false
     const opened = (): void => {
       hasOpened = true
-      this.#guarded(() => this.#handlers?.onOpen())
+      this.#runOrClose(() => this.#handlers?.onOpen())
     }
     webSocket.on('error', (error) => (failure = hasOpened ? reasonOf(error) : explain(error)))
     webSocket.on('message', (frame, isBinary) => {
       if (!isBinary) this.close(1003, 'binary frames only')
       else if (!this.#isClosed) {
-        this.#poll?.arrived()
-        this.#guarded(() => this.#handlers?.onFrame(frame as Buffer))
+        this.#busyPoll?.onFrameReceived()
+        this.#runOrClose(() => this.#handlers?.onFrame(frame as Buffer))
       }
     })
     webSocket.on('close', (code, reason) =>
-      this.#ended(failure ?? (reason.toString('utf8') || `closed with code ${code}`)),
+      this.#markClosed(failure ?? (reason.toString('utf8') || `closed with code ${code}`)),
     )
     if (webSocket.readyState === WebSocket.OPEN) opened()
     else webSocket.on('open', opened)
   }
 
   /** Runs a socket callback. An exception closes this link with a logged reason, instead of ending the process. */
-  #guarded(callback: () => void): void {
+  #runOrClose(callback: () => void): void {
     try {
       callback()
     } catch (error) {
@@ -56,7 +56,7 @@ export class WebSocketLink implements Link {
     }
   }
 
-  #ended(reason: string): void {
+  #markClosed(reason: string): void {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#handlers?.onClose(reason)
@@ -66,8 +66,8 @@ export class WebSocketLink implements Link {
     const webSocket = this.#webSocket
     if (this.#isClosed || webSocket?.readyState !== WebSocket.OPEN) return
     // Pass no options: `ws` would copy them for each frame, and it sends bytes as binary anyway.
-    webSocket.send(frame, this.#written)
-    this.#poll?.sent()
+    webSocket.send(frame, this.#onWritten)
+    this.#busyPoll?.onFrameSent()
   }
 
   get bufferedBytes(): number {
@@ -76,8 +76,8 @@ export class WebSocketLink implements Link {
 
   close(code: number, reason: string): void {
     if (this.#isClosed) return
-    this.#ended(reason)
-    this.#webSocket?.close(code, firstBytes(reason, REASON_BYTES_MAX))
+    this.#markClosed(reason)
+    this.#webSocket?.close(code, truncateUtf8(reason, REASON_BYTES_MAX))
   }
 }
 
@@ -95,7 +95,7 @@ export class TlsLink extends WebSocketLink implements AttestedLink {
   }
 
   isAttestedAs(host: string): boolean {
-    return this.#certificate !== undefined && isFor(this.#certificate, host)
+    return this.#certificate !== undefined && namesHost(this.#certificate, host)
   }
 }
 
@@ -108,7 +108,7 @@ export function reasonOf(error: unknown): string {
 }
 
 /** Truncates text at a UTF-8 character boundary. A close reason may quote arbitrary text from a peer. */
-function firstBytes(text: string, bytesMax: number): string {
+function truncateUtf8(text: string, bytesMax: number): string {
   const bytes = Buffer.from(text, 'utf8')
   if (bytes.length <= bytesMax) return text
   let end = bytesMax

@@ -8,14 +8,14 @@ import { WebSocket } from 'ws'
 import { HANDSHAKE_FRAME_BYTES_MAX, HANDSHAKE_FRAMES } from '../links/protocol.ts'
 import { formatAddress } from '../node-address.ts'
 import type { TlsSettings } from '../security-settings.ts'
-import { WaitingRoom } from '../security/waiting-room.ts'
+import { PendingConnections } from '../security/pending-connections.ts'
 import type { BusyPoll } from './busy-poll.ts'
-import { certified, certifiedAs, tlsFailure, tlsRefusal } from './websocket-certificates.ts'
+import { tlsOptions, tlsClientOptions, tlsFailure, tlsRefusal } from './websocket-certificates.ts'
 import { reasonOf, TlsLink, WebSocketLink } from './websocket-link.ts'
 import {
-  answerPlainly,
-  isRefused,
-  requestBack,
+  refusePlainHttp,
+  refuseIfInvalid,
+  openReverseWebSocket,
   requestWebSocket,
   REVERSE_HTTP,
   webSocketServer,
@@ -44,7 +44,7 @@ export function webSocketNetwork(
     connect: (host, port, handlers) => dial(host, port, handlers, current, poll),
     reloadTls(next) {
       const secure = server as TlsServer | undefined
-      secure?.setSecureContext(certified(next))
+      secure?.setSecureContext(tlsOptions(next))
       current = next
     },
   }
@@ -70,11 +70,11 @@ function dial(
   const link = new WebSocketLink(address, poll)
   link.attach(handlers)
   try {
-    if (tls === undefined) link.use(requestWebSocket(`ws://${address}`, {}))
+    if (tls === undefined) link.bindSocket(requestWebSocket(`ws://${address}`, {}))
     else {
       // `ws` passes these options to `tls.connect`, although its types do not declare them.
-      const webSocket = requestWebSocket(`wss://${address}`, certifiedAs(host, tls) as object)
-      link.use(webSocket, (error) => tlsFailure(reasonOf(error), tls))
+      const webSocket = requestWebSocket(`wss://${address}`, tlsClientOptions(host, tls) as object)
+      link.bindSocket(webSocket, (error) => tlsFailure(reasonOf(error), tls))
     }
   } catch (error) {
     // The address may not form a valid URL. Defer the failure until the caller has the link.
@@ -91,14 +91,14 @@ function listen(
   poll: BusyPoll | undefined,
   onRefused: OnRefused | undefined,
 ): Promise<Listener> {
-  const strangers = watchStrangers(server)
+  const pending = limitPendingConnections(server)
   const sockets = webSocketServer()
   const accepted = new Set<WebSocket>()
   const accept = (webSocket: WebSocket, socket: Socket): void => {
     const link = acceptedLink(socket, poll)
     const open = (): void => {
-      strangers.leave(connectionOf(socket))
-      link.use(webSocket)
+      pending.remove(remoteAddressOf(socket))
+      link.bindSocket(webSocket)
       onLink(link)
       limitHandshake(link, webSocket, socket)
     }
@@ -111,21 +111,21 @@ function listen(
   server.on('upgrade', (request, socket, head) => {
     socket.on('error', () => socket.destroy())
     try {
-      if (isRefused(request, socket)) return
+      if (refuseIfInvalid(request, socket)) return
       if (request.headers.upgrade === REVERSE_HTTP)
-        accept(requestBack(request.socket), request.socket)
+        accept(openReverseWebSocket(request.socket), request.socket)
       else
         sockets.handleUpgrade(request, socket, head, (webSocket) =>
           accept(webSocket, request.socket),
         )
     } catch (error) {
-      onRefused?.(connectionOf(request.socket), reasonOf(error))
+      onRefused?.(remoteAddressOf(request.socket), reasonOf(error))
       socket.destroy()
     }
   })
   server.on('tlsClientError', (error: Error, socket: TLSSocket) => {
     const reason = tlsRefusal(error, socket)
-    if (reason !== undefined) onRefused?.(connectionOf(socket), reason)
+    if (reason !== undefined) onRefused?.(remoteAddressOf(socket), reason)
   })
   return new Promise((resolve, reject) => {
     server.once('error', reject)
@@ -170,44 +170,46 @@ function serverFor(tls: TlsSettings | undefined): Server {
   }
   const server =
     tls === undefined
-      ? createServer(times, answerPlainly)
+      ? createServer(times, refusePlainHttp)
       : createTlsServer(
           {
             ...times,
-            ...certified(tls),
+            ...tlsOptions(tls),
             requestCert: true,
             rejectUnauthorized: true,
             handshakeTimeout: 5_000,
           },
-          answerPlainly,
+          refusePlainHttp,
         )
   server.maxConnections = CONNECTIONS_MAX
   return server
 }
 
 /** Limits the anonymous connections that have not yet upgraded to a link. They also time out within seconds. */
-function watchStrangers(server: Server): WaitingRoom<string> {
+function limitPendingConnections(server: Server): PendingConnections<string> {
   const sockets = new Map<string, Socket>()
-  const strangers = new WaitingRoom<string>(STRANGERS, (key) => sockets.get(key)?.destroy())
+  const pending = new PendingConnections<string>(PENDING_LIMITS, (key) =>
+    sockets.get(key)?.destroy(),
+  )
   server.on('connection', (socket: Socket) => {
-    const key = connectionOf(socket)
+    const key = remoteAddressOf(socket)
     sockets.set(key, socket)
-    strangers.enter(key, socket.remoteAddress ?? 'unknown')
+    pending.add(key, socket.remoteAddress ?? 'unknown')
     socket.once('close', () => {
       sockets.delete(key)
-      strangers.leave(key)
+      pending.remove(key)
     })
   })
-  return strangers
+  return pending
 }
 
 /** Returns the remote address, which identifies both a TCP socket and its TLS wrapper. */
-function connectionOf(socket: Socket): string {
+function remoteAddressOf(socket: Socket): string {
   return formatAddress(socket.remoteAddress ?? 'unknown', socket.remotePort ?? 0)
 }
 
 function acceptedLink(socket: Socket, poll: BusyPoll | undefined): WebSocketLink {
-  const remote = connectionOf(socket)
+  const remote = remoteAddressOf(socket)
   if (!(socket instanceof TLSSocket)) return new WebSocketLink(remote, poll)
   return new TlsLink(remote, poll, socket.getPeerX509Certificate())
 }
@@ -254,4 +256,4 @@ function closeServer(server: Server, accepted: ReadonlySet<WebSocket>): Promise<
 const HANDSHAKE_BYTES_MAX = 16 * HANDSHAKE_FRAME_BYTES_MAX
 const CONNECTIONS_MAX = 4_096
 /** The limits on connections that have not yet upgraded to a link. */
-const STRANGERS = { total: 1_024, perAddress: 128 }
+const PENDING_LIMITS = { total: 1_024, perAddress: 128 }

@@ -24,7 +24,7 @@ export function requestWebSocket(origin: string, options: ClientOptions): WebSoc
 }
 
 /** Accepts a Reverse HTTP upgrade, and opens a WebSocket back over the same socket. */
-export function requestBack(socket: Socket): WebSocket {
+export function openReverseWebSocket(socket: Socket): WebSocket {
   const granted = ['HTTP/1.1 101 Switching Protocols', 'Connection: Upgrade']
   socket.write([...granted, `Upgrade: ${REVERSE_HTTP}`, '\r\n'].join('\r\n'))
   // `ws` passes the signal to the HTTP request, although its types do not declare it. Its own timeout covers only
@@ -55,13 +55,13 @@ function socketOptions() {
 }
 
 /** Rejects a request without an upgrade. */
-export const answerPlainly: RequestListener = (_request, response) => {
+export const refusePlainHttp: RequestListener = (_request, response) => {
   response.writeHead(426, { 'content-type': 'text/plain', connection: 'close' })
   response.end('This port speaks the Troupe cluster protocol over WebSocket.\n')
 }
 
 /** Rejects an upgrade that is not a valid link request. Returns true if it did. */
-export function isRefused(request: IncomingMessage, socket: Duplex): boolean {
+export function refuseIfInvalid(request: IncomingMessage, socket: Duplex): boolean {
   const refusal = refusalOf(request, socket)
   if (refusal === undefined) return false
   const [status, text] = refusal

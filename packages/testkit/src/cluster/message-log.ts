@@ -15,7 +15,7 @@ import {
   wrongType,
 } from '@troupe/actor/spi'
 import { Cluster } from '@troupe/cluster'
-import { isWireValue, NotData, sendCheck } from '@troupe/cluster/spi'
+import { isWireValue, NotData, sendabilityCheck } from '@troupe/cluster/spi'
 import { warnOfEmptyCheck } from '../empty-checks.ts'
 import { TestKitError } from '../errors.ts'
 import { section } from '../expectation-text.ts'
@@ -126,12 +126,12 @@ export class MessageLog {
   /** Records the messages of a system, which must have an observer. Call the returned function when its node ends. */
   follow(system: ActorSystem, node: string, isRunning: () => boolean): () => void {
     const isIntercepting = (): boolean => this.#interceptors.size > 0 || this.faults !== undefined
-    let check: ReturnType<typeof sendCheck> | undefined
+    let check: ReturnType<typeof sendabilityCheck> | undefined
     const routed = (to: string, message: unknown, isSharded = false, isLocal = true): void => {
       if (this.onMistake === undefined) return
       try {
         const { settings } = Cluster.get(system)
-        ;(check ??= sendCheck(settings))(message, isSharded)
+        ;(check ??= sendabilityCheck(settings))(message, isSharded)
         // Skip registered message types, whose codec or schema can restore class instances.
         if (!settings.messageTypes.some(({ type }) => type === typeOf(message)))
           ValueAudit.get(system).warnOfLostMethods(

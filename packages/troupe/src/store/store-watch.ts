@@ -79,7 +79,7 @@ export class StoreWatch {
     const record = await this.#records.read(this.#name).catch(this.#failed)
     const version = record?.version ?? 0
     if (version < known)
-      this.#shared.wentBack(`the ${this.#name} was at version ${known}, and is now at ${version}`)
+      this.#shared.onRollback(`the ${this.#name} was at version ${known}, and is now at ${version}`)
     this.#throwIfWentBack()
     this.#version = Math.max(this.#version, version)
     if (failures === this.#failures)
@@ -154,7 +154,7 @@ export class StoreWatch {
     const examined = store.peek(id).then(({ revision, generation }) => {
       // A higher `generation` means that the entity was erased and recreated, which explains the low revision.
       if (revision > 0 && generation <= fence.generation)
-        this.#shared.wentBack(`${id} was at revision ${after}, and is now at ${outcome.revision}`)
+        this.#shared.onRollback(`${id} was at revision ${after}, and is now at ${outcome.revision}`)
     })
     const settled = examined.catch(() => {})
     void this.#hold(Promise.all([this.#checking, settled]).then(() => this.#check()))

@@ -2,18 +2,18 @@
  * Limits consecutive undecodable messages on a link. A single one is only dropped, but a link that carries nothing else
  * is useless and possibly hostile.
  */
-export class LinkPatience {
-  #inARow = 0
+export class DecodeFailureLimit {
+  #consecutiveFailures = 0
 
   /** Counts an undecodable message. Throws at the limit, which closes the link. */
-  undecodable(): void {
-    if (++this.#inARow >= IN_A_ROW_MAX) {
+  onDecodeFailed(): void {
+    if (++this.#consecutiveFailures >= IN_A_ROW_MAX) {
       throw new RangeError(`${IN_A_ROW_MAX} messages in a row that cannot be decoded`)
     }
   }
 
-  decoded(): void {
-    this.#inARow = 0
+  onDecoded(): void {
+    this.#consecutiveFailures = 0
   }
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { Senders } from './senders.ts'
+import { SenderTracker } from './sender-tracker.ts'
 
 // Each step happens at time 0, except `gone`, at 1,000. The wait is 5,000.
 it.each([
@@ -20,12 +20,14 @@ it.each([
   ['a node that got the location never watches', 'told gone', ['a'], 5_000, true],
   ['a node that got the location is removed', 'told gone', [], 1_000, true],
 ])(
-  'Senders.haveFinished is true once no more messages to a singleton are expected: %s (steps: %s; members: %j; at %i ms: %s)',
+  'SenderTracker.haveFinished is true once no more messages to a singleton are expected: %s (steps: %s; members: %j; at %i ms: %s)',
   (_, steps, members, now, expected) => {
-    const senders = new Senders(5_000)
+    const senders = new SenderTracker(5_000)
     for (const step of steps.split(' ')) {
-      if (step === 'gone') senders.gone(1_000)
-      else if (step === 'told' || step === 'watched' || step === 'unwatched') senders[step]('a', 0)
+      if (step === 'gone') senders.onGoneAnnounced(1_000)
+      else if (step === 'told') senders.onLocationSent('a', 0)
+      else if (step === 'watched') senders.onWatch('a')
+      else if (step === 'unwatched') senders.onUnwatch('a')
     }
     expect(senders.haveFinished(members, now)).toBe(expected)
   },

@@ -1,5 +1,5 @@
 /** The limits on concurrent unauthenticated connections. */
-export interface WaitingRoomLimits {
+export interface ConnectionLimits {
   readonly total: number
   readonly perAddress: number
 }
@@ -9,48 +9,49 @@ export interface WaitingRoomLimits {
  * address is at its limit, otherwise overall. A real node authenticates within milliseconds, so idle connections cannot
  * lock it out.
  */
-export class WaitingRoom<T> {
-  readonly #limits: WaitingRoomLimits
-  readonly #turnAway: (each: T) => void
+export class PendingConnections<T> {
+  readonly #limits: ConnectionLimits
+  readonly #onEvicted: (each: T) => void
   /** Each connection's address. This map and the sets below are ordered oldest first. */
-  readonly #addresses = new Map<T, string>()
+  readonly #addressByConnection = new Map<T, string>()
   readonly #byAddress = new Map<string, Set<T>>()
 
   /** `turnAway` is called with each evicted connection, after its removal. */
-  constructor(limits: WaitingRoomLimits, turnAway: (each: T) => void) {
+  constructor(limits: ConnectionLimits, onEvicted: (each: T) => void) {
     this.#limits = limits
-    this.#turnAway = turnAway
+    this.#onEvicted = onEvicted
   }
 
   get count(): number {
-    return this.#addresses.size
+    return this.#addressByConnection.size
   }
 
-  enter(each: T, address: string): void {
+  add(each: T, address: string): void {
     const sameAddress = this.#byAddress.get(address)
     if (sameAddress !== undefined && sameAddress.size >= this.#limits.perAddress) {
-      this.#evictFirst(sameAddress)
-    } else if (this.#addresses.size >= this.#limits.total) this.#evictFirst(this.#addresses.keys())
-    this.#addresses.set(each, address)
+      this.#evictOldest(sameAddress)
+    } else if (this.#addressByConnection.size >= this.#limits.total)
+      this.#evictOldest(this.#addressByConnection.keys())
+    this.#addressByConnection.set(each, address)
     const siblings = this.#byAddress.get(address)
     if (siblings === undefined) this.#byAddress.set(address, new Set([each]))
     else siblings.add(each)
   }
 
   /** Removes a connection that has authenticated or closed. Idempotent. */
-  leave(each: T): void {
-    const address = this.#addresses.get(each)
+  remove(each: T): void {
+    const address = this.#addressByConnection.get(each)
     if (address === undefined) return
-    this.#addresses.delete(each)
+    this.#addressByConnection.delete(each)
     const siblings = this.#byAddress.get(address)
     siblings?.delete(each)
     if (siblings?.size === 0) this.#byAddress.delete(address)
   }
 
-  #evictFirst(waiting: Iterable<T>): void {
+  #evictOldest(waiting: Iterable<T>): void {
     for (const oldest of waiting) {
-      this.leave(oldest)
-      this.#turnAway(oldest)
+      this.remove(oldest)
+      this.#onEvicted(oldest)
       return
     }
   }

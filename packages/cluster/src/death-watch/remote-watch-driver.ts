@@ -15,11 +15,11 @@ import {
 } from './system-messages.ts'
 
 /** Carries watches and death notices between nodes, and ensures that every watch ends. */
-export class Watching {
+export class RemoteWatchDriver {
   readonly #transport: RefTransport
   readonly #associations: Associations
   readonly #delivery: Delivery
-  readonly #watch: RemoteWatch
+  readonly #remoteWatch: RemoteWatch
 
   constructor(
     transport: RefTransport,
@@ -30,19 +30,19 @@ export class Watching {
     this.#transport = transport
     this.#associations = associations
     this.#delivery = delivery
-    this.#watch = watch
-    this.#register('ordinary', watchProtocol, acknowledgeProtocol)
-    this.#register('large', watchLargeProtocol, acknowledgeLargeProtocol)
+    this.#remoteWatch = watch
+    this.#registerProtocols('ordinary', watchProtocol, acknowledgeProtocol)
+    this.#registerProtocols('large', watchLargeProtocol, acknowledgeLargeProtocol)
   }
 
-  #register(
+  #registerProtocols(
     stream: 'ordinary' | 'large',
     watch: Protocol<WatchMessage>,
     acknowledge: Protocol<{ readonly upTo: number }>,
   ): void {
-    this.#delivery.register(watch, (from, message) => this.#received(stream, from, message))
+    this.#delivery.register(watch, (from, message) => this.#onWatchMessage(stream, from, message))
     this.#delivery.register(acknowledge, (from, { upTo }) =>
-      this.#associations.known(from.address)?.acknowledged(stream, from, upTo),
+      this.#associations.get(from.address)?.onWatchAcknowledged(stream, from, upTo),
     )
   }
 
@@ -54,18 +54,18 @@ export class Watching {
     const { type } = message
     if (subject === undefined) return true
     if (type !== 'Watch' && type !== 'Unwatch' && type !== 'DeathNotice') return true
-    if (type === 'Watch') this.#watch.add(subject, ref)
-    else if (type === 'Unwatch') this.#watch.remove(subject, ref)
-    else this.#watch.ended(ref, subject)
+    if (type === 'Watch') this.#remoteWatch.add(subject, ref)
+    else if (type === 'Unwatch') this.#remoteWatch.remove(subject, ref)
+    else this.#remoteWatch.onLocalTerminated(ref, subject)
     const result = isRemoved ? 'NodeRemoved' : this.#post(type, ref, subject)
     if (result === 'Overflow') return false
-    if (result !== 'Sent' && type === 'Watch') this.#watch.terminated(ref)
+    if (result !== 'Sent' && type === 'Watch') this.#remoteWatch.onRemoteTerminated(ref)
     return true
   }
 
   #post(kind: WatchMessage['kind'], ref: RemoteRef, subject: LocalRef): ReliablePost {
     subject.publish()
-    return this.#associations.for(ref.node.address).postReliably(
+    return this.#associations.getOrCreate(ref.node.address).postReliably(
       {
         kind,
         targetPath: ref.localPath,
@@ -77,15 +77,16 @@ export class Watching {
     )
   }
 
-  #received(stream: 'ordinary' | 'large', from: UniqueAddress, message: WatchMessage): void {
-    if (!this.#associations.for(from.address).accept(stream, from, message)) return
+  #onWatchMessage(stream: 'ordinary' | 'large', from: UniqueAddress, message: WatchMessage): void {
+    if (!this.#associations.getOrCreate(from.address).acceptWatchMessage(stream, from, message))
+      return
     const subject = new RemoteRef(this.#transport, from, message.subjectPath, message.subjectUid)
     if (message.kind === 'DeathNotice') {
-      this.#watch.terminated(subject)
+      this.#remoteWatch.onRemoteTerminated(subject)
       return
     }
-    const target = this.#delivery.find(message.targetPath, message.targetUid)
-    if (message.kind === 'Watch') this.#watch.watchedBy(subject, target)
-    else this.#watch.unwatchedBy(subject, target)
+    const target = this.#delivery.findLocalRef(message.targetPath, message.targetUid)
+    if (message.kind === 'Watch') this.#remoteWatch.addRemoteWatcher(subject, target)
+    else this.#remoteWatch.removeRemoteWatcher(subject, target)
   }
 }

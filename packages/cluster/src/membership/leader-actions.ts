@@ -1,18 +1,18 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import { ownerOf } from './admission.ts'
+import { addressOwningUid } from './admission.ts'
 import {
-  changed,
+  withLocalChange,
   type Gossip,
   isPreparingForShutdown,
   membersOf,
   unreachableOf,
   withMembers,
-  without,
+  withoutMembers,
   withStatus,
 } from './gossip.ts'
 import {
   isFounder,
-  isLeavingForGood,
+  isDownOrExiting,
   isNotUpYet,
   isVoting,
   type Member,
@@ -32,7 +32,7 @@ export interface LeaderRules {
 }
 
 /** The leader's inputs besides the view. */
-export interface LeaderMoment {
+export interface LeaderInputs {
   /** Keys of the members that have confirmed their exit. */
   readonly confirmedExits: ReadonlySet<string>
   readonly wallMs: number
@@ -40,7 +40,7 @@ export interface LeaderMoment {
   readonly youngest: number
 }
 
-export interface LeaderSteps {
+export interface LeaderActions {
   readonly after: Gossip
   /** The members whose status advanced, in their new state. */
   readonly moved: readonly Member[]
@@ -56,7 +56,7 @@ export function mayLead(self: Member): boolean {
 }
 
 /** Whether any member can act as leader, now or soon. */
-export function canAnybodyLead(gossip: Gossip): boolean {
+export function canAnyMemberLead(gossip: Gossip): boolean {
   return membersOf(gossip).some(
     (member) => isVoting(member) || member.status === 'Exiting' || isFounder(member),
   )
@@ -67,26 +67,27 @@ export function canAnybodyLead(gossip: Gossip): boolean {
  * members, Leaving become Exiting, and PreparingForShutdown become ReadyForShutdown. Down or Exiting members are
  * removed once they are unreachable or have confirmed their exit. `after` is `gossip` itself if nothing changes.
  */
-export function leaderSteps(
+export function leaderActions(
   gossip: Gossip,
   self: UniqueAddress,
-  { confirmedExits, wallMs, youngest }: LeaderMoment,
+  { confirmedExits, wallMs, youngest }: LeaderInputs,
   rules: LeaderRules,
-): LeaderSteps {
+): LeaderActions {
   const unreachable = unreachableOf(gossip, self)
   const removed: Member[] = []
   const moved: Member[] = []
   const members = membersOf(gossip)
-  const mayBecomeUp = isEnough(members, rules) && !isPreparingForShutdown(gossip)
+  const mayBecomeUp = hasMinMembers(members, rules) && !isPreparingForShutdown(gossip)
   let upNumber = youngest
   for (const member of members) {
     if (member.status === 'Up') continue
     const key = nodeKey(member.node)
     const isGone = unreachable.has(key) || confirmedExits.has(key)
-    if (isLeavingForGood(member) && isGone && key !== nodeKey(self)) removed.push(member)
+    if (isDownOrExiting(member) && isGone && key !== nodeKey(self)) removed.push(member)
     else if (isNotUpYet(member)) {
       // Two incarnations at one address may have been admitted concurrently. Wait until the stopped one is removed.
-      if (!mayBecomeUp || hasDouble(members, member) || isCopy(members, member)) continue
+      if (!mayBecomeUp || hasOtherIncarnation(members, member) || hasDuplicateUid(members, member))
+        continue
       const number = member.upNumber === UP_NUMBER_NONE ? ++upNumber : member.upNumber
       moved.push({ ...withStatus(member, 'Up'), upNumber: number })
     } else if (member.status === 'Leaving') moved.push(withStatus(member, 'Exiting'))
@@ -95,8 +96,9 @@ export function leaderSteps(
     }
   }
   let after = withoutOldTombstones(gossip, self, wallMs - rules.tombstoneMs)
-  if (removed.length > 0) after = without(after, self, removed, wallMs)
-  if (moved.length > 0) after = changed(after, self, { members: withMembers(after, ...moved) })
+  if (removed.length > 0) after = withoutMembers(after, self, removed, wallMs)
+  if (moved.length > 0)
+    after = withLocalChange(after, self, { members: withMembers(after, ...moved) })
   return { after, moved, removed }
 }
 
@@ -104,33 +106,35 @@ export function leaderSteps(
  * Makes Joining members WeaklyUp while an unreachable member blocks convergence. They may work, but have no `upNumber`
  * and no vote until they are Up.
  */
-export function weaklyUpSteps(
+export function weaklyUpActions(
   gossip: Gossip,
   self: UniqueAddress,
   rules: LeaderRules,
-): LeaderSteps {
+): LeaderActions {
   const members = membersOf(gossip)
   const unreachable = unreachableOf(gossip, self)
   const moved: Member[] = []
-  if (isEnough(members, rules) && !isPreparingForShutdown(gossip)) {
+  if (hasMinMembers(members, rules) && !isPreparingForShutdown(gossip)) {
     for (const member of members) {
-      if (member.status !== 'Joining' || hasDouble(members, member)) continue
-      if (isCopy(members, member)) continue
+      if (member.status !== 'Joining' || hasOtherIncarnation(members, member)) continue
+      if (hasDuplicateUid(members, member)) continue
       if (!unreachable.has(nodeKey(member.node))) moved.push(withStatus(member, 'WeaklyUp'))
     }
   }
   const after =
-    moved.length === 0 ? gossip : changed(gossip, self, { members: withMembers(gossip, ...moved) })
+    moved.length === 0
+      ? gossip
+      : withLocalChange(gossip, self, { members: withMembers(gossip, ...moved) })
   return { after, moved, removed: [] }
 }
 
 /** Whether the minimum member counts are met. */
-function isEnough(
+function hasMinMembers(
   members: readonly Member[],
   { minMembers, minMembersByRole }: LeaderRules,
 ): boolean {
   const roles = Object.entries(minMembersByRole)
-  const present = members.filter((member) => !isLeavingForGood(member))
+  const present = members.filter((member) => !isDownOrExiting(member))
   return (
     present.length >= minMembers &&
     roles.every(
@@ -140,17 +144,17 @@ function isEnough(
 }
 
 /** Whether another incarnation is a member at the same address. */
-function hasDouble(members: readonly Member[], { node }: Member): boolean {
+function hasOtherIncarnation(members: readonly Member[], { node }: Member): boolean {
   return members.filter((each) => each.node.address === node.address).length > 1
 }
 
 /** Whether the member's uid belongs to another node. Its next join request then gets `UidTaken`. */
-function isCopy(members: readonly Member[], { node }: Member): boolean {
-  return ownerOf(members, node.uid) !== node.address
+function hasDuplicateUid(members: readonly Member[], { node }: Member): boolean {
+  return addressOwningUid(members, node.uid) !== node.address
 }
 
 function withoutOldTombstones(gossip: Gossip, self: UniqueAddress, olderThan: number): Gossip {
   const kept = [...gossip.tombstones].filter(([, at]) => at > olderThan)
   if (kept.length === gossip.tombstones.size) return gossip
-  return changed(gossip, self, { tombstones: new Map(kept) })
+  return withLocalChange(gossip, self, { tombstones: new Map(kept) })
 }

@@ -1,16 +1,19 @@
 import { describe, expect, it } from 'vitest'
-import { WaitingRoom } from './waiting-room.ts'
+import { PendingConnections } from './pending-connections.ts'
 
 function room(total: number, perAddress: number) {
   const gone: string[] = []
-  return { room: new WaitingRoom<string>({ total, perAddress }, (each) => gone.push(each)), gone }
+  return {
+    room: new PendingConnections<string>({ total, perAddress }, (each) => gone.push(each)),
+    gone,
+  }
 }
 
-describe('WaitingRoom for unauthenticated connections', () => {
+describe('PendingConnections for unauthenticated connections', () => {
   it('evicts the oldest connection when it is full', () => {
     const { room: strangers, gone } = room(2, 2)
 
-    for (const name of ['a', 'b', 'c', 'd']) strangers.enter(name, `address of ${name}`)
+    for (const name of ['a', 'b', 'c', 'd']) strangers.add(name, `address of ${name}`)
 
     expect(gone).toEqual(['a', 'b'])
     expect(strangers.count).toBe(2)
@@ -18,9 +21,9 @@ describe('WaitingRoom for unauthenticated connections', () => {
 
   it("evicts an address's oldest connections when it exceeds the perAddress limit, and keeps those of other addresses", () => {
     const { room: strangers, gone } = room(100, 2)
-    strangers.enter('friend', 'far away')
+    strangers.add('friend', 'far away')
 
-    for (const name of ['a', 'b', 'c', 'd']) strangers.enter(name, 'one address')
+    for (const name of ['a', 'b', 'c', 'd']) strangers.add(name, 'one address')
 
     expect(gone).toEqual(['a', 'b'])
     expect(strangers.count).toBe(3)
@@ -28,12 +31,12 @@ describe('WaitingRoom for unauthenticated connections', () => {
 
   it('frees only one place when leave() is called twice for the same connection', () => {
     const { room: strangers, gone } = room(2, 1)
-    strangers.enter('a', 'x')
-    strangers.leave('a')
-    strangers.leave('a')
+    strangers.add('a', 'x')
+    strangers.remove('a')
+    strangers.remove('a')
 
-    strangers.enter('b', 'x')
-    strangers.enter('c', 'y')
+    strangers.add('b', 'x')
+    strangers.add('c', 'y')
 
     expect(gone).toEqual([])
     expect(strangers.count).toBe(2)

@@ -7,46 +7,46 @@ import { decode, encode, uint } from '@troupe/crdt/wire'
  * minutes to notice, and everything sent meanwhile is lost. So the accepting end sends a receipt with its message count
  * every few seconds, and a link without progress is closed. Any progress keeps a slow link open.
  *
- * Time is counted in `isAlive` calls instead of by a clock, because after a process pause the receipts may still be
+ * Time is counted in `checkAlive` calls instead of by a clock, because after a process pause the receipts may still be
  * unread.
  */
-export class LinkPulse {
-  readonly #looksMax: number
-  #sent = 0
-  #confirmed = 0
+export class LinkLiveness {
+  readonly #silentChecksMax: number
+  #sentCount = 0
+  #acknowledgedCount = 0
   /** Consecutive checks with unconfirmed messages and no progress. */
-  #silentLooks = 0
+  #silentChecks = 0
 
   constructor({ linkSilenceMs }: { readonly linkSilenceMs: number }) {
-    this.#looksMax = Math.ceil(linkSilenceMs / LOOK_EVERY_MS)
+    this.#silentChecksMax = Math.ceil(linkSilenceMs / CHECK_EVERY_MS)
   }
 
   /** Messages sent that the other end has not confirmed: if the link ends now, they may be lost. */
-  get unconfirmed(): number {
-    return this.#sent - this.#confirmed
+  get unacknowledgedCount(): number {
+    return this.#sentCount - this.#acknowledgedCount
   }
 
-  sent(messages: number): void {
-    this.#sent += messages
+  onSent(messages: number): void {
+    this.#sentCount += messages
   }
 
   /** Records the peer's total of received messages. Ignores a stale or impossible count. */
-  confirmed(messages: number): void {
-    if (messages <= this.#confirmed || messages > this.#sent) return
-    this.#confirmed = messages
-    this.#silentLooks = 0
+  onAcknowledged(messages: number): void {
+    if (messages <= this.#acknowledgedCount || messages > this.#sentCount) return
+    this.#acknowledgedCount = messages
+    this.#silentChecks = 0
   }
 
-  /** Returns false if the link should be closed. Call it every `LOOK_EVERY_MS`. */
-  isAlive(): boolean {
-    this.#silentLooks = this.unconfirmed === 0 ? 0 : this.#silentLooks + 1
-    return this.#silentLooks <= this.#looksMax
+  /** Returns false if the link should be closed. Call it every `CHECK_EVERY_MS`. */
+  checkAlive(): boolean {
+    this.#silentChecks = this.unacknowledgedCount === 0 ? 0 : this.#silentChecks + 1
+    return this.#silentChecks <= this.#silentChecksMax
   }
 }
 
-export const LOOK_EVERY_MS = 1_000
+export const CHECK_EVERY_MS = 1_000
 /** How often the accepting end sends a receipt. */
-export const CONFIRM_EVERY_MS = 5_000
+export const ACKNOWLEDGE_EVERY_MS = 5_000
 
 /** A receipt is the total number of messages received on the link. */
 const receiptCodec = uint()

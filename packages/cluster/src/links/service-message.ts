@@ -4,7 +4,7 @@ import type { LinkEnvironment } from './environment.ts'
 import type { Protocol } from './protocol.ts'
 
 /** An outgoing message of a framework service, such as membership or replication. */
-export interface Post {
+export interface ServiceMessage {
   readonly kind: 'Post'
   readonly protocol: Protocol<unknown>
   readonly message: unknown
@@ -22,9 +22,9 @@ export interface Post {
 }
 
 /** Counts a lost service message, and reports it as a dead letter unless its protocol repeats messages. */
-export function dropPost(
+export function dropServiceMessage(
   env: LinkEnvironment,
-  { protocol, recipient }: Pick<Post, 'protocol' | 'recipient'>,
+  { protocol, recipient }: Pick<ServiceMessage, 'protocol' | 'recipient'>,
   message: unknown,
   reason: string,
 ): void {
@@ -34,5 +34,5 @@ export function dropPost(
   }
   const lost = message === undefined ? undefined : protocol.lostAs?.(message)
   if (lost === undefined) env.drop(message, recipient, reason)
-  else env.drop(lost.message, recipient.at(lost.path), reason)
+  else env.drop(lost.message, recipient.withPath(lost.path), reason)
 }

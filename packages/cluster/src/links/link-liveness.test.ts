@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest'
-import { LinkPulse } from './link-pulse.ts'
+import { LinkLiveness } from './link-liveness.ts'
 
 /** How many looks a link lives through, of 100. */
-function looks(pulse: LinkPulse, before: (look: number) => void = () => {}): number {
+function looks(pulse: LinkLiveness, before: (look: number) => void = () => {}): number {
   for (let look = 0; look < 100; look++) {
     before(look)
-    if (!pulse.isAlive()) return look
+    if (!pulse.checkAlive()) return look
   }
   return 100
 }
 
-describe('LinkPulse', () => {
-  const pulseOf = (): LinkPulse => new LinkPulse({ linkSilenceMs: 10_000 })
+describe('LinkLiveness', () => {
+  const pulseOf = (): LinkLiveness => new LinkLiveness({ linkSilenceMs: 10_000 })
 
   it('considers a link alive while nothing is sent', () => {
     expect(looks(pulseOf())).toBe(100)
@@ -19,17 +19,17 @@ describe('LinkPulse', () => {
 
   it('considers a link dead when sent messages go unconfirmed for linkSilenceMs', () => {
     const pulse = pulseOf()
-    pulse.sent(1)
+    pulse.onSent(1)
 
     expect(looks(pulse)).toBe(10)
   })
 
   it('considers a link with a large backlog alive as long as the peer keeps confirming more messages', () => {
     const pulse = pulseOf()
-    pulse.sent(1_000)
+    pulse.onSent(1_000)
 
-    expect(looks(pulse, (look) => look % 9 === 0 && pulse.confirmed(look + 1))).toBe(100)
-    expect(pulse.unconfirmed).toBe(900)
+    expect(looks(pulse, (look) => look % 9 === 0 && pulse.onAcknowledged(look + 1))).toBe(100)
+    expect(pulse.unacknowledgedCount).toBe(900)
   })
 
   it.each([
@@ -38,10 +38,10 @@ describe('LinkPulse', () => {
     ['a higher count than the messages sent', 11],
   ])('ignores a stale or impossible count of confirmed messages: %s', (_, messages) => {
     const pulse = pulseOf()
-    pulse.sent(10)
-    pulse.confirmed(5)
+    pulse.onSent(10)
+    pulse.onAcknowledged(5)
 
-    expect(looks(pulse, () => pulse.confirmed(messages))).toBe(10)
-    expect(pulse.unconfirmed).toBe(5)
+    expect(looks(pulse, () => pulse.onAcknowledged(messages))).toBe(10)
+    expect(pulse.unacknowledgedCount).toBe(5)
   })
 })
