@@ -83,11 +83,11 @@ it('withCarried sends a buffered message in the async context that captureCarrie
   expect(await Promise.all(replies)).toEqual(['sender', 'none', 'flusher'])
 })
 
-it('a function run by detached() does not inherit the async context of the request that first imported the module', async () => {
+it('a function run by runOutsideAsyncContext() does not inherit the async context of the request that first imported the module', async () => {
   const freshCopy = '../../packages/actor/src/node/detached.ts?in-request'
-  const { detached } = await tenant.run('importer', () => import(freshCopy))
+  const { runOutsideAsyncContext } = await tenant.run('importer', () => import(freshCopy))
   const turn = () => Promise.resolve().then(() => tenant.getStore())
-  expect(await tenant.run('caller', () => detached(turn))).toBeUndefined()
+  expect(await tenant.run('caller', () => runOutsideAsyncContext(turn))).toBeUndefined()
 })
 
 describe.each(['point to point', 'work pulling'])('reliable delivery (%s)', (kind) => {

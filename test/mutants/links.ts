@@ -116,7 +116,7 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'numbers of watches go on after a restart',
     file: at('death-watch/watch-channel'),
-    search: '    this.#inbox = new SystemInbox()\n    const',
+    search: '    this.#inbox = new WatchInbox()\n    const',
     replacement: '    const',
     tests: watches,
   },

@@ -28,7 +28,7 @@ export const reportMutants: readonly Mutant[] = [
     name: 'numbers of watches are kept over a restart',
     report: 'akka #24847',
     file: at('death-watch/watch-channel'),
-    search: '    this.#inbox = new SystemInbox()\n    const',
+    search: '    this.#inbox = new WatchInbox()\n    const',
     replacement: '    const',
     tests: between,
   },

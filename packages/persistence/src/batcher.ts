@@ -1,4 +1,4 @@
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 
 export interface BatcherOptions<Item, Result> {
   /** Returns one result for each item, in order. A result that is a promise does not hold up the next batch. */
@@ -53,7 +53,7 @@ export class Batcher<Item, Result> {
       // share one batch, and the node and database idle alternately.
       const startsEarly = linger !== undefined && this.#running.size === 0
       if (batch.calls.length === ITEMS_MAX || (startsEarly && batch.calls.length === EARLY_ITEMS))
-        detached(() => this.#flush())
+        runOutsideAsyncContext(() => this.#flush())
     })
   }
 

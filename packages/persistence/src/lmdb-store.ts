@@ -10,7 +10,7 @@ import { reasonOf } from '@troupe/actor'
 import {
   checkLmdbFile,
   checkNames,
-  detached,
+  runOutsideAsyncContext,
   firstLmdbRead,
   lmdbCheckSteps,
 } from '@troupe/actor/spi'
@@ -80,7 +80,7 @@ class LmdbStore implements PersistenceStore {
   readonly #commits = new Batcher<Write | Claim | RoundChange, WriteOutcome>({
     run: (items) => this.#writer.commit(items),
     batchesMax: 8,
-    soon: (flush) => detached(() => setImmediate(flush)),
+    soon: (flush) => runOutsideAsyncContext(() => setImmediate(flush)),
     now: () => performance.now(),
     timeoutMs: () => this.#timeoutMs,
   })

@@ -7,7 +7,7 @@
 import { reasonOf } from '@troupe/actor'
 import {
   checkNames,
-  detached,
+  runOutsideAsyncContext,
   PostgresDatabase,
   type PostgresLayout,
   postgresMigrationSql,
@@ -247,7 +247,7 @@ class PostgresStore implements PersistenceStore {
     return new Batcher({
       run: (items) => this.#run(operation, items, 'Brief'),
       batchesMax: 4,
-      soon: (flush) => detached(() => setImmediate(flush)),
+      soon: (flush) => runOutsideAsyncContext(() => setImmediate(flush)),
       linger,
       now: () => performance.now(),
       timeoutMs: () => this.#database.timeoutMs,
@@ -314,7 +314,7 @@ class PostgresStore implements PersistenceStore {
 
 /** Delays a flush, because another statement costs far more CPU than another item in a batch. */
 function linger(flush: () => void): () => void {
-  const timer = detached(() => setTimeout(flush, LINGER_MS))
+  const timer = runOutsideAsyncContext(() => setTimeout(flush, LINGER_MS))
   return () => clearTimeout(timer)
 }
 

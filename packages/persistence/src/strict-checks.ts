@@ -1,5 +1,5 @@
 import type { ActorContext } from '@troupe/actor'
-import { actorName, familyOf, mistakeLog, tracerOf } from '@troupe/actor/spi'
+import { actorName, topLevelNameOf, mistakeLog, tracerOf } from '@troupe/actor/spi'
 import { type Effect, isEffect } from './effect.ts'
 
 interface Checked<Command, Persisted, State> {
@@ -21,11 +21,11 @@ export function strictHandler<Command, Persisted, State>(
   const actor = isStrict ? actorName(self) : undefined
   if (storedBy === undefined || actor === undefined) return undefined
   const { id } = recipe
-  const log = mistakeLog(system, { log: null, subject: familyOf(actor) })
+  const log = mistakeLog(system, { log: null, subject: topLevelNameOf(actor) })
   // Check only sharded actors and singletons, which have an epoch and a stable name.
   if (recipe.epoch !== undefined) {
     const other = storedBy.get(id) ?? actor
-    if (other !== actor && familyOf(other) === familyOf(actor))
+    if (other !== actor && topLevelNameOf(other) === topLevelNameOf(actor))
       log.warn(
         { id, actors: `${other}, ${actor}` },
         "two actors use one persistence id, so they overwrite or stop each other. Make the entity's id part of it",

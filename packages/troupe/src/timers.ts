@@ -1,5 +1,10 @@
 import type { ActorSystem, Platform, TimerTask } from '@troupe/actor'
-import { addAbortListener, detached, removeAbortListener, timerTask } from '@troupe/actor/spi'
+import {
+  addAbortListener,
+  runOutsideAsyncContext,
+  removeAbortListener,
+  timerTask,
+} from '@troupe/actor/spi'
 
 /** Clocks and timers for code outside of actors. No timer outlives the system. */
 export class Timers {
@@ -61,7 +66,7 @@ export class Timers {
   mustYield(): boolean {
     const startedAt = this.elapsed()
     if (this.#slice !== undefined) return startedAt - this.#slice.startedAt > SLICE_MS
-    const end = detached(() => this.#endSlice(startedAt))
+    const end = runOutsideAsyncContext(() => this.#endSlice(startedAt))
     this.#slice = { startedAt, end }
     return false
   }

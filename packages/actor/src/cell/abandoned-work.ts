@@ -1,6 +1,6 @@
 import { timerTask } from '../platform.ts'
 import type { SystemCore } from '../system/system-core.ts'
-import { actorName, familyOf } from '../telemetry/actor-names.ts'
+import { actorName, topLevelNameOf } from '../telemetry/actor-names.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
 import type { ActorCell } from './actor-cell.ts'
 import type { CellExtras } from './cell-extras.ts'
@@ -47,8 +47,8 @@ export class AbandonedWork {
     if (this.#unloggedCounts.size === 0)
       this.#system.platform.timers.start(this.#logTimer, this.#logDelayMs())
     const example = actorName(cell) ?? cell.path
-    const unlogged = this.#unloggedCounts.get(familyOf(example)) ?? { example, ...NONE }
-    this.#unloggedCounts.set(familyOf(example), unlogged)
+    const unlogged = this.#unloggedCounts.get(topLevelNameOf(example)) ?? { example, ...NONE }
+    this.#unloggedCounts.set(topLevelNameOf(example), unlogged)
     unlogged[kind] += count
     this.counts[kind] += count
   }

@@ -29,7 +29,7 @@ export function postponeStart(ref: ActorRef<never>): () => void {
 }
 
 /** Sets the timeout of later async handlers, and returns the previous value. Undefined selects the system's setting. */
-export function limitHandlers(
+export function setHandlerTimeout(
   context: ActorContext<never>,
   timeoutMs: number | undefined,
 ): number | undefined {
@@ -40,7 +40,7 @@ export function limitHandlers(
 }
 
 /** Restarts the running async handler's timeout, for when it begins another piece of work. */
-export function renewHandlerLimit(context: ActorContext<never>): void {
+export function restartHandlerTimeout(context: ActorContext<never>): void {
   startHandlerTimeout(context as unknown as ActorCell)
 }
 

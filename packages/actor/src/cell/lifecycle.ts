@@ -281,8 +281,9 @@ function reportFailure(
       restartingParents.has(cell.parent as object)
     const fields = { err: cause, messageType, decision: isRestarted ? 'Restart' : decision.type }
     // Avoid logging a shared failure, such as a database outage, for every restarting actor.
-    const told = reportedMarkOf(cause)
-    const isNews = told === undefined || (told === 'Restarts' && decision.type !== 'Restart')
+    const reportedMark = reportedMarkOf(cause)
+    const isNews =
+      reportedMark === undefined || (reportedMark === 'Restarts' && decision.type !== 'Restart')
     logWithPath(cell, isNews ? decision.logLevel : 'debug', fields, 'actor failed')
   }
   system.eventStream.publish(ActorFailedEvents, {

@@ -7,8 +7,8 @@ import type { Kind, ResourceKind } from './behavior-kind.ts'
 import type { Layer } from './cell-extras.ts'
 
 /**
- * One resource of `Behaviors.withResource`. It is in the cell's `wrappers` exactly while a stop or restart must wait for
- * it. A restart closes it only if the deciding supervisor is earlier in that list.
+ * One resource of `Behaviors.withResource`. It is in the cell's `wrappers` exactly while a stop or restart must wait
+ * for it. A restart closes it only if the deciding supervisor is earlier in that list.
  */
 export class ResourceLayer {
   readonly type = 'Resource'
@@ -27,7 +27,8 @@ export class ResourceLayer {
   }
 
   /**
-   * Opens the resource, and then resumes the cell with the behavior or the failure. `suspensionId` identifies the suspension.
+   * Opens the resource, and then resumes the cell with the behavior or the failure. `suspensionId` identifies the
+   * suspension.
    */
   open(suspensionId: number): void {
     const cell = this.#cell

@@ -30,8 +30,8 @@ export type ConsumerDrop = 'MessageTooLarge' | 'PartLost' | 'ProducerChanged'
  * if the consumer invited it, or if there is no current producer. Late messages from former incarnations are ignored,
  * unless those are invited again and begin a new session.
  *
- * Invariants: `#confirmedSeqNr` <= `#receivedSeqNr`, and every message between them is delivered, waiting or being reassembled.
- * Each message yields exactly one `Deliver` or `Drop`, except for redelivery to a restarted consumer.
+ * Invariants: `#confirmedSeqNr` <= `#receivedSeqNr`, and every message between them is delivered, waiting or being
+ * reassembled. Each message yields exactly one `Deliver` or `Drop`, except for redelivery to a restarted consumer.
  */
 export class ConsumerWindow<A> {
   readonly #settings: ConsumerControllerSettings

@@ -76,8 +76,8 @@ export interface Restored<A> {
  * `isFirst`, until the consumer's `Request` shows that it is alive and knows its position. Requests from older sessions
  * are ignored.
  *
- * Invariants: `#entries` holds `#firstBufferedSeqNr` to `#lastSeqNr`, without gaps; `#confirmedSeqNr` <= `#sentSeqNr` <= `#lastSeqNr`; sequence
- * numbers are never reused.
+ * Invariants: `#entries` holds `#firstBufferedSeqNr` to `#lastSeqNr`, without gaps; `#confirmedSeqNr` <= `#sentSeqNr`
+ * <= `#lastSeqNr`; sequence numbers are never reused.
  */
 export class ProducerWindow<A> {
   readonly #settings: ProducerWindowSettings

@@ -16,7 +16,7 @@ for (const key of Object.getOwnPropertySymbols(root)) {
  *
  * Do not run user code directly in `start`: `enterWith` there would change the shared root context.
  */
-export function detached<T>(start: () => T): T {
+export function runOutsideAsyncContext<T>(start: () => T): T {
   return root.runInAsyncScope(start)
 }
 

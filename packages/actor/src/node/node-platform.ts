@@ -3,7 +3,7 @@ import { NodeDisk } from './node-disk.ts'
 import { type HostTimer, TimerWheel } from '../timers/timer-wheel.ts'
 import type { Clock, Executor, Platform } from '../platform.ts'
 import { Xoshiro128 } from './random.ts'
-import { detached } from './detached.ts'
+import { runOutsideAsyncContext } from './detached.ts'
 
 /** Options for `nodePlatform`. */
 export interface NodePlatformOptions {
@@ -29,7 +29,7 @@ const nodeClock: Clock = {
 
 // Look up the globals on each call, so that a test's fake timers take effect.
 const hostTimer: HostTimer = (delayMs, fire) => {
-  const timer = detached(() => globalThis.setTimeout(fire, delayMs))
+  const timer = runOutsideAsyncContext(() => globalThis.setTimeout(fire, delayMs))
   return () => globalThis.clearTimeout(timer)
 }
 
@@ -44,15 +44,15 @@ class NodeExecutor implements Executor {
   readonly retainedImmediate: unknown = globalThis.setImmediate(() => {})
 
   soon(turn: () => void): void {
-    void detached(() => resolved.then(turn))
+    void runOutsideAsyncContext(() => resolved.then(turn))
   }
 
   soonFor(turn: () => unknown): Promise<unknown> {
-    return detached(() => resolved.then(turn))
+    return runOutsideAsyncContext(() => resolved.then(turn))
   }
 
   afterIo(turn: () => void): void {
-    detached(() => globalThis.setImmediate(turn))
+    runOutsideAsyncContext(() => globalThis.setImmediate(turn))
   }
 }
 

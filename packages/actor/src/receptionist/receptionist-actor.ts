@@ -71,11 +71,11 @@ class ReceptionistDriver {
         const { key, service, replyTo } = message
         if (registry.deregister(key.name, service)) this.#onLocalServicesChanged(key.name)
         this.#unwatchUnused(service)
-        tell(replyTo, { type: 'Deregistered', key, service })
+        sendReply(replyTo, { type: 'Deregistered', key, service })
         return
       }
       case 'Find':
-        tell(message.replyTo, registry.listing(message.key.name, true))
+        sendReply(message.replyTo, registry.listing(message.key.name, true))
         return
       case 'Subscribe':
         this.#subscribe(message.key.name, message.subscriber)
@@ -115,7 +115,7 @@ class ReceptionistDriver {
       // A listing starts the sharded actor, which subscribes again. Replying with another listing could loop forever.
       if (!isNew) return
     } else this.#context.watch(subscriber)
-    tell(subscriber, registry.listing(name, true))
+    sendReply(subscriber, registry.listing(name, true))
   }
 
   #unsubscribe(name: string, subscriber: ActorRef<never>): void {
@@ -142,7 +142,7 @@ class ReceptionistDriver {
     for (const old of isNew ? predecessorsOf(service) : []) {
       if (this.#registry.deregister(key.name, old)) this.#unwatchUnused(old)
     }
-    tell(replyTo, { type: 'Registered', key, service })
+    sendReply(replyTo, { type: 'Registered', key, service })
     if (isNew) this.#onLocalServicesChanged(key.name)
   }
 
@@ -167,7 +167,7 @@ class ReceptionistDriver {
   #publishListing(name: string, change: Change): void {
     if (change === 'Nothing') return
     const listing = this.#registry.listing(name, change === 'Instances')
-    for (const subscriber of this.#registry.subscribers(name)) tell(subscriber, listing)
+    for (const subscriber of this.#registry.subscribers(name)) sendReply(subscriber, listing)
   }
 
   #unwatchUnused(ref: ActorRef<never>): void {
@@ -181,6 +181,6 @@ type Reply =
   | { readonly type: 'Registered' | 'Deregistered'; readonly key: object; readonly service: object }
 
 /** Sends a reply. The cast is safe, because the command's types were checked when it was created. */
-function tell(ref: ActorRef<never> | undefined, reply: Reply): void {
+function sendReply(ref: ActorRef<never> | undefined, reply: Reply): void {
   ;(ref as ActorRef<Reply> | undefined)?.tell(reply)
 }

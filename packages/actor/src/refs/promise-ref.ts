@@ -47,7 +47,10 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
   private readonly timeoutMs: number
   private request: unknown = undefined
   private callSite: Error | undefined = undefined
-  /** The asking actor, if known. With `askerSuspensionId`, which identifies its handler's suspension, it detects deadlocks. */
+  /**
+   * The asking actor, if known. With `askerSuspensionId`, which identifies its handler's suspension, it detects
+   * deadlocks.
+   */
   private asker: ActorCell | null = null
   private askerSuspensionId = 0
   /** False once the ask has settled. */
@@ -228,7 +231,8 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
     const isNodeGone = reason === 'NodeRemoved' || reason === 'NodeRestarted'
     // With `retryTimeouts: false`, the caller must see the loss to retry, and adds its own delay.
     if (isNodeGone && actorPath !== undefined && this.askExtras?.retriesTimeouts !== false) return
-    // A retry would meet the same new process. The removal of the old one calls `failIfNodeLost`, but only on published asks.
+    // A retry would meet the same new process. The removal of the old one calls `failIfNodeLost`, but only on published
+    // asks.
     if (reason === 'NodeRestarted' && actorPath !== undefined) {
       if (isAboutTarget)
         (this.askExtras ??= new AskExtras()).lossError = undeliveredError(
@@ -554,7 +558,8 @@ function undeliveredError(
 }
 
 /**
- * Creates an error without a stack, which would only show a timer or socket. `rejectionWithCallerStack` adds the caller's stack.
+ * Creates an error without a stack, which would only show a timer or socket. `rejectionWithCallerStack` adds the
+ * caller's stack.
  */
 function errorWithoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions): ActorError {
   const { stackTraceLimit } = Error

@@ -81,22 +81,30 @@ export class Dispatcher {
   #resumedAfterIoAt = -Infinity
   /** Whether `onIo` was called since the last clock reading for a wake-up. */
   #hasSeenIo = false
-  /** The duration of the run at `#resumedAfterIoAt` if it was slow. `#ioPollCount` counts the event loop iterations since. */
+  /**
+   * The duration of the run at `#resumedAfterIoAt` if it was slow. `#ioPollCount` counts the event loop iterations
+   * since.
+   */
   #slowRunMs = 0
   #ioPollCount = 0
   /**
-   * A load score that rises with slow runs and falls with fast ones. Below `LOAD_SCORE_MIN`, messages never wait for extra
-   * I/O polling.
+   * A load score that rises with slow runs and falls with fast ones. Below `LOAD_SCORE_MIN`, messages never wait for
+   * extra I/O polling.
    */
   #loadScore = 0
-  /** Whether actors were still queued after the run at `#resumedAfterIoAt`. If not, the time since may have been idle. */
+  /**
+   * Whether actors were still queued after the run at `#resumedAfterIoAt`. If not, the time since may have been idle.
+   */
   #hadWorkLeft = false
   /** When to move queued system actors to the urgent queue, if the backlog lasts. */
   #nextPromotionAt = 0
   /** The number of messages between clock readings. `#turnLength` is the current message limit per turn. */
   #messagesPerClockRead = 1
   #turnLength: number
-  /** The actor whose turn is interrupted for a clock reading. `#messagesLeftInTurn` is the turn's remaining message count. */
+  /**
+   * The actor whose turn is interrupted for a clock reading. `#messagesLeftInTurn` is the turn's remaining message
+   * count.
+   */
   #interruptedActor: Runnable | null = null
   #messagesLeftInTurn = 0
   /**
@@ -113,8 +121,8 @@ export class Dispatcher {
   /** The ask that scheduled the next run through `wakeForAsk`. */
   #fastPathAsk: PendingAsk | undefined = undefined
   /**
-   * Whether `wakeForAsk` may use its fast path. It is disabled until after I/O if the last ask got no immediate reply or
-   * left other work queued, because it then costs more than it saves.
+   * Whether `wakeForAsk` may use its fast path. It is disabled until after I/O if the last ask got no immediate reply
+   * or left other work queued, because it then costs more than it saves.
    */
   #isAskFastPathOn = true
   readonly #drain = (): void => this.#run(this.#budgetMs)
@@ -238,8 +246,8 @@ export class Dispatcher {
   }
 
   /**
-   * Moves queued system actors to the urgent queue. Searches only the front, because beyond `QUEUE_LONG`, `schedule` has
-   * already done so.
+   * Moves queued system actors to the urgent queue. Searches only the front, because beyond `QUEUE_LONG`, `schedule`
+   * has already done so.
    */
   #promoteSystemActors(now: number): void {
     this.#nextPromotionAt = now + PROMOTE_MS

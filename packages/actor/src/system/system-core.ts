@@ -18,7 +18,7 @@ import { CallSites } from '../refs/call-sites.ts'
 import { type LocalRef, printAsText, SystemMessage } from '../refs/internal-ref.ts'
 import { type NodeName, PromiseRef, type TargetLocation } from '../refs/promise-ref.ts'
 import type { ActorSettings } from '../settings.ts'
-import { FailingAsks } from '../telemetry/failing-asks.ts'
+import { FailingAskMonitor } from '../telemetry/failing-asks.ts'
 import { RateLimitedLog } from '../telemetry/log-limit.ts'
 import type { Observer } from '../telemetry/observer.ts'
 import { endSystemTimers } from '../timers/system-timer.ts'
@@ -79,7 +79,7 @@ export class SystemCore implements ActorSystem<unknown> {
   /** The unhandled message types that were already logged. */
   readonly unhandledTypes: Set<string> = new Set()
   asksTimedOut = 0
-  readonly failingAsks: FailingAsks
+  readonly failingAsks: FailingAskMonitor
   /** Numbers the requests that have several attempts. */
   requestCounter = 0
   readonly callSites: CallSites = new CallSites()
@@ -107,7 +107,7 @@ export class SystemCore implements ActorSystem<unknown> {
     this.log = logger
     this.rateLimitedLog = new RateLimitedLog(logger, platform.clock)
     this.backlogMonitor = new BacklogMonitor(logger, platform.clock)
-    this.failingAsks = new FailingAsks(logger, platform.clock)
+    this.failingAsks = new FailingAskMonitor(logger, platform.clock)
     this.eventStream = new EventStream(logger)
     this.coordinatedShutdown = new CoordinatedShutdown(
       platform,

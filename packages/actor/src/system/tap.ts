@@ -242,7 +242,7 @@ export function withCarried<T>(system: ActorSystem, carried: unknown, send: () =
 }
 
 /** Returns the current observer context as storable headers, omitting those that exceed the size limit. */
-export function traceOf(
+export function traceHeadersOf(
   actor: ActorRef<never>,
   message: unknown,
 ): Readonly<Record<string, string>> | undefined {
@@ -261,7 +261,7 @@ export function traceOf(
 /**
  * Runs `work` inside the observer's `handling` hook, as if `actor` were handling `message` with the context `carried`.
  */
-export function handleObserved(
+export function runInObserver(
   actor: ActorRef<never>,
   message: unknown,
   carried: unknown,

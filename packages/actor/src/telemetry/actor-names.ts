@@ -18,7 +18,7 @@ export function isProxy({ path }: ActorRef<never>): boolean {
 }
 
 /** Returns the part of a name before its first `/`: an entity type or top-level actor. */
-export function familyOf(name: string): string {
+export function topLevelNameOf(name: string): string {
   const slash = name.indexOf('/')
   return slash < 0 ? name : name.slice(0, slash)
 }

@@ -1,7 +1,7 @@
 import type { ActorRef } from '../actor-ref.ts'
 import type { Logger } from '../logger.ts'
 import type { Clock } from '../platform.ts'
-import { actorName, familyOf } from './actor-names.ts'
+import { actorName, topLevelNameOf } from './actor-names.ts'
 
 /**
  * Warns, at most once a minute, when most of a node's asks to one type of actor time out or expire.
@@ -9,7 +9,7 @@ import { actorName, familyOf } from './actor-names.ts'
  * Replies are counted only during a sampling period, which starts after ten failures within a minute, so a healthy node
  * pays nothing. The period's end is checked as asks finish, so it needs no timer.
  */
-export class FailingAsks {
+export class FailingAskMonitor {
   /** The ask outcomes by actor type. Null outside a sampling period. */
   sampledOutcomes: Map<string, Outcomes> | null = null
   /** Actor types that are ignored, because they report their own overload. */
@@ -79,7 +79,7 @@ function typeOfTarget(
   target: ActorRef<never> & { readonly typeName?: string },
 ): string | undefined {
   const name = target.typeName ?? actorName(target) ?? PROXY.exec(target.path)?.[1]
-  return name && familyOf(name)
+  return name && topLevelNameOf(name)
 }
 
 const PROXY = /^\/system\/singleton-proxy-(.+)/

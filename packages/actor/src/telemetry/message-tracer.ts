@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
 import { addressIn } from '../refs/undelivered.ts'
-import { actorName, familyOf, isProxy } from './actor-names.ts'
+import { actorName, topLevelNameOf, isProxy } from './actor-names.ts'
 import {
   type Arrival,
   type CallsIn,
@@ -304,7 +304,7 @@ export class MessageTracer {
     if (to === undefined) return []
     let sender = this.#host.sender()
     if (asked !== undefined) sender ??= { ...owner, name: asked, node: '' }
-    const callsIn = owner ? undefined : this.callExtractors.get(familyOf(to))
+    const callsIn = owner ? undefined : this.callExtractors.get(topLevelNameOf(to))
     if (callsIn === undefined) return [this.#createRecord(to, message, sender, owner !== undefined)]
     if (this.listener.callEnded === undefined) return []
     const { replyTo, isRetry = false } = Object(message) as NonNullable<TracedMessage['call']>
@@ -328,7 +328,7 @@ export class MessageTracer {
     const type =
       typeof message === 'string' && message.length <= TYPE_LENGTH_MAX ? message : typeOf(message)
     const id = `${this.#host.uid}@${++this.#idCounter}`
-    const flow = sender?.flow ?? `${familyOf(to)}.${type}`
+    const flow = sender?.flow ?? `${topLevelNameOf(to)}.${type}`
     return { id, node: this.node, to, sender, message, type, flow, isReply, outcome: 'Handled' }
   }
 
@@ -336,7 +336,7 @@ export class MessageTracer {
   #appActorName(actor: Ref): string | undefined {
     const name = actorName(actor)
     return name === undefined ||
-      (this.callExtractors.size > 0 && this.callExtractors.has(familyOf(name)))
+      (this.callExtractors.size > 0 && this.callExtractors.has(topLevelNameOf(name)))
       ? undefined
       : name
   }
@@ -352,13 +352,13 @@ let followsAwaits = true
  * Sets whether senders are tracked across `await`. On Node.js 20, tracking slows every promise in the process, from an
  * app actor's next message until it is turned off.
  */
-export function followAwaits(isOn: boolean): void {
+export function setTracingAcrossAwait(isOn: boolean): void {
   followsAwaits = isOn
   if (!isOn) scopes.disable()
 }
 
 /** Runs code without a current sender, for a shared loop that one actor happens to start. */
-export function outsideActors<T>(run: () => T): T {
+export function runOutsideActors<T>(run: () => T): T {
   return currentScope() === undefined ? run() : runInScope(undefined, run)
 }
 

@@ -42,7 +42,7 @@ export const CAUGHT: unique symbol = Symbol('caught')
  * Tells the observer that the current handler has turned `error` into a reply, so that `handle` will not throw it. A
  * refusal is the caller's fault, like a status of 400 in HTTP.
  */
-export function observeCaught(
+export function reportCaughtError(
   observer: Observer | undefined,
   error: unknown,
   isRefusal: boolean,

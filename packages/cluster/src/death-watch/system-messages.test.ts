@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest'
 import {
   BURST_MAX,
   BURST_MS,
-  SystemInbox,
-  SystemOutbox,
+  WatchInbox,
+  WatchOutbox,
   UNACKNOWLEDGED_MAX,
   type WatchMessage,
   WINDOW,
@@ -20,9 +20,9 @@ const watch = (targetPath: string): Omit<WatchMessage, 'number'> => ({
 const numbers = (messages: readonly WatchMessage[]): readonly number[] =>
   messages.map(({ number }) => number)
 
-describe('SystemOutbox', () => {
+describe('WatchOutbox', () => {
   it('numbers messages from 1 and keeps them in order', () => {
-    const outbox = new SystemOutbox()
+    const outbox = new WatchOutbox()
 
     expect(outbox.add(watch('a'), 0)?.number).toBe(1)
     expect(outbox.add(watch('b'), 0)?.number).toBe(2)
@@ -31,7 +31,7 @@ describe('SystemOutbox', () => {
   })
 
   it('discards messages up to the highest acknowledged number', () => {
-    const outbox = new SystemOutbox()
+    const outbox = new WatchOutbox()
     for (const path of 'abcd') outbox.add(watch(path), 0)
     outbox.takeSendable()
 
@@ -43,7 +43,7 @@ describe('SystemOutbox', () => {
   })
 
   it('ignores an acknowledgment of a number that was never sent', () => {
-    const outbox = new SystemOutbox()
+    const outbox = new WatchOutbox()
     outbox.add(watch('a'), 0)
 
     outbox.onAcknowledged(99)
@@ -52,7 +52,7 @@ describe('SystemOutbox', () => {
   })
 
   function expectBound(now: number, max: number): void {
-    const outbox = new SystemOutbox()
+    const outbox = new WatchOutbox()
     const message = watch('a')
     for (let i = 0; i < max; i++) outbox.add(message, 0)
     outbox.takeSendable()
@@ -73,7 +73,7 @@ describe('SystemOutbox', () => {
   )
 
   it('has at most WINDOW messages in flight, and sends further messages as acknowledgments arrive', () => {
-    const outbox = new SystemOutbox()
+    const outbox = new WatchOutbox()
     for (let i = 0; i < WINDOW + 3; i++) outbox.add(watch('a'), 0)
 
     expect(outbox.takeSendable()).toHaveLength(WINDOW)
@@ -84,7 +84,7 @@ describe('SystemOutbox', () => {
   })
 
   it('sets oldestAddedAt to the time when its oldest unacknowledged message was added', () => {
-    const outbox = new SystemOutbox()
+    const outbox = new WatchOutbox()
     expect(outbox.oldestAddedAt).toBeUndefined()
     outbox.add(watch('a'), 100)
     outbox.add(watch('b'), 200)
@@ -97,7 +97,7 @@ describe('SystemOutbox', () => {
   })
 
   it('unacknowledged(n) returns only the messages with a sequence number below n', () => {
-    const outbox = new SystemOutbox()
+    const outbox = new WatchOutbox()
     for (const path of 'abcd') outbox.add(watch(path), 0)
     outbox.takeSendable()
 
@@ -105,14 +105,14 @@ describe('SystemOutbox', () => {
   })
 })
 
-describe('SystemOutbox and SystemInbox over a link that loses and duplicates messages', () => {
+describe('WatchOutbox and WatchInbox over a link that loses and duplicates messages', () => {
   it('deliver every message exactly once and in order', () => {
     const fates = fc.array(fc.constantFrom('deliver', 'lose', 'double', 'ack'), { maxLength: 60 })
 
     fc.assert(
       fc.property(fates, (plan) => {
-        const outbox = new SystemOutbox()
-        const inbox = new SystemInbox()
+        const outbox = new WatchOutbox()
+        const inbox = new WatchInbox()
         const handedOver: string[] = []
         const arrive = (message: WatchMessage): void => {
           if (inbox.accept(message)) handedOver.push(message.targetPath)

@@ -22,7 +22,7 @@ export interface WatchMessage {
  * Keeps watch messages until they are acknowledged. At most `WINDOW` are in flight, so that a burst and its
  * acknowledgements leave room for other messages in both nodes' link queues.
  */
-export class SystemOutbox {
+export class WatchOutbox {
   /** Unacknowledged messages, by sequence number. */
   readonly #unacknowledged = new Map<number, Kept>()
   #acknowledgedUpTo = 0
@@ -78,7 +78,7 @@ interface Kept {
 }
 
 /** Accepts each watch message once, in order, without gaps. */
-export class SystemInbox {
+export class WatchInbox {
   #nextSeqNr = 1
 
   /** The number up to which everything has arrived. */

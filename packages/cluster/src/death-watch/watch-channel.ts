@@ -3,8 +3,8 @@ import type { Protocol, StreamName } from '../links/protocol.ts'
 import {
   acknowledgeLargeProtocol,
   acknowledgeProtocol,
-  SystemInbox,
-  SystemOutbox,
+  WatchInbox,
+  WatchOutbox,
   type WatchMessage,
   watchLargeProtocol,
   watchProtocol,
@@ -19,8 +19,8 @@ export class WatchChannel {
   readonly protocol: Protocol<WatchMessage>
   readonly acknowledgeProtocol: Protocol<{ readonly upTo: number }>
   /** Outboxes by peer uid. Several can exist only before the handshake. */
-  #outboxes = new Map<string, SystemOutbox>()
-  #inbox = new SystemInbox()
+  #outboxes = new Map<string, WatchOutbox>()
+  #inbox = new WatchInbox()
 
   constructor(stream: 'ordinary' | 'large') {
     this.stream = stream
@@ -48,7 +48,7 @@ export class WatchChannel {
 
   /** Resets the inbox for a new peer incarnation, and discards other incarnations' outboxes. */
   onHandshake({ uid }: UniqueAddress): void {
-    this.#inbox = new SystemInbox()
+    this.#inbox = new WatchInbox()
     const outbox = this.#outboxes.get(uid)
     this.#outboxes = new Map(outbox === undefined ? [] : [[uid, outbox]])
   }
@@ -56,7 +56,7 @@ export class WatchChannel {
   /** Numbers and keeps a message. Returns undefined if too many are unacknowledged. */
   add(message: Omit<WatchMessage, 'number'>, uid: string, now: number): WatchMessage | undefined {
     let outbox = this.#outboxes.get(uid)
-    if (outbox === undefined) this.#outboxes.set(uid, (outbox = new SystemOutbox()))
+    if (outbox === undefined) this.#outboxes.set(uid, (outbox = new WatchOutbox()))
     return outbox.add(message, now)
   }
 

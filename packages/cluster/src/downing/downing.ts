@@ -2,7 +2,7 @@ import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import { isFullyConnected, mayDecide, type Partition, partitionOf } from './partition.ts'
 import { type DowningReport, reportOf } from './report.ts'
 import type { DowningRules } from './settings.ts'
-import { Stability } from './stability.ts'
+import { PartitionStability } from './stability.ts'
 import { decideOnPartition, type Ruling } from './strategies.ts'
 import type { Gossip } from '../membership/gossip.ts'
 
@@ -19,7 +19,7 @@ import type { Gossip } from '../membership/gossip.ts'
 export class Downing {
   readonly #self: UniqueAddress
   readonly #rules: DowningRules
-  #stability = new Stability()
+  #stability = new PartitionStability()
 
   constructor(self: UniqueAddress, rules: DowningRules) {
     this.#self = self
@@ -33,7 +33,7 @@ export class Downing {
 
   /** Restarts the stability period without deciding. Called instead of `tick`. */
   postpone(gossip: Gossip, now: number): void {
-    this.#stability = new Stability()
+    this.#stability = new PartitionStability()
     this.onGossip(gossip, now)
   }
 

@@ -23,10 +23,10 @@ export interface Partition {
 /**
  * Assigns the members to the sides of a partition.
  *
- * `seenBy` holds the members that have seen the current reachability, which proves that they are connected to this side.
- * A member that is reported unreachable and is not in `seenBy` is on the other side. If both it and the observer are in
- * `seenBy`, only their link is broken. If only the observer is missing, the report is stale and ignored. All nodes of
- * one side share these inputs, so they get the same result.
+ * `seenBy` holds the members that have seen the current reachability, which proves that they are connected to this
+ * side. A member that is reported unreachable and is not in `seenBy` is on the other side. If both it and the observer
+ * are in `seenBy`, only their link is broken. If only the observer is missing, the report is stale and ignored. All
+ * nodes of one side share these inputs, so they get the same result.
  *
  * `confirmed` holds the members that have confirmed their exit.
  */

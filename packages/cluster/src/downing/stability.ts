@@ -7,7 +7,7 @@ import { isDownOrExiting, isNotUpYet, isVoting, type Member } from '../membershi
  * The period restarts when reachability changes, or a member becomes Up, Exiting or Down. Joining, Leaving and removal
  * do not restart it, because they change no vote.
  */
-export class Stability {
+export class PartitionStability {
   /** The last view; undefined if all its members were reachable. */
   #gossip: Gossip | undefined
   #seenBy: ReadonlySet<string> = NO_KEYS

@@ -8,7 +8,7 @@
  *
  * Pure. All times are monotonic milliseconds.
  */
-export class ShortPauses {
+export class ShortPauseDetector {
   readonly #intervalMs: number
   readonly #silenceMaxMs: number
   readonly #lastContactAt: () => number

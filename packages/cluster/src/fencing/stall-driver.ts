@@ -5,7 +5,7 @@ import type { MembershipEnvironment } from '../membership/environment.ts'
 import type { Gossip } from '../membership/gossip.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import { membershipProtocol } from '../membership/messages.ts'
-import { ShortPauses } from './short-pauses.ts'
+import { ShortPauseDetector } from './short-pauses.ts'
 import { StallGuard } from './stall-guard.ts'
 
 /** Requests confirmation of this node's membership after a process pause, and replies to such requests. */
@@ -18,7 +18,7 @@ export class StallDriver {
   constructor(env: MembershipEnvironment, heartbeats: HeartbeatsDriver) {
     const { stallLimitMs, heartbeatIntervalMs, downing, stableAfterMs } = env.settings
     const { strategy, role } = downingRules(downing, stableAfterMs)
-    const pauses = new ShortPauses(stallLimitMs, heartbeatIntervalMs, () =>
+    const pauses = new ShortPauseDetector(stallLimitMs, heartbeatIntervalMs, () =>
       heartbeats.lastMajorityContactAt(),
     )
     this.#env = env

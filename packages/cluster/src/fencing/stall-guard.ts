@@ -1,14 +1,14 @@
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import { type Gossip, membersOf } from '../membership/gossip.ts'
 import { isVoting } from '../membership/member.ts'
-import type { ShortPauses } from './short-pauses.ts'
+import type { ShortPauseDetector } from './short-pauses.ts'
 
 /**
  * Decides whether this node is fenced: whether it must hold back messages from other nodes, and all work
  * of its entities and singletons.
  *
  * A paused process may have been removed and replaced without noticing. It is fenced after one pause
- * longer than `limitMs`, or after shorter ones without contact (`ShortPauses`), until more than half of the
+ * longer than `limitMs`, or after shorter ones without contact (`ShortPauseDetector`), until more than half of the
  * voting members, itself included, confirm that it is still a member. The only voter is never fenced.
  *
  * Pure. Membership messages pass the fence, since they are what lifts it.
@@ -18,7 +18,7 @@ export class StallGuard {
   isDowningSuspended: () => boolean = () => false
   readonly #self: UniqueAddress
   readonly #pauseLimitMs: number
-  readonly #shortPauses: ShortPauses | undefined
+  readonly #shortPauses: ShortPauseDetector | undefined
   /** Peers that have asked for confirmation since this node was fenced: they were paused too. */
   readonly #peersAlsoPaused = new Set<string>()
   #ticksFenced = 0
@@ -29,7 +29,7 @@ export class StallGuard {
   #pauseCount = 0
 
   /** `limitMs` must exceed the tick interval, and be less than the time needed to remove a node. */
-  constructor(self: UniqueAddress, limitMs: number, now: number, shortPauses?: ShortPauses) {
+  constructor(self: UniqueAddress, limitMs: number, now: number, shortPauses?: ShortPauseDetector) {
     this.#self = self
     this.#shortPauses = shortPauses
     this.#pauseLimitMs = limitMs

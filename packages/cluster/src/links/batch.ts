@@ -63,9 +63,9 @@ export class BatchWriter {
   }
 
   /** Appends record definitions that the peer needs to decode later messages. See `PayloadCodec`. */
-  addRecords(news: Uint8Array): void {
+  addRecords(definitions: Uint8Array): void {
     this.#writer.uint(RECORDS)
-    this.#writer.bytes(news)
+    this.#writer.bytes(definitions)
   }
 
   /** Returns the frame and empties the batch. */
@@ -96,13 +96,13 @@ export type Deliver = (
 
 export class BatchReader {
   readonly #resolveTarget: (target: string) => Deliver
-  readonly #addRecordDefinitions: (news: Uint8Array) => void
+  readonly #addRecordDefinitions: (definitions: Uint8Array) => void
   #targets: Deliver[] = []
   /** The number of messages received. */
   count = 0
 
   /** `resolve` is called once per target and link. `learn` receives shared record definitions. */
-  constructor(resolve: (target: string) => Deliver, learn: (news: Uint8Array) => void) {
+  constructor(resolve: (target: string) => Deliver, learn: (definitions: Uint8Array) => void) {
     this.#resolveTarget = resolve
     this.#addRecordDefinitions = learn
   }

@@ -184,7 +184,7 @@ export class InboundLink {
         const deliver = this.#delivery.resolveTarget(peer, target, payload, failureLimit)
         return this.#validation?.keepInOrder(deliver) ?? deliver
       },
-      (news) => payload.addPeerRecords(news),
+      (definitions) => payload.addPeerRecords(definitions),
     )
     this.#onAuthenticated(peer, features)
   }

@@ -161,7 +161,7 @@ export class LinkEncoder {
   }
 
   #addRecordDefinitions(): void {
-    const news = this.#payloadCodec.takeNewRecords()
-    if (news !== undefined) this.batch.addRecords(news)
+    const definitions = this.#payloadCodec.takeNewRecords()
+    if (definitions !== undefined) this.batch.addRecords(definitions)
   }
 }

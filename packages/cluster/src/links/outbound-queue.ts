@@ -18,7 +18,7 @@ type QueuedMessage =
       readonly bytes: Uint8Array
       readonly context: MessageContext | undefined
     }
-  /** `bytes` is undefined for a watch message, which `SystemOutbox` keeps until it is acknowledged. */
+  /** `bytes` is undefined for a watch message, which `WatchOutbox` keeps until it is acknowledged. */
   | { readonly kind: 'Post'; readonly post: ServiceMessage; readonly bytes: Uint8Array | undefined }
 
 /**
@@ -190,7 +190,10 @@ export class OutboundQueue {
     return isTooMuch && kept > 0 ? 'LinkQueueFull' : undefined
   }
 
-  /** Applies `#refusalForSize` to an actor's message. The notices that fail asks are small, and have as many places again. */
+  /**
+   * Applies `#refusalForSize` to an actor's message. The notices that fail asks are small, and have as many places
+   * again.
+   */
   #refusalForUserMessage(message: unknown, bytes: number): string | undefined {
     const { reportsDroppedReplies, settings } = this.#env
     if (!reportsDroppedReplies || !(message instanceof Undelivered) || this.#isClosed)
@@ -199,8 +202,8 @@ export class OutboundQueue {
   }
 
   /**
-   * Applies `#refusalForSize` to a service message. Urgent messages have a separate, small limit, because they quickly become
-   * stale.
+   * Applies `#refusalForSize` to a service message. Urgent messages have a separate, small limit, because they quickly
+   * become stale.
    */
   #refusalForServiceMessage({ protocol }: ServiceMessage, bytes: number): string | undefined {
     if (protocol.isUrgent !== true || this.#isClosed) return this.#refusalForSize(bytes)

@@ -74,7 +74,7 @@ export class ScriptedLink implements Link {
     const reader = new BatchReader(
       (name) => (frame, start, end) =>
         messages.push(name.startsWith('p') ? frame[start] : payload.unpack(frame, start, end)),
-      (news) => payload.addPeerRecords(news),
+      (definitions) => payload.addPeerRecords(definitions),
     )
     for (const frame of this.sent) reader.read(frame)
     return messages

@@ -20,7 +20,7 @@ export const gossipCodec: Codec<Gossip> = {
     const places = new Map([...gossip.members.keys()].map((key, i) => [key, i]))
     const place = (key: string): number => places.get(key) ?? -1
     writeMembers(writer, membersOf(gossip))
-    writer.raw(seenBits(gossip))
+    writer.raw(encodeSeenBits(gossip))
     writeCount(writer, gossip.version.size)
     for (const [key, steps] of gossip.version.entries()) {
       writeKey(writer, key, place)
@@ -110,7 +110,7 @@ function readMembers(reader: ByteReader): Members {
 
 /** Encodes `seen` for a `Status` message: one bit per member, or empty once all have seen the view. */
 export function encodeSeen(gossip: Gossip): Uint8Array {
-  return gossip.seen.size === gossip.members.size ? new Uint8Array() : seenBits(gossip)
+  return gossip.seen.size === gossip.members.size ? new Uint8Array() : encodeSeenBits(gossip)
 }
 
 /** The inverse of `encodeSeen`; undefined if the bits do not fit the members of the view. */
@@ -121,7 +121,7 @@ export function decodeSeen(
   return brief.length === 0 ? new Set(members.keys()) : seenFromBits([...members.keys()], brief)
 }
 
-function seenBits({ members, seen }: Gossip): Uint8Array {
+function encodeSeenBits({ members, seen }: Gossip): Uint8Array {
   const bits = new Uint8Array(Math.ceil(members.size / 8))
   for (const [place, key] of [...members.keys()].entries()) {
     if (seen.has(key)) bits[place >>> 3] = (bits[place >>> 3] ?? 0) | (1 << (place & 7))

@@ -8,7 +8,7 @@ import { STORE_IDENTITY } from './join-gate.ts'
 import { Joining, type JoiningEffect } from './joining.ts'
 import type { MemberStatus } from './member.ts'
 import { membershipProtocol, type MembershipMessage } from './messages.ts'
-import { SeedWatch } from './seed-watch.ts'
+import { SecondClusterDetector } from './second-cluster-detector.ts'
 
 type InitJoinReply = MembershipMessage & { readonly type: 'InitJoinAck' | 'InitJoinNack' }
 
@@ -16,7 +16,7 @@ type InitJoinReply = MembershipMessage & { readonly type: 'InitJoinAck' | 'InitJ
 export class JoiningDriver {
   readonly #env: MembershipEnvironment
   #joining: Joining
-  readonly #seedWatch: SeedWatch
+  readonly #secondClusterDetector: SecondClusterDetector
   #welcomedAt = 0
   #seeds: readonly string[]
   /** When to warn next that this node has not joined. */
@@ -27,7 +27,7 @@ export class JoiningDriver {
     const { self, settings } = env
     this.#env = env
     this.#seeds = settings.seeds
-    this.#seedWatch = new SeedWatch(settings.seeds)
+    this.#secondClusterDetector = new SecondClusterDetector(settings.seeds)
     this.#joining = new Joining(self.address, settings.seeds, silentSeedWaitMs(settings))
   }
 
@@ -87,7 +87,7 @@ export class JoiningDriver {
 
   /** Checks whether any seed belongs to another cluster. Call it periodically once Up. */
   checkForSecondCluster(): void {
-    const { absent, strangers } = this.#seedWatch.check(
+    const { absent, strangers } = this.#secondClusterDetector.check(
       (address) => membersAt(this.#env.membership.gossip, address).length > 0,
     )
     this.#sendInitJoin(absent)
@@ -95,7 +95,7 @@ export class JoiningDriver {
   }
 
   onInitJoinReply(from: UniqueAddress, reply: InitJoinReply): void {
-    if (reply.type === 'InitJoinAck') this.#seedWatch.onInitJoinAck(from.address)
+    if (reply.type === 'InitJoinAck') this.#secondClusterDetector.onInitJoinAck(from.address)
     const now = this.#env.now()
     if (reply.type === 'InitJoinNack') this.#perform(this.#joining.onInitJoinNack(from, now))
     else if (reply.differing.length === 0) this.#perform(this.#joining.onInitJoinAck(from, now))

@@ -1,6 +1,6 @@
 import type { ActorSystem, Link, Listener, Network, TimerTask } from '@troupe/actor'
 import {
-  detached,
+  runOutsideAsyncContext,
   type LocalRef,
   RateLimitedLog,
   type SystemCore,
@@ -31,7 +31,7 @@ import type { RefTranslator } from '../serialization/payload-codec.ts'
 import type { AssociationSnapshot } from './association.ts'
 import { Associations, serviceRecipientAt } from './associations.ts'
 import { Delivery } from './delivery.ts'
-import { KnownRefs } from './known-refs.ts'
+import { RemoteRefCache } from './remote-ref-cache.ts'
 import { DeadRef, type RefTransport, RemoteRef } from './remote-ref.ts'
 
 export interface RemotingOptions extends Credentials {
@@ -58,7 +58,7 @@ export class Remoting implements RefTransport {
   readonly #listener: Listener
   readonly #env: LinkEnvironment
   readonly #counters = new LinkCounters()
-  readonly #knownRefs = new KnownRefs()
+  readonly #remoteRefCache = new RemoteRefCache()
   readonly #delivery: Delivery
   readonly #inboundLinks: InboundLinks
   readonly #associations: Associations
@@ -142,7 +142,7 @@ export class Remoting implements RefTransport {
   ): Promise<Remoting> {
     let started: Remoting | undefined
     const early: Link[] = []
-    const listener = await detached(() =>
+    const listener = await runOutsideAsyncContext(() =>
       network.listen(bind.host, bind.port, (link) => {
         if (started === undefined) early.push(link)
         else started.#accept(link)
@@ -231,7 +231,7 @@ export class Remoting implements RefTransport {
   }
 
   remoteRef(node: UniqueAddress, path: string, uid: number): RemoteRef {
-    return this.#knownRefs.intern(new RemoteRef(this, node, path, uid))
+    return this.#remoteRefCache.intern(new RemoteRef(this, node, path, uid))
   }
 
   /** Replaces the links to a silent node, on every stream, unless they were dialed within `youngMs`. */

@@ -36,8 +36,8 @@ function link() {
   const sender = new PayloadCodec(translator(A, B))
   const receiver = new PayloadCodec(translator(B, A))
   const teach = (): void => {
-    const news = sender.takeNewRecords()
-    if (news !== undefined) receiver.addPeerRecords(news.slice())
+    const definitions = sender.takeNewRecords()
+    if (definitions !== undefined) receiver.addPeerRecords(definitions.slice())
   }
   const cross = (message: unknown): unknown => {
     const bytes = sender.pack(message).slice()
@@ -295,8 +295,8 @@ describe('PayloadCodec.addPeerRecords', () => {
   it.each([
     ['garbage bytes', Uint8Array.of(255, 255, 255)],
     ['trailing bytes', Uint8Array.of(0, 0)],
-  ])('rejects malformed definitions of object shapes: %s', (_, news) => {
-    expect(() => link().receiver.addPeerRecords(news)).toThrow()
+  ])('rejects malformed definitions of object shapes: %s', (_, definitions) => {
+    expect(() => link().receiver.addPeerRecords(definitions)).toThrow()
   })
 
   it('rejects more than 1,024 definitions of object shapes', () => {

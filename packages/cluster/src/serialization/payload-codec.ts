@@ -67,8 +67,8 @@ interface PayloadOptions {
  * Encodes user messages as MessagePack with records, so that each set of field names crosses a link only once. There is
  * one codec per link and direction.
  *
- * New record definitions are sent separately from the first message that uses them (`takeNewRecords`, `addPeerRecords`). So a
- * message that cannot be encoded or decoded leaves both ends in sync, and affects no other.
+ * New record definitions are sent separately from the first message that uses them (`takeNewRecords`,
+ * `addPeerRecords`). So a message that cannot be encoded or decoded leaves both ends in sync, and affects no other.
  *
  * Refs may appear anywhere in a message. An encoded ref identifies its node as the sender, the receiver or a third
  * node, and always names one incarnation.
@@ -180,8 +180,8 @@ export class PayloadCodec implements Codec<unknown> {
   }
 
   /** Adds the peer's record definitions. Throws if they are malformed, after which the link is unusable. */
-  addPeerRecords(news: Uint8Array): void {
-    this.#reader.addSharedRecords(decode(recordsCodec, news))
+  addPeerRecords(definitions: Uint8Array): void {
+    this.#reader.addSharedRecords(decode(recordsCodec, definitions))
   }
 
   /**

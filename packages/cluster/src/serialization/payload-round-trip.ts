@@ -36,8 +36,8 @@ export function payloadRoundTrip(): (message: unknown, refs: Iterable<ActorRef<n
     try {
       // Copy the bytes, because the codec reuses its buffer.
       const bytes = new Uint8Array(codec.pack(message))
-      const news = codec.takeNewRecords()
-      if (news !== undefined) codec.addPeerRecords(news.slice())
+      const definitions = codec.takeNewRecords()
+      if (definitions !== undefined) codec.addPeerRecords(definitions.slice())
       // An ask's reply ref gets its path only when it is packed.
       known = new Map([...refs].map((ref) => [keyOfRef(ref), ref]))
       return codec.unpack(bytes)

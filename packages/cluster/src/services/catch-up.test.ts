@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { CatchUp } from './catch-up.ts'
+import { ServiceCatchUp } from './catch-up.ts'
 import { KnownServices } from './known-services.ts'
 
 const node = (name: string) => ({ address: `${name}:1`, uid: name })
@@ -13,12 +13,12 @@ it.each([
   ['b replies, services arrive, c is unreachable', true],
   ['b replies, services arrive, c is removed', true],
 ])(
-  'CatchUp.isDone is true only once the services of every reachable peer have arrived (events: %s; result: %s)',
+  'ServiceCatchUp.isDone is true only once the services of every reachable peer have arrived (events: %s; result: %s)',
   (events, isDone) => {
     const [known, ofB] = [new KnownServices(a), new KnownServices(b)]
     for (const peer of [b, c]) known.onMemberChanged(peer, true)
     ofB.setLocalInstances('jobs', [{ path: '/user/worker', uid: 1 }])
-    const catchUp = new CatchUp([b, c])
+    const catchUp = new ServiceCatchUp([b, c])
 
     if (events.includes('b replies')) catchUp.onReply(b, ofB.versions())
     if (events.includes('c replies')) catchUp.onReply(c, [])

@@ -9,7 +9,7 @@ export const lacksServices: WeakSet<ActorSystem> = new WeakSet()
  * A pure state machine that decides when a new member has all the service registrations known to the peers that it
  * queried.
  */
-export class CatchUp {
+export class ServiceCatchUp {
   readonly #queriedPeers: readonly UniqueAddress[]
   readonly #replies = new Map<string, readonly ServicesVersion[]>()
 

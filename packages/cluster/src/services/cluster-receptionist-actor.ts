@@ -17,7 +17,7 @@ import type { ClusterEvent } from '../cluster-events.ts'
 import { isDownOrExiting, type Member } from '../membership/member.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
-import { CatchUp, lacksServices } from './catch-up.ts'
+import { ServiceCatchUp, lacksServices } from './catch-up.ts'
 import { KnownServices, type ServiceInstance } from './known-services.ts'
 import {
   INSTANCES_MAX,
@@ -73,7 +73,7 @@ class ClusterReceptionistDriver {
   #isPushScheduled = false
   #isGossipScheduled = false
   #hasJoined = false
-  #catchUp: CatchUp | undefined
+  #catchUp: ServiceCatchUp | undefined
 
   constructor(context: ActorContext<Message>, cluster: LocalNode) {
     const { self, system } = context
@@ -151,7 +151,7 @@ class ClusterReceptionistDriver {
   /** Requests the peers' versions by sending an empty digest, which every release treats as a mismatch. */
   #startCatchUp(): void {
     const peers = this.#randomPeers(CATCH_UP_PEERS)
-    this.#catchUp = new CatchUp(peers)
+    this.#catchUp = new ServiceCatchUp(peers)
     for (const node of peers) this.#send(node, { type: 'Status', digest: [] })
     this.#context.timers.startSingleTimer('catch-up', { type: 'CaughtUp' }, CATCH_UP_MS)
   }

@@ -55,7 +55,8 @@ export class SingletonBacklog implements Gate, InletOwner {
   /** Whether to collect the remaining stash after the instance's cleanup (`PostStop`, resources). */
   #awaitsStash = false
   /**
-   * Whether an unstash after `cutOffFromInstance` moves the whole stash into the backlog. Until then it stays available to `PostStop`.
+   * Whether an unstash after `cutOffFromInstance` moves the whole stash into the backlog. Until then it stays available
+   * to `PostStop`.
    */
   #takesStashAfterCutOff = false
   #pacedSender: PacedSender<BacklogEntry | undefined> | undefined

@@ -165,8 +165,8 @@ export class SingletonManager {
   }
 
   /**
-   * Records that a removed node has certainly stopped, so it needs no removal margin. `onMembersChanged` can miss this, because a
-   * member may be marked `isReplaced` and removed within one turn.
+   * Records that a removed node has certainly stopped, so it needs no removal margin. `onMembersChanged` can miss this,
+   * because a member may be marked `isReplaced` and removed within one turn.
    */
   onNodeStopped(node: UniqueAddress): void {
     this.#removalMargins.delete(nodeKey(node))
@@ -262,8 +262,8 @@ export class SingletonManager {
   }
 
   /**
-   * Records that `recipient` has the backlog. Members older than it are leaving, and get no `HandOverDone`, or one could
-   * start without the backlog.
+   * Records that `recipient` has the backlog. Members older than it are leaving, and get no `HandOverDone`, or one
+   * could start without the backlog.
    */
   onBacklogTaken(recipient: UniqueAddress): void {
     const taker = this.#findMember(recipient)

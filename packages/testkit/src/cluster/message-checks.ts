@@ -1,4 +1,4 @@
-import { familyOf, type Mistake, type TracedMessage } from '@troupe/actor/spi'
+import { topLevelNameOf, type Mistake, type TracedMessage } from '@troupe/actor/spi'
 
 /** Finds the mistakes that only the flow of messages shows, for `strict: 'warnings'`. */
 export class MessageChecks {
@@ -33,13 +33,13 @@ export class MessageChecks {
 
   handled(traced: TracedMessage): void {
     if (typeof traced.message !== 'string' || this.#takeStrings.size >= ENTRIES_MAX) return
-    if (traced.outcome !== 'Unhandled') this.#takeStrings.add(familyOf(traced.to))
-    else if (!this.#takeStrings.has(familyOf(traced.to))) this.#warn(traced, STRING)
+    if (traced.outcome !== 'Unhandled') this.#takeStrings.add(topLevelNameOf(traced.to))
+    else if (!this.#takeStrings.has(topLevelNameOf(traced.to))) this.#warn(traced, STRING)
   }
 
   #warn({ sender, to, type }: TracedMessage, phrase: string, mayFollowFault = false): void {
     const fields: object = { from: sender?.name, to, message: type }
-    this.#report({ fields, subject: familyOf(to), phrase, mayFollowFault })
+    this.#report({ fields, subject: topLevelNameOf(to), phrase, mayFollowFault })
   }
 }
 

@@ -2,7 +2,7 @@ import { type ActorSystem, reasonOf } from '@troupe/actor'
 import {
   type Arrival,
   checkNames,
-  followAwaits,
+  setTracingAcrossAwait,
   messageBytes,
   type Mistake,
   mistakeListeners,
@@ -220,8 +220,8 @@ export class MessageLog {
       this.#ends = [...this.#ends.slice(1 - ENDS_MAX), { at: this.now(), text }]
       if (--recordedNodes > 0) return
       // Reset async context tracking, which slows promises, until a later test needs it.
-      followAwaits(false)
-      followAwaits(true)
+      setTracingAcrossAwait(false)
+      setTracingAcrossAwait(true)
     }
   }
 

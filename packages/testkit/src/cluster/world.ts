@@ -1,5 +1,5 @@
 import type { Clock, Network, Random, TimerTask } from '@troupe/actor'
-import { outsideActors, timerTask } from '@troupe/actor/spi'
+import { runOutsideActors, timerTask } from '@troupe/actor/spi'
 import { AwaitedAsks } from '../awaited-asks.ts'
 import { TestKitError } from '../errors.ts'
 import { HeapTimers } from '../heap-timers.ts'
@@ -309,7 +309,7 @@ export class World implements PlatformHost {
       ],
     })
     try {
-      return await outsideActors(() => this.#drive(isDone, until))
+      return await runOutsideActors(() => this.#drive(isDone, until))
     } catch (error) {
       // An interrupted step cannot be resumed, so every later run must fail too.
       this.#failure ??= { error }

@@ -1,5 +1,5 @@
 import { type ActorSystem, type Logger, reasonOf } from '@troupe/actor'
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import type { Cluster } from '@troupe/cluster'
 import { type App, definitionsOf } from '../api/app.ts'
 import type { Records } from '../store/coordination/records.ts'
@@ -76,7 +76,7 @@ class NodeGuard implements CrashGuard, Watched {
   }
 
   blame(execution: Execution): Promise<Blame | undefined> {
-    return detached(this.#blames).then((blames) =>
+    return runOutsideAsyncContext(this.#blames).then((blames) =>
       blames.size === 0 ? undefined : blames.get(keyOf(labelOf(execution))),
     )
   }

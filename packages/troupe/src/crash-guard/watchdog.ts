@@ -1,4 +1,4 @@
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import { readlinkSync } from 'node:fs'
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads'
 import { Attribution, CELL, type Owner } from './attribution.ts'
@@ -48,7 +48,7 @@ export class Watchdog {
   #isRunning = true
 
   static get(): Watchdog {
-    return (shared ??= detached(() => new Watchdog()))
+    return (shared ??= runOutsideAsyncContext(() => new Watchdog()))
   }
 
   private constructor() {

@@ -1,4 +1,4 @@
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import type { AppSettings } from '../api/settings.ts'
 import type { EntityLoad } from '../client/node-reports.ts'
 import { refusalText, TroupeError } from '../errors.ts'
@@ -100,7 +100,7 @@ export class Budget {
     this.memory.use(entity.holding, hasState ? 'Stored' : 'Empty', bytes)
     if (hasState || this.#isSweeping) return
     this.#isSweeping = true
-    void detached(() => this.#sweep())
+    void runOutsideAsyncContext(() => this.#sweep())
   }
 
   countPassivating(bytes: number): void {

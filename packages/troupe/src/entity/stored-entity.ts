@@ -1,5 +1,5 @@
 import { type ActorRef, type Logger, reasonOf } from '@troupe/actor'
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import {
   type Loaded,
   type Persistence,
@@ -311,12 +311,12 @@ export class StoredEntity {
     if (this.isErasing || data?.garbage === undefined || this.failure !== undefined) return
     this.isErasing = true
     const { environment, definition } = this.owner
-    void detached(() => eraseGarbage(this, data, environment.eraseLimit, definition.name)).then(
-      () => {
-        this.isErasing = false
-        this.proceed()
-      },
-    )
+    void runOutsideAsyncContext(() =>
+      eraseGarbage(this, data, environment.eraseLimit, definition.name),
+    ).then(() => {
+      this.isErasing = false
+      this.proceed()
+    })
   }
 
   async #allRows(range: KeyRange): Promise<Row[]> {

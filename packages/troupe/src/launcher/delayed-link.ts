@@ -1,5 +1,5 @@
 import type { Link, LinkHandlers } from '@troupe/actor'
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 
 /**
  * An outbound link that delays frames and close events in both directions, preserving their order. Delayed outgoing
@@ -79,7 +79,9 @@ export class DelayedLink implements Link {
       clearTimeout(this.#timer)
       const leftMs = Math.ceil(next.since + this.#delayMs - performance.now())
       if (leftMs > 0) {
-        this.#timer = detached(() => setTimeout(() => this.#passDue(), leftMs).unref())
+        this.#timer = runOutsideAsyncContext(() =>
+          setTimeout(() => this.#passDue(), leftMs).unref(),
+        )
         return
       }
       this.#held.shift()

@@ -1,5 +1,5 @@
 import { type Clock, nodePlatform, type Platform } from '@troupe/actor'
-import { detached, TimerWheel } from '@troupe/actor/spi'
+import { runOutsideAsyncContext, TimerWheel } from '@troupe/actor/spi'
 import { expectDebugger } from '../crash-guard/watchdog.ts'
 import { TroupeError } from '../errors.ts'
 import { hostMs } from './debugging.ts'
@@ -35,7 +35,7 @@ export class GrantedClock implements Clock {
 
   platform(): Platform {
     const timers = new TimerWheel(this, (delayMs, fire) => {
-      const timer = detached(() => setTimeout(fire, delayMs))
+      const timer = runOutsideAsyncContext(() => setTimeout(fire, delayMs))
       return () => clearTimeout(timer)
     })
     return { ...nodePlatform(), clock: this, timers }

@@ -1,5 +1,5 @@
 import { nodePlatform } from '@troupe/actor'
-import { followAwaits } from '@troupe/actor/spi'
+import { setTracingAcrossAwait } from '@troupe/actor/spi'
 import { localClusterSettings } from '@troupe/cluster'
 import { downingSuspended, injectedDelayMs } from '@troupe/cluster/spi'
 import { readSync } from 'node:fs'
@@ -79,9 +79,9 @@ const api: NodeApi = {
   repair: (request) => served.node.repair(request),
   metrics: () => served.metrics(),
   collect() {
-    followAwaits(true)
+    setTracingAcrossAwait(true)
     clearTimeout(timelineClosed)
-    timelineClosed = setTimeout(() => followAwaits(false), TIMELINE_OPEN_MS).unref()
+    timelineClosed = setTimeout(() => setTracingAcrossAwait(false), TIMELINE_OPEN_MS).unref()
     return served.node.messages?.collect()
   },
   answer: (query) => served.monitor.answer(query),
@@ -144,5 +144,5 @@ new Worker(
   { eval: true, execArgv: [], env: {} },
 ).unref()
 if (!process.connected) process.exit(1)
-followAwaits(false)
+setTracingAcrossAwait(false)
 prepareLoader()

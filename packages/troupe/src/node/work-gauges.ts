@@ -1,4 +1,4 @@
-import { detached, type Figure, MetricSources } from '@troupe/actor/spi'
+import { runOutsideAsyncContext, type Figure, MetricSources } from '@troupe/actor/spi'
 import type { Environment } from '../entity/environment.ts'
 import { PAUSE_MS_MAX } from '../record/work/attempts.ts'
 import { FAILING_TAG } from '../record/tags.ts'
@@ -41,7 +41,7 @@ export class WorkGauges {
     if (startedAt < this.#notBefore || !persistence.canPeek || caller.types.size === 0)
       return undefined
     // If counting fails, keep the last count. `Persistence` reports the failure.
-    return (this.#counting ??= detached(() => this.#count())
+    return (this.#counting ??= runOutsideAsyncContext(() => this.#count())
       .catch(() => {})
       .then(() => {
         this.#counting = undefined

@@ -2,7 +2,7 @@ import {
   type ActorCell,
   actorName,
   ActorTimer,
-  familyOf,
+  topLevelNameOf,
   mailboxSize,
   type SystemCore,
   topicSubscribers,
@@ -117,7 +117,7 @@ function countRunning({ system, hub, data }: RunningNode, add: Add): void {
 function groupOf(cell: ActorCell): string | undefined {
   const name = actorName(cell)
   if (name === undefined || name === 'user') return undefined
-  return name.includes('/') ? `${familyOf(name)}/*` : patternOf(name)
+  return name.includes('/') ? `${topLevelNameOf(name)}/*` : patternOf(name)
 }
 
 /** Generalizes a name: `rate:ann` to `rate:*`, `v12` to `v*`, and `3f9a` to `*`. */

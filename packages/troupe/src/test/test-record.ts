@@ -1,6 +1,6 @@
 /** Records a test app's timeline, and the errors that reached no caller. */
 import type { ActorSystem } from '@troupe/actor'
-import { familyOf, type Mistake, switchesOf } from '@troupe/actor/spi'
+import { topLevelNameOf, type Mistake, switchesOf } from '@troupe/actor/spi'
 import type { MessageLog } from '@troupe/testkit/cluster'
 import { inspect } from 'node:util'
 import type { App } from '../api/app.ts'
@@ -135,7 +135,7 @@ export class TestRecord implements TimelineSink {
       const report = printableLines(
         `actor ${actor}: ${stack}${cause}${error instanceof UserError ? RETURN_IT : ''}`,
       )
-      this.#print([familyOf(actor), error.message].join('\0'), report)
+      this.#print([topLevelNameOf(actor), error.message].join('\0'), report)
       const isListed = (each: Error): boolean =>
         each.message === error.message &&
         this.#reports.get(each)?.startsWith(`actor ${actor}: `) === true

@@ -1,5 +1,11 @@
 import { type ActorRef, Behaviors, reasonOf, Receptionist, ServiceKey } from '@troupe/actor'
-import { detached, type Figure, MetricSources, nameFor, RateLimitedLog } from '@troupe/actor/spi'
+import {
+  runOutsideAsyncContext,
+  type Figure,
+  MetricSources,
+  nameFor,
+  RateLimitedLog,
+} from '@troupe/actor/spi'
 import type { IndexRound, IndexStore } from '@troupe/persistence'
 import type { Definition } from '../../api/entity.ts'
 import type { Environment } from '../environment.ts'
@@ -70,7 +76,7 @@ export class IndexFiller {
   async wait(state: IndexState): Promise<boolean> {
     state.problem ??= FILLING
     if (state.isLate) return false
-    await (state.waiting ??= detached(() => this.#wait(state)).finally(
+    await (state.waiting ??= runOutsideAsyncContext(() => this.#wait(state)).finally(
       () => (state.waiting = undefined),
     ))
     return !state.isLate

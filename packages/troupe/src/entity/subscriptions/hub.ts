@@ -1,5 +1,5 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
 import { checkStreamOptions } from '../../client/stream-client.ts'
 import type { Environment } from '../environment.ts'
@@ -100,7 +100,7 @@ export class Hub {
         this.#sendDue(each)
       }
     }
-    void detached(() => Promise.resolve().then(sendAll))
+    void runOutsideAsyncContext(() => Promise.resolve().then(sendAll))
   }
 
   #sendDue(storeId: string): void {
@@ -132,7 +132,7 @@ export class Hub {
   #startTicking(): void {
     if (this.#isTicking) return
     this.#isTicking = true
-    void detached(() => this.#tickAll())
+    void runOutsideAsyncContext(() => this.#tickAll())
   }
 
   async #tickAll(): Promise<void> {

@@ -1,4 +1,4 @@
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
 import type { Changes } from '../../record/data/entity-data.ts'
 import { entryPath } from '../../record/data/layout.ts'
@@ -129,7 +129,7 @@ export class Publisher {
   flushSoon(): void {
     if (this.#isFlushing || !this.hasFeeds) return
     this.#isFlushing = true
-    void detached(() => Promise.resolve().then(() => this.#flush()))
+    void runOutsideAsyncContext(() => Promise.resolve().then(() => this.#flush()))
   }
 
   /** Ends all subscriptions, so that their nodes resubscribe at the entity's next owner. */

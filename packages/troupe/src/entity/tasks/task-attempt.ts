@@ -1,5 +1,10 @@
 import type { Logger } from '@troupe/actor'
-import { addAbortListener, handleObserved, removeAbortListener, traceOf } from '@troupe/actor/spi'
+import {
+  addAbortListener,
+  runInObserver,
+  removeAbortListener,
+  traceHeadersOf,
+} from '@troupe/actor/spi'
 import { setMaxListeners } from 'node:events'
 import type { Execution } from '../../crash-guard/guard.ts'
 import type { CallOptions, Self, Task } from '../../api/entity.ts'
@@ -91,7 +96,7 @@ export class TaskAttempt {
     const message = { type: `${definition.name}.${this.task.name}` }
     const { guard, tracer } = environment
     const run = (): unknown => guard.run(this.execution, () => this.definition.run(task))
-    await handleObserved(self, message, this.task.trace, () =>
+    await runInObserver(self, message, this.task.trace, () =>
       tracer === undefined ? run() : tracer.runAs(self, this.recording?.begun.run, run),
     )
   }
@@ -123,7 +128,7 @@ export class TaskAttempt {
         }
         this.#checkOpen()
         this.pending++
-        const trace = traceOf(entity.owner.self, this.task) ?? this.task.trace
+        const trace = traceHeadersOf(entity.owner.self, this.task) ?? this.task.trace
         const [number, arrivedAt] = [++this.#commits, entity.now()]
         this.#supervisor.enqueue({
           attempt: this,

@@ -1,5 +1,5 @@
 import { reasonOf } from '@troupe/actor'
-import { detached, tellIgnoringCapacity } from '@troupe/actor/spi'
+import { runOutsideAsyncContext, tellIgnoringCapacity } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
 import { type Failure, toError, toFailure, withCause } from '../../record/failure.ts'
 import { NOTHING, type Reply, SKEW_MS } from '../../record/protocol.ts'
@@ -153,7 +153,9 @@ export class TaskDriver implements Supervisor {
     if (!hasWork) return
     // If the reload fails, the scheduler wakes the entity when the task lease expires.
     const reload = (): void => void this.#actor.ready().catch(() => {})
-    this.#cancelTimer = detached(() => this.#actor.environment.timers.after(RELOAD_MS, reload))
+    this.#cancelTimer = runOutsideAsyncContext(() =>
+      this.#actor.environment.timers.after(RELOAD_MS, reload),
+    )
   }
 
   #setTimer(at: number): void {
@@ -161,7 +163,7 @@ export class TaskDriver implements Supervisor {
     if (at >= this.#timerAt || at > timers.now() + SOON_MS) return
     this.#cancelTimer?.()
     this.#timerAt = at
-    this.#cancelTimer = detached(() =>
+    this.#cancelTimer = runOutsideAsyncContext(() =>
       timers.after(at - timers.now(), () => {
         this.#timerAt = Infinity
         this.#actor.plan()
@@ -199,7 +201,7 @@ export class TaskDriver implements Supervisor {
   }
 
   #await(lane: Lane, read: () => Promise<unknown>): void {
-    const reading = detached(() =>
+    const reading = runOutsideAsyncContext(() =>
       read().then(() => {
         this.#busy.delete(lane)
         this.#actor.plan()
@@ -268,7 +270,7 @@ export class TaskDriver implements Supervisor {
     const handler = declared.failed
     if (handler === undefined) return void this.#put(entity, givenUp(task, entity.now()))
     const attempt = this.#begin(entity, task, declared)
-    void detached(() =>
+    void runOutsideAsyncContext(() =>
       this.#supervise(attempt, () =>
         attempt.commit((self) => handler(self, toError(task.error as Failure), task.key)),
       ),
@@ -285,7 +287,7 @@ export class TaskDriver implements Supervisor {
     }
     // Defer to a microtask, so that this code does not run inside the entity that freed the task slot.
     const grant = (): void =>
-      void detached(async () => {
+      void runOutsideAsyncContext(async () => {
         await Promise.resolve()
         if (isCancelled) return slots.giveBack()
         leave()
@@ -312,7 +314,7 @@ export class TaskDriver implements Supervisor {
       return this.#defer(entity, lane, slots)
     }
     const attempt = this.#begin(entity, task, definition.task(task.name))
-    void detached(async () => {
+    void runOutsideAsyncContext(async () => {
       const returned = environment.taskRuns.add(attempt)
       let cancel: (() => void) | undefined
       // Free the task slot after a grace period, even if the task ignores its abort signal.
@@ -435,7 +437,7 @@ export class TaskDriver implements Supervisor {
   #askForTurn(): void {
     if (this.#hasTurn || this.#commits.length === 0) return
     this.#hasTurn = true
-    detached(() => tellIgnoringCapacity(this.#actor.self, COMMIT))
+    runOutsideAsyncContext(() => tellIgnoringCapacity(this.#actor.self, COMMIT))
   }
 
   /** Waits until the commit can run. Its task attempt may end meanwhile. */

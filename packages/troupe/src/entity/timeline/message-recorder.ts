@@ -1,6 +1,6 @@
 import { type ActorSystem, type Clock, reasonOf } from '@troupe/actor'
 import {
-  familyOf,
+  topLevelNameOf,
   hasTypeField,
   messageBytes,
   messageText,
@@ -76,7 +76,7 @@ export class MessageRecorder implements TraceListener {
 
   get reports(): MessageReport[] {
     return Array.from(this.#counts, ([key, { calls, errors, buckets }]) => {
-      const type = familyOf(key)
+      const type = topLevelNameOf(key)
       return { type, name: key.slice(type.length + 1), calls, errors, buckets }
     })
   }
@@ -168,7 +168,7 @@ export class MessageRecorder implements TraceListener {
   #countsOf(traced: TracedMessage): MethodMetrics {
     return bounded(
       this.#counts,
-      `${familyOf(traced.to)}/${nameOf(traced)}`,
+      `${topLevelNameOf(traced.to)}/${nameOf(traced)}`,
       () => new MethodMetrics(),
     )
   }
@@ -210,7 +210,7 @@ export class MessageRecorder implements TraceListener {
 
 function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): TimelineEvent[] {
   const { id: run, node, to, flow, sender, message, problem } = traced
-  const [type, name] = [familyOf(to), nameOf(traced)]
+  const [type, name] = [topLevelNameOf(to), nameOf(traced)]
   const text =
     typeof message === 'string' && message !== name
       ? JSON.stringify(message.slice(0, TEXT_LENGTH_MAX))

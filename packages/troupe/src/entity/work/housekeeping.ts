@@ -1,5 +1,5 @@
 /** Erases receipts (stored call results) that no retry needs. Runs between the entity's calls. */
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import { EXPIRIES } from '../../record/history/receipt-rows.ts'
 import type { Receipt } from '../../record/history/receipt.ts'
 import { unqualified } from '../../record/record.ts'
@@ -48,7 +48,9 @@ export async function sweepReceipts(
     const works = byHolder.get(holder as string) ?? new Map<string, string[]>()
     byHolder.set(holder as string, works.set(work, [...(works.get(work) ?? []), id]))
   }
-  return byHolder.size > 0 ? { asking: detached(() => askHolders(entity, byHolder, release)) } : {}
+  return byHolder.size > 0
+    ? { asking: runOutsideAsyncContext(() => askHolders(entity, byHolder, release)) }
+    : {}
 }
 
 async function askHolders(

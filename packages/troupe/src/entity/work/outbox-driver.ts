@@ -1,4 +1,4 @@
-import { detached } from '@troupe/actor/spi'
+import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import { qualified } from '../../record/record.ts'
 import type { Batch } from '../../record/work/outbox.ts'
 import type { StoredEntity } from '../stored-entity.ts'
@@ -13,7 +13,7 @@ export class OutboxDriver {
     if (entity.record.sendAt > entity.now()) return
     const { outbox } = entity.record
     // Run detached, so that a batch continues the traces of its sends instead of the current call's trace.
-    detached(() => {
+    runOutsideAsyncContext(() => {
       if (outbox.unreadRows !== undefined) void entity.readOutbox()
       for (const batch of outbox.start(entity.now())) this.#start(entity, batch)
     })

@@ -1,4 +1,4 @@
-import { detached, MetricSources, RateLimitedLog } from '@troupe/actor/spi'
+import { runOutsideAsyncContext, MetricSources, RateLimitedLog } from '@troupe/actor/spi'
 import type { User } from '../../api/live-types.ts'
 import type { RunningNode } from '../../node/running-node.ts'
 import { Close } from '../../sockets/platform.ts'
@@ -91,7 +91,7 @@ export class Sessions {
       oldest?.close(Close.unavailable, 'the node has too many connections')
     if (this.#isTicking) return
     this.#isTicking = true
-    void detached(() => this.#tickAll())
+    void runOutsideAsyncContext(() => this.#tickAll())
   }
 
   /** Checks a token. A client that gives up on a slow check and reconnects waits for that same check. */

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { SeedWatch } from './seed-watch.ts'
+import { SecondClusterDetector } from './second-cluster-detector.ts'
 
-it('SeedWatch reports a non-member seed as being in another cluster once it has acknowledged two consecutive join probes', () => {
-  const watch = new SeedWatch(['a:1', 'b:1', 'c:1'])
+it('SecondClusterDetector reports a non-member seed as being in another cluster once it has acknowledged two consecutive join probes', () => {
+  const watch = new SecondClusterDetector(['a:1', 'b:1', 'c:1'])
   const members = new Set(['a:1'])
   const check = () => watch.check((address) => members.has(address))
   expect(check()).toEqual({ absent: ['b:1', 'c:1'], strangers: [] })

@@ -1,7 +1,7 @@
 import type { RemoteRef } from './remote-ref.ts'
 
 /** Gives a node one object for each remote actor or adapter, so that a `Set` or `Map` finds it again. Holds them weakly. */
-export class KnownRefs {
+export class RemoteRefCache {
   readonly #byIdentity = new Map<string, WeakRef<RemoteRef>>()
   readonly #finalizer = new FinalizationRegistry<string>((identity) => {
     if (this.#byIdentity.get(identity)?.deref() === undefined) this.#byIdentity.delete(identity)

@@ -4,7 +4,7 @@
  *
  * Pure. Call `check` at a fixed interval.
  */
-export class SeedWatch {
+export class SecondClusterDetector {
   readonly #seeds: readonly string[]
   /** The seeds that have reported a cluster since the last check. */
   readonly #acks = new Set<string>()
