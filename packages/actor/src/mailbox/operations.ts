@@ -11,8 +11,8 @@ import {
 } from './runtime-entry.ts'
 
 /**
- * Infrequent mailbox operations. The per-message code and the storage are in `ActorCell`, which saves one object per
- * actor.
+ * Counts, bounds, refills and drains a cell's mailbox. The messages wait in `ActorCell`, which saves one object per
+ * actor: `ActorCell.enqueue` adds each, and `runTurn` takes it. See README.md.
  */
 
 /** Counts the queued entries, excluding system messages. */
