@@ -15,8 +15,8 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'a null that waits at a stop is lost',
     file: rare,
-    search: 'cell.first !== undefined ? cell.first : cell.queue?.take()',
-    replacement: 'cell.first ?? cell.queue?.take()',
+    search: 'cell.firstMessage !== undefined ? cell.firstMessage : cell.queue?.take()',
+    replacement: 'cell.firstMessage ?? cell.queue?.take()',
     tests: ['test/actor/lifecycle'],
   },
   {
@@ -65,7 +65,7 @@ export const mailboxMutants: readonly Mutant[] = [
     name: 'what is put back comes after a message that waits',
     file: rare,
     search:
-      '  if (cell.first !== undefined) queue.pushFront(cell.first)\n  cell.first = undefined\n  for',
+      '  if (cell.firstMessage !== undefined) queue.pushFront(cell.firstMessage)\n  cell.firstMessage = undefined\n  for',
     replacement: '  for',
     tests: ['test/actor/mailbox'],
   },
@@ -121,7 +121,8 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'an async handler may not use its context',
     file: cell,
-    search: "if (this.dispatcher.current === this || this.extras?.held === 'Awaiting') return",
+    search:
+      "if (this.dispatcher.current === this || this.extras?.suspension === 'Awaiting') return",
     replacement: 'if (this.dispatcher.current === this) return',
     tests: ['test/actor/async', 'test/actor/context-confinement'],
   },
@@ -166,7 +167,7 @@ export const mailboxMutants: readonly Mutant[] = [
     file: children,
     search: 'if (children.get(childName) !== undefined) {',
     replacement:
-      'if (children.get(childName) !== undefined && children.get(childName)?.extras?.held === undefined) {',
+      'if (children.get(childName) !== undefined && children.get(childName)?.extras?.suspension === undefined) {',
     tests: ['test/actor/lifecycle', 'test/actor/context'],
   },
   {
@@ -179,8 +180,8 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'an actor that stops may start children',
     file: children,
-    search: "if (parent.status === DEAD || parent.extras?.held === 'Stopping') throw",
-    replacement: 'if (parent.status === DEAD) throw',
+    search: "if (parent.status === DEAD || parent.extras?.suspension === 'Stopping')",
+    replacement: 'if (parent.status === DEAD)',
     tests: ['test/actor/lifecycle', 'test/actor/stopping'],
   },
   {

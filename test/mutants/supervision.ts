@@ -134,7 +134,7 @@ export const supervisionMutants: readonly Mutant[] = [
     name: 'a restart does not wait for children',
     file: lifecycle,
     search: '(alone || extras.keepsChildren)',
-    replacement: 'extras.held !== undefined',
+    replacement: 'extras.suspension !== undefined',
     tests: supervision,
   },
   {
@@ -239,8 +239,8 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'an async handler that settles late ends a later wait',
     file: lifecycle,
-    search: "extras.held !== 'Awaiting' || extras.suspensionId !== suspensionId",
-    replacement: "extras.held !== 'Awaiting'",
+    search: "extras.suspension !== 'Awaiting' || extras.suspensionId !== suspensionId",
+    replacement: "extras.suspension !== 'Awaiting'",
     tests: ['test/actor/async'],
   },
   {
@@ -288,7 +288,7 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'the message of an async handler is forgotten',
     file: lifecycle,
-    search: '  cell.extra().awaited = message\n',
+    search: '  cell.ensureExtras().awaitedMessage = message\n',
     replacement: '',
     tests: ['test/actor/behaviors', 'test/actor/async'],
   },
@@ -330,8 +330,8 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'an actor that has waited is thought to wait still',
     file: lifecycle,
-    search: '  extras.held = undefined\n  extras.awaited',
-    replacement: '  extras.awaited',
+    search: '  extras.suspension = undefined\n  extras.awaitedMessage',
+    replacement: '  extras.awaitedMessage',
     tests: ['test/actor/context-confinement'],
   },
 ]

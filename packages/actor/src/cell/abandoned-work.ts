@@ -31,10 +31,10 @@ export class AbandonedWork {
   }
 
   /** Records what a cell leaves, after `PostStop` and its resources had the chance to deal with the stash. */
-  onActorStopped(cell: ActorCell, { stash, pendingPipes, awaited }: CellExtras): void {
+  onActorStopped(cell: ActorCell, { stash, pendingPipes, awaitedMessage }: CellExtras): void {
     this.#add(cell, cell, 'stashed', stash?.unvisitedSize ?? 0)
     this.#add(cell, cell, 'piped', pendingPipes)
-    this.#add(cell, cell, 'running', awaited === undefined ? 0 : 1)
+    this.#add(cell, cell, 'running', awaitedMessage === undefined ? 0 : 1)
   }
 
   /** Records the mailbox of a descendant. That of the actor itself is passed on, or has a warning of its own. */
@@ -78,7 +78,7 @@ export class AbandonedWork {
 function isStoppedByRuntime(cell: ActorCell | null): boolean {
   if (cell === null) return false
   const { extras, parent, dispatcher, system } = cell
-  if (extras?.held !== 'Stopping' || extras.failure !== undefined) return false
+  if (extras?.suspension !== 'Stopping' || extras.failure !== undefined) return false
   if (extras.gatekeeper !== undefined) return extras.gatekeeper.isAskedToStop?.(cell) === true
   if (dispatcher.appActors.has(cell)) return system.coordinatedShutdown.reason !== undefined
   return isStoppedByRuntime(parent)

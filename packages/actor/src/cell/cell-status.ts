@@ -4,7 +4,7 @@ import { ActorError } from '../errors.ts'
 export const IDLE = 0
 /** Queued at the dispatcher, or running. */
 export const READY = 1
-/** User messages are suspended (see `extras.held`), and the cell is not queued. */
+/** User messages are suspended (see `extras.suspension`), and the cell is not queued. */
 export const HELD = 2
 /** User messages are suspended, but the cell is queued or running for a system message. */
 export const HELD_READY = 3

@@ -23,10 +23,11 @@ export function spawnChild(
   name: string | undefined,
   options: SpawnOptions<never> | undefined,
 ): ActorCell {
-  if (parent.status === DEAD || parent.extras?.held === 'Stopping') throw cannotStartError(parent)
-  const extras = parent.extra()
+  if (parent.status === DEAD || parent.extras?.suspension === 'Stopping')
+    throw cannotStartError(parent)
+  const extras = parent.ensureExtras()
   const children = (extras.children ??= new ChildTable())
-  const childName = name ?? generatedName(extras.nameless++)
+  const childName = name ?? generatedName(extras.nameCounter++)
   if (children.get(childName) !== undefined) {
     throw new ActorError(
       'NAME_TAKEN',
@@ -52,7 +53,7 @@ export function spawnChild(
 function applySpawnOptions(child: ActorCell, options: SpawnOptions<never>): void {
   checkOptions(options)
   const { handlerTimeoutMs, mailboxCapacity, overflow, priority } = options
-  if (handlerTimeoutMs !== undefined) child.extra().handlerTimeoutMs = handlerTimeoutMs
+  if (handlerTimeoutMs !== undefined) child.ensureExtras().handlerTimeoutMs = handlerTimeoutMs
   if (priority === undefined && mailboxCapacity === undefined) return
   const queue =
     priority === undefined

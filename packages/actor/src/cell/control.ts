@@ -33,7 +33,7 @@ export function setHandlerTimeout(
   context: ActorContext<never>,
   timeoutMs: number | undefined,
 ): number | undefined {
-  const extras = (context as unknown as ActorCell).extra()
+  const extras = (context as unknown as ActorCell).ensureExtras()
   const before = extras.handlerTimeoutMs
   extras.handlerTimeoutMs = timeoutMs
   return before
@@ -49,22 +49,24 @@ export function restartHandlerTimeout(context: ActorContext<never>): void {
  * `transformMessages` could turn it into a command.
  */
 export function signalSelf(context: ActorContext<never>, signal: { readonly type: string }): void {
-  ;(context as unknown as ActorCell).tellSpecial(new RuntimeEntry('Signal', undefined, signal))
+  ;(context as unknown as ActorCell).enqueueRuntimeEntry(
+    new RuntimeEntry('Signal', undefined, signal),
+  )
 }
 
 /** Registers the actor's persistent behavior, in place of an earlier one. */
 export function setPersistent(context: ActorContext<never>, persistent: Persistent): void {
-  ;(context as unknown as ActorCell).extra().persistent = persistent
+  ;(context as unknown as ActorCell).ensureExtras().persistent = persistent
 }
 
 /** Stops a local actor after its queued messages, which `stop` would drop. `gate` can defer the stop. */
 export function stopAfterMailbox(ref: ActorRef<never>, gate?: Gate): void {
-  ;(internal(ref) as ActorCell).tellSpecial(new RuntimeEntry('Stop', gate))
+  ;(internal(ref) as ActorCell).enqueueRuntimeEntry(new RuntimeEntry('Stop', gate))
 }
 
 /** Queues a message, such as a custom stop message, for a local actor even if its mailbox is full. */
 export function tellIgnoringCapacity(ref: ActorRef<never>, message: unknown): RuntimeEntry {
   const last = new RuntimeEntry('Last', undefined, message)
-  ;(internal(ref) as ActorCell).tellSpecial(last)
+  ;(internal(ref) as ActorCell).enqueueRuntimeEntry(last)
   return last
 }

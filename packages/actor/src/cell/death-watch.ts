@@ -20,7 +20,7 @@ export function watch(
   hasMessage: boolean,
 ): void {
   if (ref.identity === cell) return
-  const watching = (cell.extra().watching ??= new Map())
+  const watching = (cell.ensureExtras().watching ??= new Map())
   const known = watching.get(ref.identity)
   if (known !== undefined) {
     if (known.hasMessage !== hasMessage || !isSameMessage(known.message, message)) {
@@ -73,9 +73,9 @@ export function onDeathNotice(cell: ActorCell, ref: InternalRef, detail: unknown
   const entry = new RuntimeEntry('Terminated', watched, signal)
   const listener = cell.dispatcher.tap?.tracer?.listener
   const isHeld = listener?.holdsNotice?.(actorName(ref), actorName(cell), () =>
-    cell.tellSpecial(entry),
+    cell.enqueueRuntimeEntry(entry),
   )
-  if (isHeld !== true) cell.tellSpecial(entry)
+  if (isHeld !== true) cell.enqueueRuntimeEntry(entry)
 }
 
 /** Delivers a dequeued termination as a signal, or passes its `watchWith` message to `deliver`. */

@@ -19,7 +19,7 @@ import { NOT_STARTED } from './cell-status.ts'
 
 /** Wraps the actor's later behaviors in an interceptor, and replaces an equal one. */
 export function addInterceptor(cell: ActorCell, kind: InterceptedKind): void {
-  const extras = cell.extra()
+  const extras = cell.ensureExtras()
   const wrappers = extras.wrappers ?? []
   const { interceptor, transforms } = kind
   const others = wrappers.filter(
@@ -49,7 +49,7 @@ export function installHandlers(
   const extras = cell.extras
   if (extras === null) {
     cell.handler = onMessage
-    if (onSignal !== undefined) cell.extra().onSignal = onSignal
+    if (onSignal !== undefined) cell.ensureExtras().onSignal = onSignal
     return
   }
   const { wrappers, receiveTimeout, unwrapped: known } = extras
@@ -78,7 +78,7 @@ export function installHandlers(
 /** Rewraps the current handlers after their wrappers have changed. */
 export function rewrapHandlers(cell: ActorCell): void {
   if (cell.handler === NOT_STARTED) return
-  const extras = cell.extra()
+  const extras = cell.ensureExtras()
   const { onMessage, onSignal } = extras.unwrapped ?? {
     onMessage: extras.handlerBehindGate ?? cell.handler,
     onSignal: extras.onSignal,

@@ -42,7 +42,7 @@ export function handleSystemMessage(cell: ActorCell, message: SystemMessage): vo
   switch (message.type) {
     case 'Start':
       // End the suspension of `postponeStart`.
-      if (cell.status === HELD_READY && cell.extras?.held === undefined) cell.status = READY
+      if (cell.status === HELD_READY && cell.extras?.suspension === undefined) cell.status = READY
       if (cell.status !== DEAD && !isStarted(cell)) cell.installBehavior(message.detail as Kind)
       return
     case 'Stop':
@@ -54,7 +54,7 @@ export function handleSystemMessage(cell: ActorCell, message: SystemMessage): vo
       if (cell.status === DEAD) watcher.tellSystem(new SystemMessage('DeathNotice', cell))
       // The parent is always notified, so children save the memory of a watcher map.
       else if (watcher !== cell.parent) {
-        ;(cell.extra().watchers ??= new Map()).set(watcher.identity, watcher)
+        ;(cell.ensureExtras().watchers ??= new Map()).set(watcher.identity, watcher)
       }
       return
     }
@@ -70,20 +70,23 @@ export function handleSystemMessage(cell: ActorCell, message: SystemMessage): vo
       continueStopOrRestart(cell)
       return
     case 'Settled': {
-      const awaited = cell.extras?.awaited
+      const awaited = cell.extras?.awaitedMessage
       if (!resumeIfCurrent(cell, message.suspensionId)) return
       cell.extras?.receiveTimeout?.onHandlerSettled()
       cell.become(message.detail, awaited)
       return
     }
     case 'SettledWithError': {
-      const awaited = cell.extras?.awaited
+      const awaited = cell.extras?.awaitedMessage
       if (resumeIfCurrent(cell, message.suspensionId)) handleFailure(cell, message.detail, awaited)
       else reportLateFailure(cell, message.detail)
       return
     }
     case 'RestartDue':
-      if (cell.extras?.suspensionId !== message.suspensionId || cell.extras.held !== 'Restarting')
+      if (
+        cell.extras?.suspensionId !== message.suspensionId ||
+        cell.extras.suspension !== 'Restarting'
+      )
         return
       cell.extras.isBackingOff = false
       continueStopOrRestart(cell)
@@ -105,7 +108,7 @@ export function suspendUntilSettled(
   message: unknown,
 ): void {
   const suspensionId = suspend(cell, 'Awaiting')
-  cell.extra().awaited = message
+  cell.ensureExtras().awaitedMessage = message
   startHandlerTimeout(cell)
   work.then(
     (next) => cell.tellSystem(new SystemMessage('Settled', undefined, next, suspensionId)),
@@ -116,8 +119,8 @@ export function suspendUntilSettled(
 
 /** Starts or restarts the timeout of the pending async handler. */
 export function startHandlerTimeout(cell: ActorCell): void {
-  const extras = cell.extra()
-  if (extras.held !== 'Awaiting') return
+  const extras = cell.ensureExtras()
+  if (extras.suspension !== 'Awaiting') return
   cancelSuspensionTimer(cell, extras)
   const { suspensionId } = extras
   const timeoutMs = extras.handlerTimeoutMs ?? cell.system.settings.handlerTimeoutMs
@@ -153,9 +156,9 @@ function reportLateFailure(cell: ActorCell, error: unknown): void {
 }
 
 export function suspend(cell: ActorCell, why: 'Awaiting' | 'Restarting' | 'Stopping'): number {
-  const extras = cell.extra()
+  const extras = cell.ensureExtras()
   cancelSuspensionTimer(cell, extras)
-  extras.held = why
+  extras.suspension = why
   // This runs inside a turn, so the status must be HELD_READY, not HELD.
   cell.status = HELD_READY
   return ++extras.suspensionId
@@ -164,7 +167,7 @@ export function suspend(cell: ActorCell, why: 'Awaiting' | 'Restarting' | 'Stopp
 /** Resumes user messages and returns true, if `suspensionId` is the current suspension. */
 function resumeIfCurrent(cell: ActorCell, suspensionId: number): boolean {
   const extras = cell.extras
-  if (extras === null || extras.held !== 'Awaiting' || extras.suspensionId !== suspensionId)
+  if (extras === null || extras.suspension !== 'Awaiting' || extras.suspensionId !== suspensionId)
     return false
   resume(cell, extras)
   return true
@@ -172,17 +175,17 @@ function resumeIfCurrent(cell: ActorCell, suspensionId: number): boolean {
 
 function resume(cell: ActorCell, extras: CellExtras): void {
   cancelSuspensionTimer(cell, extras)
-  extras.held = undefined
-  extras.awaited = undefined
+  extras.suspension = undefined
+  extras.awaitedMessage = undefined
   // A timed-out handler may never settle, so clear its log fields here.
   if (extras.logFields !== undefined) cell.logFields = undefined
   cell.status = READY
 }
 
 function startSuspensionTimer(cell: ActorCell, delayMs: number, fire: () => void): void {
-  const whenSkipped = cell.extra().held === 'Awaiting' ? 'Forbid' : undefined
+  const whenSkipped = cell.ensureExtras().suspension === 'Awaiting' ? 'Forbid' : undefined
   const timer = timerTask(fire, whenSkipped)
-  cell.extra().suspensionTimer = timer
+  cell.ensureExtras().suspensionTimer = timer
   cell.system.platform.timers.start(timer, delayMs)
 }
 
@@ -202,7 +205,7 @@ export function addSupervisor(
   cell: ActorCell,
   { errorClass, strategy, inner }: SupervisedKind,
 ): void {
-  const extras = cell.extra()
+  const extras = cell.ensureExtras()
   const wrappers = extras.wrappers ?? []
   const known = wrappers.find(
     (layer): layer is SupervisionLayer =>
@@ -222,11 +225,11 @@ export function addSupervisor(
 export function handleFailure(cell: ActorCell, error: unknown, message: unknown): void {
   const { system } = cell
   system.failures++
-  if (cell.status === DEAD || cell.extras?.held === 'Stopping') {
+  if (cell.status === DEAD || cell.extras?.suspension === 'Stopping') {
     logWithPath(cell, 'error', { err: error }, 'actor failed while stopping')
     return
   }
-  const extras = cell.extra()
+  const extras = cell.ensureExtras()
   const isAsk = failCaller(cell, deliveredMessageOf(message), error)
   const { layer, decision } = decideOnFailure(cell, error, message, isAsk)
   reportFailure(cell, error, deliveredMessageOf(message), { layer, decision })
@@ -323,7 +326,7 @@ function beginRestart(
   layer: SupervisionLayer,
   { delayMs, stopChildren }: { readonly delayMs: number; readonly stopChildren: boolean },
 ): void {
-  const extras = cell.extra()
+  const extras = cell.ensureExtras()
   if (isStarted(cell)) signalAndLogErrors(cell, { type: 'PreRestart' })
   cell.system.restarts++
   cell.system.restartsByActor.set(cell, cell.restartCount + 1)
@@ -353,8 +356,8 @@ function continueStopOrRestart(cell: ActorCell): void {
   const extras = cell.extras
   if (extras === null) return
   const alone = extras.children === undefined || extras.children.size === 0
-  if (extras.held === 'Stopping' && alone) finishStop(cell, extras)
-  else if (extras.held === 'Restarting' && (alone || extras.keepsChildren)) {
+  if (extras.suspension === 'Stopping' && alone) finishStop(cell, extras)
+  else if (extras.suspension === 'Restarting' && (alone || extras.keepsChildren)) {
     const resource = innermostResource(cell, extras.restartingSupervisor)
     if (resource !== undefined) return resource.close()
     if (extras.isBackingOff) return
@@ -375,7 +378,7 @@ function continueStopOrRestart(cell: ActorCell): void {
 
 /** Stops the actor's children, then signals `PostStop`, then closes its resources. `failure` is the cause, if any. */
 export function beginStop(cell: ActorCell, failure: Failure | undefined): void {
-  if (cell.status === DEAD || cell.extras?.held === 'Stopping') return
+  if (cell.status === DEAD || cell.extras?.suspension === 'Stopping') return
   // Fast path: most actors have no children, watchers or signal handler.
   if (cell.extras === null) {
     markTerminated(cell, failure)

@@ -24,15 +24,15 @@ export function runTurn(cell: ActorCell, throughput: number): void {
   try {
     do {
       if (cell.systemMessages !== null && !handleSystemMessages(cell)) break
-      message = cell.first
-      if (message !== undefined) cell.first = undefined
+      message = cell.firstMessage
+      if (message !== undefined) cell.firstMessage = undefined
       else {
         if (cell.queue === null) break
         message = cell.queue.take()
         if (message === undefined) break
       }
       const next =
-        cell.specials !== 0 && message instanceof RuntimeEntry
+        cell.runtimeEntryCount !== 0 && message instanceof RuntimeEntry
           ? onRuntimeEntry(cell, message)
           : cell.handler(message, cell)
       if (next !== SAME && !cell.become(next, message)) {
@@ -52,7 +52,7 @@ export function runTurn(cell: ActorCell, throughput: number): void {
 function endTurn(cell: ActorCell): void {
   if (cell.status === READY) {
     const queue = cell.queue
-    const isEmpty = cell.first === undefined && (queue === null || queue.size === 0)
+    const isEmpty = cell.firstMessage === undefined && (queue === null || queue.size === 0)
     if (cell.systemMessages !== null || !isEmpty) cell.dispatcher.schedule(cell)
     else {
       cell.status = IDLE
@@ -81,7 +81,7 @@ function handleSystemMessages(cell: ActorCell): boolean {
 }
 
 function onRuntimeEntry(cell: ActorCell, entry: RuntimeEntry): unknown {
-  cell.specials--
+  cell.runtimeEntryCount--
   if (entry.type !== 'Observed') cell.dispatcher.processedCount--
   return processRuntimeEntry(cell, entry)
 }

@@ -11,7 +11,7 @@ import type { ActorCell } from './actor-cell.ts'
 export function isBusy(cell: ActorCell): boolean {
   const { extras } = cell
   if (mailboxSize(cell) > 0) return true
-  return extras !== null && (extras.held === 'Awaiting' || extras.pendingPipes > 0)
+  return extras !== null && (extras.suspension === 'Awaiting' || extras.pendingPipes > 0)
 }
 
 /**
@@ -42,7 +42,7 @@ function isWorking(cell: ActorCell, withinMs: number): boolean {
   const { extras } = cell
   if (hasNonPollingWork(cell) || extras?.persistent?.isWriting === true) return true
   // An actor that is about to run may pass on work. A pending system message may be its `Start`.
-  if (extras?.held === 'Awaiting') return false
+  if (extras?.suspension === 'Awaiting') return false
   return cell.systemMessages !== null || (mailboxSize(cell) > 0 && resumesWithin(cell, withinMs))
 }
 
@@ -66,7 +66,7 @@ function hasNonPollingWork(cell: ActorCell): boolean {
   const { extras } = cell
   return (
     backlogged.has(cell) &&
-    (mailboxSize(cell) > 0 || extras?.held === 'Awaiting' || extras?.stash !== undefined)
+    (mailboxSize(cell) > 0 || extras?.suspension === 'Awaiting' || extras?.stash !== undefined)
   )
 }
 

@@ -16,13 +16,13 @@ import {
  */
 
 /** Counts the queued entries, excluding system messages. */
-export function mailboxSize({ first, queue }: ActorCell): number {
-  return (queue === null ? 0 : queue.size) + (first === undefined ? 0 : 1)
+export function mailboxSize({ firstMessage, queue }: ActorCell): number {
+  return (queue === null ? 0 : queue.size) + (firstMessage === undefined ? 0 : 1)
 }
 
 /** Returns the next entry, if any, without removing it. */
-export function nextEntry({ first, queue }: ActorCell): unknown {
-  return first !== undefined ? first : queue?.peek()
+export function nextEntry({ firstMessage, queue }: ActorCell): unknown {
+  return firstMessage !== undefined ? firstMessage : queue?.peek()
 }
 
 /**
@@ -31,8 +31,8 @@ export function nextEntry({ first, queue }: ActorCell): unknown {
 export function setMailboxCapacity(cell: ActorCell, capacity: number): void {
   if (cell.queue instanceof BoundedQueue) return
   const queue = cell.queue ?? new Ring()
-  if (cell.first !== undefined) queue.pushFront(cell.first)
-  cell.first = undefined
+  if (cell.firstMessage !== undefined) queue.pushFront(cell.firstMessage)
+  cell.firstMessage = undefined
   const entries = Array.from({ length: queue.size }, () => queue.take())
   cell.queue = new BoundedQueue(queue, capacity, 'DropNew', (entry) => dropOnOverflow(cell, entry))
   let inherited = cell.extras?.inherited ?? 0
@@ -44,8 +44,8 @@ export function setMailboxCapacity(cell: ActorCell, capacity: number): void {
 
 /** Drops an entry that does not fit in the mailbox. */
 export function dropOnOverflow(cell: ActorCell, entry: unknown): void {
-  if (entry instanceof RuntimeEntry) cell.specials--
-  cell.overflowed(entry)
+  if (entry instanceof RuntimeEntry) cell.runtimeEntryCount--
+  cell.onOverflow(entry)
   dropEntry(cell, entry, 'MailboxFull')
 }
 
@@ -60,10 +60,10 @@ export function dropEntry(cell: ActorCell, entry: unknown, reason: string): void
 export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
   if (messages.length === 0) return
   const queue = (cell.queue ??= new Ring())
-  if (cell.first !== undefined) queue.pushFront(cell.first)
-  cell.first = undefined
+  if (cell.firstMessage !== undefined) queue.pushFront(cell.firstMessage)
+  cell.firstMessage = undefined
   for (let i = messages.length - 1; i >= 0; i--) queue.pushFront(messages[i])
-  cell.specials += countObservedEntries(messages)
+  cell.runtimeEntryCount += countObservedEntries(messages)
 }
 
 /** How many entries a handler has unstashed so far, keyed by the first of them. */
@@ -89,8 +89,8 @@ export function unstash(cell: ActorCell, entries: readonly unknown[]): void {
  */
 export function takeGated(cell: ActorCell, gate: Gate, withStash: boolean): RuntimeEntry[] {
   const entries = withStash ? [...(cell.extras?.stash?.drainUnvisited() ?? [])] : []
-  if (cell.first !== undefined) entries.push(cell.first)
-  cell.first = undefined
+  if (cell.firstMessage !== undefined) entries.push(cell.firstMessage)
+  cell.firstMessage = undefined
   while ((cell.queue?.size ?? 0) > 0) entries.push(cell.queue?.take())
   const isGated = (each: unknown): each is RuntimeEntry =>
     each instanceof RuntimeEntry && each.subject === gate
@@ -103,13 +103,13 @@ export function drainMailbox(cell: ActorCell): number {
   let dropped = 0
   for (;;) {
     // `??` would skip null, which is a valid message.
-    const message = cell.first !== undefined ? cell.first : cell.queue?.take()
-    cell.first = undefined
+    const message = cell.firstMessage !== undefined ? cell.firstMessage : cell.queue?.take()
+    cell.firstMessage = undefined
     if (message === undefined) break
     if (isUserMessage(message)) dropEntry(cell, message, 'ActorStopped')
     if (isUserMessage(message) && !(message instanceof PipedResult)) dropped++
   }
   cell.queue = null
-  cell.specials = 0
+  cell.runtimeEntryCount = 0
   return dropped
 }

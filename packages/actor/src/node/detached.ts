@@ -21,7 +21,7 @@ export function runOutsideAsyncContext<T>(start: () => T): T {
 }
 
 /** Returns a function that calls `callback` in the caller's current `AsyncLocalStorage` context. */
-export function attached<T>(callback: (value: T) => void): (value: T) => void {
+export function bindToAsyncContext<T>(callback: (value: T) => void): (value: T) => void {
   const scope = new AsyncResource('Troupe')
   return (value) => scope.runInAsyncScope(callback, undefined, value)
 }

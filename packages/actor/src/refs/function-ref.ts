@@ -39,9 +39,9 @@ export class FunctionRef extends TempRef implements LocalRef {
   tellUnchecked(message: unknown): void {
     const owner = this.#owner
     if (owner.isTerminated) owner.system.deadLetters.drop(message, this, 'ActorStopped')
-    else if (owner.dispatcher.tap?.tracer?.holds(this, message) !== true) {
+    else if (owner.dispatcher.tap?.tracer?.intercept(this, message) !== true) {
       const carried = owner.dispatcher.tap?.contextForAdapter(this, message)
-      owner.tellSpecial(new RuntimeEntry('Adapted', this.#adapt, message, carried))
+      owner.enqueueRuntimeEntry(new RuntimeEntry('Adapted', this.#adapt, message, carried))
     }
   }
 
@@ -63,7 +63,7 @@ export class FunctionRef extends TempRef implements LocalRef {
 
   /** Registers a watched or published adapter for cleanup when its owner stops. Other adapters need none. */
   #registerWithOwner(): void {
-    ;(this.#owner.extra().adapters ??= new Set()).add(this)
+    ;(this.#owner.ensureExtras().adapters ??= new Set()).add(this)
   }
 
   /** Unpublishes the adapter and notifies its watchers, after the owner has stopped. */

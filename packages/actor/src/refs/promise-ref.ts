@@ -106,16 +106,19 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
   private setAsker(cell: ActorCell): void {
     const { extras } = (this.asker = cell)
     this.askerSuspensionId =
-      extras?.held === 'Awaiting' ? extras.suspensionId : (extras?.suspensionId ?? 0) + 1
+      extras?.suspension === 'Awaiting' ? extras.suspensionId : (extras?.suspensionId ?? 0) + 1
   }
 
   /** Whether an actor has asked itself, and the handler that did so is still running. */
   private get isDeadlocked(): boolean {
     const { asker } = this
-    if (asker?.extras?.held !== 'Awaiting' || asker.extras.suspensionId !== this.askerSuspensionId)
+    if (
+      asker?.extras?.suspension !== 'Awaiting' ||
+      asker.extras.suspensionId !== this.askerSuspensionId
+    )
       return false
     const isTarget = asker === this.target || asker.path === this.targetLocation.actorPath
-    return isTarget && asker.extras.awaited !== this.request
+    return isTarget && asker.extras.awaitedMessage !== this.request
   }
 
   /**
@@ -191,7 +194,7 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
   private tellThroughTap(tap: MessageTap, message: unknown): void {
     const reply = tap.applyMessageCheck(this, message)
     if (reply === undefined && message !== undefined) return
-    if (tap.tracer?.holds(this, reply) === true) return
+    if (tap.tracer?.intercept(this, reply) === true) return
     tap.tracer?.onReply(this, reply)
     if (reply === undefined) tap.earlyReplies.onUndefinedReply(this)
     this.settle(reply)

@@ -37,7 +37,7 @@ export interface AskFailure {
  */
 export function failAsk(request: unknown, failure: AskFailure): boolean {
   try {
-    const replyTo = isReplyRef(request) ? request : addressIn(request)
+    const replyTo = isReplyRef(request) ? request : replyRefIn(request)
     replyTo?.tell(new Undelivered(replyTo.path, failure.code, failure))
     return replyTo !== undefined
   } catch {
@@ -55,14 +55,14 @@ export function notifyAskerOfLoss(
   const isFinal = GONE.has(reason) && internal(recipient).isTerminated
   if (!isFinal && !REFUSED.has(reason)) return
   try {
-    addressIn(message)?.tell(new Undelivered(recipient.path, reason))
+    replyRefIn(message)?.tell(new Undelivered(recipient.path, reason))
   } catch {
     // Inspecting a user's message can throw, for example in a getter.
   }
 }
 
 /** Finds an ask's reply ref among the message's top-level fields. */
-export function addressIn(message: unknown): ActorRef<Undelivered> | undefined {
+export function replyRefIn(message: unknown): ActorRef<Undelivered> | undefined {
   if (typeof message !== 'object' || message === null || ArrayBuffer.isView(message))
     return undefined
   let left = FIELDS_MAX

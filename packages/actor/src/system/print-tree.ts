@@ -74,11 +74,11 @@ function describeCell(cell: ActorCell, children: number): string[] {
 }
 
 export function describeActivity({ status, extras, handler }: ActorCell): string {
-  const held = extras?.held
+  const held = extras?.suspension
   if (status === DEAD) return 'stopped'
   switch (held) {
     case 'Awaiting':
-      return `awaiting the promise of ${typeOf(extras?.awaited)}`
+      return `awaiting the promise of ${typeOf(extras?.awaitedMessage)}`
     case 'Restarting':
       return extras?.isBackingOff === true ? 'restarting after a pause' : 'restarting'
     case 'Stopping':

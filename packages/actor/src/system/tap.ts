@@ -11,7 +11,7 @@ import type { Observer } from '../telemetry/observer.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD } from '../cell/cell-status.ts'
 import { RuntimeEntry } from '../mailbox/runtime-entry.ts'
-import { attached } from '../node/detached.ts'
+import { bindToAsyncContext } from '../node/detached.ts'
 import type { SystemCore } from './system-core.ts'
 import { wrongType, catchIfPromise } from '../errors.ts'
 
@@ -49,7 +49,7 @@ export class MessageTap {
 
   /** Delivers a message without `messageCheck`. */
   deliver(cell: ActorCell, message: unknown): void {
-    const carried = message === undefined ? undefined : this.told(cell, message)
+    const carried = message === undefined ? undefined : this.contextForMessage(cell, message)
     const isHandled = message !== undefined && cell.status !== DEAD
     const isAttempt = cell.dispatcher.attempts.waitingAttemptOf(message) !== undefined
     if (isHandled && (isAttempt || this.#needsWrapping(cell, carried)))
@@ -62,7 +62,7 @@ export class MessageTap {
   }
 
   /** Returns the context to attach to a message: the observer's, plus the sender if there is a tracer. */
-  told(
+  contextForMessage(
     recipient: ActorRef<never>,
     message: unknown,
     sender: Sender | undefined = this.tracer?.sender,
@@ -75,20 +75,20 @@ export class MessageTap {
 
   /** Returns the context for a message to an adapter, including the unconverted message for the tracer. */
   contextForAdapter(adapter: ActorRef<never>, original: unknown): unknown {
-    const carried = this.told(adapter, original)
+    const carried = this.contextForMessage(adapter, original)
     if (this.tracer === undefined) return carried
     return Object.assign(new Traced(this.sender, untraced(carried)), { originalMessage: original })
   }
 
   /** Returns the context for a message that `cell` stashes. */
-  stashed(cell: ActorCell, message: unknown): unknown {
-    const carried = this.told(cell, message)
+  contextForStash(cell: ActorCell, message: unknown): unknown {
+    const carried = this.contextForMessage(cell, message)
     return this.tracer?.contextForStash(message, carried) ?? carried
   }
 
   /** Binds `send` to the current trace, so that it can run in another actor's turn as a promise's callback would. */
   bindToTrace<T>(send: (value: T) => void): (value: T) => void {
-    return attached((value) => {
+    return bindToAsyncContext((value) => {
       const outer = this.forwardedContext
       this.forwardedContext = undefined
       try {
@@ -156,7 +156,7 @@ export class MessageTap {
   /** Builds the stash entry for `message`, with the observer's context if needed. */
   toStashEntry(cell: ActorCell, message: unknown): unknown {
     if (!this.#needsWrapping(cell, undefined)) return message
-    return new RuntimeEntry('Observed', undefined, message, this.stashed(cell, message))
+    return new RuntimeEntry('Observed', undefined, message, this.contextForStash(cell, message))
   }
 
   /**
@@ -204,7 +204,7 @@ export function traceMessages(
   const host: TracerHost = {
     uid,
     dispatcher,
-    contextForMessage: (recipient, message) => tap.told(recipient, message),
+    contextForMessage: (recipient, message) => tap.contextForMessage(recipient, message),
     sender: () => tap.sender,
     onIntercepted: (message) => dispatcher.attempts.onIntercepted(message),
     withCarried: (carried, send) => withCarried(system, carried, send),
@@ -225,7 +225,7 @@ export function captureCarried(
   recipient: ActorRef<never>,
   message: unknown,
 ): unknown {
-  return (system as SystemCore).tap?.told(recipient, message)
+  return (system as SystemCore).tap?.contextForMessage(recipient, message)
 }
 
 /** Runs `send`, attaching the context `carried` (none if undefined) to the messages that it sends synchronously. */
@@ -247,7 +247,7 @@ export function traceHeadersOf(
   message: unknown,
 ): Readonly<Record<string, string>> | undefined {
   const { tap } = (actor as ActorCell).dispatcher
-  const headers = tap?.toHeaders(untraced(tap.told(actor, message)))
+  const headers = tap?.toHeaders(untraced(tap.contextForMessage(actor, message)))
   if (typeof headers !== 'object' || headers === null) return undefined
   if (![Object.prototype, null].includes(Object.getPrototypeOf(headers) as object)) return undefined
   let room = TRACE_LENGTH_MAX

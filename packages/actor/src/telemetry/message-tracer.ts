@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
-import { addressIn } from '../refs/undelivered.ts'
+import { replyRefIn } from '../refs/undelivered.ts'
 import { actorName, topLevelNameOf, isProxy } from './actor-names.ts'
 import {
   type Arrival,
@@ -56,7 +56,7 @@ export class MessageTracer {
    * Maps a sharded actor that replaces a failed one to a check of whether all its messages are left over from a failed
    * start.
    */
-  readonly retries: WeakMap<Ref, () => boolean> = new WeakMap()
+  readonly startRetryChecks: WeakMap<Ref, () => boolean> = new WeakMap()
   readonly #host: TracerHost
   /** The actor that owns each reply ref or message adapter. */
   readonly #refOwners = new WeakMap<
@@ -202,10 +202,10 @@ export class MessageTracer {
     const isHandled =
       watchingParent && !this.poolRouters.has(watchingParent) && this.#appActorName(watchingParent)
     if (name !== undefined && !isHandled)
-      this.listener.failed?.(name, error, this.retries.get(actor)?.() === true)
+      this.listener.failed?.(name, error, this.startRetryChecks.get(actor)?.() === true)
   }
 
-  passivated(actor: Ref, reason: string): void {
+  onPassivated(actor: Ref, reason: string): void {
     const name = this.#appActorName(actor)
     if (name !== undefined) this.listener.passivated?.(name, reason)
   }
@@ -233,7 +233,7 @@ export class MessageTracer {
   }
 
   /** Reports the calls in a message that has reached an `entity()` actor. */
-  routed(actor: Ref, message: unknown): void {
+  onEntityMessage(actor: Ref, message: unknown): void {
     if (this.listener.callEnded === undefined || this.#appActorName(actor) !== undefined) return
     for (const traced of this.#recordsFor(actor, message)) this.listener.received(traced)
   }
@@ -264,7 +264,7 @@ export class MessageTracer {
    * Returns true if a test withholds the message from `recipient`. On release, it is sent to `via`. `isRouted` means
    * that it was sent to a sharded actor or singleton, so must be serializable.
    */
-  holds(
+  intercept(
     recipient: Ref,
     message: unknown,
     via: { tell(message: never): void } = recipient,
@@ -273,7 +273,7 @@ export class MessageTracer {
     const routedTo = isRouted ? this.#appActorName(recipient) : undefined
     if (routedTo !== undefined && this.listener.routed !== undefined) {
       this.listener.routed(routedTo, message, via !== recipient)
-      const replyTo = addressIn(message)
+      const replyTo = replyRefIn(message)
       if (replyTo)
         replyChecks.set(replyTo, (reply) => this.listener.routed?.(routedTo, reply, false))
     } else replyChecks.get(recipient)?.(message)

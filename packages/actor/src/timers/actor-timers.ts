@@ -98,7 +98,7 @@ export class ActorTimer implements TimerTask {
   }
 
   protected deliver(): void {
-    this.cell.tellSpecial(new RuntimeEntry('Timer', this))
+    this.cell.enqueueRuntimeEntry(new RuntimeEntry('Timer', this))
   }
 
   /** Called when the timer is dequeued from the mailbox. */
@@ -239,7 +239,7 @@ function currentTimer(cell: ActorCell, key: string): ActorTimer | undefined {
 
 function startTimer(timer: ActorTimer, delayMs: number): void {
   const { cell, key } = timer
-  const extras = cell.extra()
+  const extras = cell.ensureExtras()
   const { timers } = extras
   if (timers instanceof Map) {
     const replaced = timers.get(key)

@@ -30,7 +30,7 @@ function actor(): {
   const rounds = { runCount: 1 }
   const cell = {
     dispatcher: rounds,
-    giveBack: ({ value }: RuntimeEntry) => given.push(value),
+    requeueWithheld: ({ value }: RuntimeEntry) => given.push(value),
   }
   return { cell: cell as unknown as ActorCell, rounds, given }
 }

@@ -93,7 +93,7 @@ export class Fence implements Gate {
     this.#isClosed = false
     // Messages from mailboxes arrived before those held from links.
     for (const { message, cell } of this.#heldFromMailboxes.splice(0).reverse())
-      cell.giveBack(message)
+      cell.requeueWithheld(message)
     for (const { handOver } of this.#heldFromLinks.splice(0)) handOver()
   }
 

@@ -59,7 +59,7 @@ export class HeldMessages<M> {
     }
   }
 
-  ended(actor: ActorRef<never>): void {
+  onActorStopped(actor: ActorRef<never>): void {
     const { identity } = internal(actor)
     const held = this.#messageByActor.get(identity)
     if (held === undefined) return
@@ -67,8 +67,8 @@ export class HeldMessages<M> {
     this.#deadLetters.drop(held.message, actor, 'ActorStopped')
   }
 
-  allEnded(): void {
-    for (const { actor } of this.#messageByActor.values()) this.ended(actor)
+  onAllActorsStopped(): void {
+    for (const { actor } of this.#messageByActor.values()) this.onActorStopped(actor)
   }
 }
 

@@ -2,7 +2,7 @@ import type { ActorContext } from '@troupe/actor'
 import type { Cluster } from '../cluster.ts'
 import { downingSuspended } from '../downing/suspension.ts'
 
-/** A timer message, on which the owning actor must call `Isolation.timeIsUp`. */
+/** A timer message, on which the owning actor must call `Isolation.onTimeout`. */
 export interface Isolated {
   readonly type: 'Isolated'
 }
@@ -48,7 +48,7 @@ export class Isolation {
   /**
    * Handles `Isolated`. Checks again, because the partition may have proved to be a broken link between other nodes.
    */
-  timeIsUp(): void {
+  onTimeout(): void {
     if (downingSuspended.has(this.#cluster.remoting)) {
       // Starts the timer again, because the partition may outlast the suspension.
       this.#isIsolated = false

@@ -19,7 +19,7 @@ export class RemovalMargin {
   }
 
   /** Records unreachable members. Call it for every view, before `stoppedAt`. */
-  viewed(members: readonly Member[], unreachable: readonly Member[], now: number): void {
+  onMembersChanged(members: readonly Member[], unreachable: readonly Member[], now: number): void {
     if (unreachable.length === 0 && this.#unreachableSince.size === 0) return
     const silent = new Set(unreachable.map(({ node }) => nodeKey(node)))
     for (const { node } of members) {

@@ -121,14 +121,14 @@ export class Delivery {
     if (ref instanceof ActorCell && !ref.isTerminated && message !== undefined) {
       const { tap } = this.#system as SystemCore
       if (tap?.tracer !== undefined && this.#isIntercepted(ref, message, carried)) return
-      ref.enqueueObserved(carried ?? tap?.told(ref, message), message, this.fence)
+      ref.enqueueObserved(carried ?? tap?.contextForMessage(ref, message), message, this.fence)
     } else if (carried === undefined) ref.tell(message)
     else withCarried(this.#system, carried, () => ref.tell(message))
   }
 
   #isIntercepted(ref: LocalRef, message: unknown, carried: unknown): boolean {
     const system = this.#system
-    return withCarried(system, carried, () => tracerOf(system)?.holds(ref, message) === true)
+    return withCarried(system, carried, () => tracerOf(system)?.intercept(ref, message) === true)
   }
 
   /** Decodes a message's context, if this node has an observer or tracer that uses it. */

@@ -180,7 +180,7 @@ export class Remoting implements RefTransport {
     const context =
       system.observer?.told === undefined && system.tap?.tracer === undefined
         ? undefined
-        : this.#contextOf(system.tap?.told(ref, message))
+        : this.#contextOf(system.tap?.contextForMessage(ref, message))
     this.#associations.getOrCreate(ref.node.address).tell(ref, message, context)
   }
 

@@ -93,7 +93,7 @@ export class SingletonBacklog implements Gate, InletOwner {
     this.consumedCount = 0
     this.#cell = cell
     this.#stage = 'Open'
-    cell.extra().inherited = this.#messages.length
+    cell.ensureExtras().inherited = this.#messages.length
     for (const { value, carried } of this.#messages.splice(0))
       cell.enqueueObserved(carried, value, this)
   }
@@ -101,7 +101,7 @@ export class SingletonBacklog implements Gate, InletOwner {
   tell(message: unknown, isLocal: boolean): void {
     const cell = this.#cell as ActorCell
     if (this.#stage === 'Ended' || message === undefined) return cell.tell(message)
-    if (cell.dispatcher.tap?.tracer?.holds(cell, message, cell, isLocal) === true) return
+    if (cell.dispatcher.tap?.tracer?.intercept(cell, message, cell, isLocal) === true) return
     const carried = captureCarried(this.#system, cell, message)
     if (this.#stage === 'Open') cell.enqueueObserved(carried, message, this)
     else if (this.#stage !== 'Sealed') this.#messages.push({ value: message, carried })
@@ -155,7 +155,7 @@ export class SingletonBacklog implements Gate, InletOwner {
       this.#stage = 'Cut'
       return true
     }
-    cell.giveBack(new RuntimeEntry('Stop', { withholds }))
+    cell.requeueWithheld(new RuntimeEntry('Stop', { withholds }))
   }
 
   /** Takes the messages from an instance that begins to stop, and collects those in flight. */

@@ -195,7 +195,7 @@ class SingletonManagerDriver<M> {
         this.#releaseShutdown?.()
         break
       case 'Isolated':
-        this.#isolation.timeIsUp()
+        this.#isolation.onTimeout()
         if (this.#isolation.mustPause) this.#stopForPartition()
         break
       case 'ClusterChanged':
@@ -219,7 +219,7 @@ class SingletonManagerDriver<M> {
         { type: 'DelayTimedOut' },
         this.#singleton.stopTimeoutMs + BACKLOG_MS,
       )
-    this.#heldMessages.allEnded()
+    this.#heldMessages.onAllActorsStopped()
     if (this.#isStopping) log.info({ epoch }, 'singleton stopped')
     else {
       log.warn({ epoch }, 'singleton stopped unexpectedly; restarting it')
@@ -355,7 +355,7 @@ class SingletonManagerDriver<M> {
 
   /** Runs in the instance's turn, and decides whether its messages outlive it. */
   #onInstanceStopping(cell: ActorCell): void {
-    const failure = cell.extra().failure as Failure | undefined
+    const failure = cell.ensureExtras().failure as Failure | undefined
     // Each failure must consume a message, or the same backlog would fail one instance after another.
     const isRetried = failure?.isSupervised === false && this.#backlog.consumedCount > 0
     if (this.#forcedStopCause === 'Killed' || !(this.#isStopping || isRetried))
@@ -451,7 +451,7 @@ class SingletonManagerDriver<M> {
     if (this.#instance === undefined) return
     const cell = internal(this.#instance.ref) as ActorCell
     // An instance that only waits for earlier results, such as a long poll, goes on handling messages.
-    const { pendingPipes } = cell.extra()
+    const { pendingPipes } = cell.ensureExtras()
     const isWaiting = pendingPipes > 0 && !this.#hasPipedSinceStop
     if (
       isWaiting &&
@@ -470,7 +470,7 @@ class SingletonManagerDriver<M> {
       const requeues = isFirst && mailboxSize(cell) > 0
       isFirst = false
       const leftMs = this.#pipedResultsDeadline - this.#now()
-      const hasWork = cell.extra().pendingPipes > 0 || hasWorkingDescendant(cell, leftMs)
+      const hasWork = cell.ensureExtras().pendingPipes > 0 || hasWorkingDescendant(cell, leftMs)
       const awaitsResults = hasWork && leftMs > 0
       if (requeues) stopAfterMailbox(cell, { withholds })
       else
@@ -491,7 +491,7 @@ class SingletonManagerDriver<M> {
     this.#announceGone()
     this.#isStopping = true
     this.#forcedStopCause = cause
-    failAsk((internal(this.#instance.ref) as ActorCell).extras?.awaited, {
+    failAsk((internal(this.#instance.ref) as ActorCell).extras?.awaitedMessage, {
       code: 'OUTCOME_UNKNOWN',
       message: `singleton ${this.#singleton.name} was stopped by force while it handled the request, which may or may not take effect; see its node's log`,
     })
@@ -511,7 +511,7 @@ class SingletonManagerDriver<M> {
     const { senders } = this.#backlog
     if (this.#instance === undefined || senders.isGoneAnnounced) return
     const { ref, epoch } = this.#instance
-    if ((ref as ActorCell).extras?.held === 'Stopping') return
+    if ((ref as ActorCell).extras?.suspension === 'Stopping') return
     senders.onLocationSent(nodeKey(to), this.#now())
     this.#singleton.send(to, { type: 'InstanceAt', epoch, path: ref.path, uid: 0 })
   }

@@ -179,7 +179,7 @@ export class SingletonManager {
     now: number,
     unreachable: readonly Member[] = [],
   ): readonly ManagerEffect[] {
-    this.#marginTracker.viewed(members, unreachable, now)
+    this.#marginTracker.onMembersChanged(members, unreachable, now)
     this.#members = members.filter((member) => this.#mayHost(member))
     const self = members.find(({ node }) => sameNode(node, this.#self))
     const isRanked = self !== undefined && this.#mayHost(self)

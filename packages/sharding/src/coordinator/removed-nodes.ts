@@ -20,7 +20,7 @@ export class RemovedNodes {
 
   /** Records the cluster state. Call on every membership change. */
   onClusterState({ members, unreachable }: ClusterState, now: number): void {
-    this.#removalMargin.viewed(members, unreachable, now)
+    this.#removalMargin.onMembersChanged(members, unreachable, now)
   }
 
   /** Records a removal, and returns the time by which the node has certainly stopped. */

@@ -181,7 +181,7 @@ class ConfirmationRef extends FunctionRef {
   readonly #onConfirmed: (seqNr: number) => void
 
   constructor(cell: ActorCell, confirmed: (seqNr: number) => void) {
-    super(cell, `$${cell.extra().nameless++}`, () => undefined)
+    super(cell, `$${cell.ensureExtras().nameCounter++}`, () => undefined)
     this.#onConfirmed = confirmed
   }
 

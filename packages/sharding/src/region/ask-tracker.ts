@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorSystem, Extension } from '@troupe/actor'
-import { addressIn } from '@troupe/actor/spi'
+import { replyRefIn } from '@troupe/actor/spi'
 
 /** Tracks the asks of an entity that a shard handoff is waiting for. */
 export interface Blocker {
@@ -59,7 +59,7 @@ export class AskTracker {
   /** Classifies the message that the calling code is sending. Returns undefined if it is not an ask. */
   originOf(message: unknown): AskOrigin | undefined {
     try {
-      if ((addressIn(message) ?? addressIn([message])) === undefined) return undefined
+      if ((replyRefIn(message) ?? replyRefIn([message])) === undefined) return undefined
     } catch {
       // A getter of the message threw, but `tell` must never throw.
       return undefined

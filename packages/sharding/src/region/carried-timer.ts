@@ -53,7 +53,7 @@ export function resumeTimers(
   const afterSetup = (): boolean => {
     const entries = cell.takeMailbox()
     cell.putBack(entries.filter((entry) => !isSignal(entry)))
-    cell.giveBack(new RuntimeEntry('Stop', { withholds }))
+    cell.requeueWithheld(new RuntimeEntry('Stop', { withholds }))
     cell.putBack(entries.filter(isSignal))
     return true
   }

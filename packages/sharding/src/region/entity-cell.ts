@@ -24,7 +24,7 @@ export class EntityCell extends ActorCell {
 
   enqueueRouted(message: unknown): void {
     const { tap } = this.dispatcher
-    tap?.tracer?.routed(this, message)
+    tap?.tracer?.onEntityMessage(this, message)
     // Exempt the message from the dispatcher's load shedding: `intake` does its own, and needs every admitted message
     // delivered.
     if (this.intake !== undefined) this.dispatcher.attempts.forget(message)
@@ -54,29 +54,29 @@ export class EntityCell extends ActorCell {
     return waiting >= routedCount && routedCount - (sentInSetup.get(this)?.size ?? 0) === count
   }
 
-  override overflowed(entry: unknown): void {
+  override onOverflow(entry: unknown): void {
     if (isRoutedById(entry)) this.routedCount--
   }
 
   override run(throughput: number): void {
     super.run(throughput)
-    // Release the last message, so that an idle entity does not keep it in memory. If the actor is suspended (`held`),
+    // Release the last message, so that an idle entity does not keep it in memory. If the actor is suspended (`suspension`),
     // an async handler may still stash it, and `stashEntry` must then recognize it.
-    if (this.extras?.held === undefined) this.lastDirectMessage = undefined
+    if (this.extras?.suspension === undefined) this.lastDirectMessage = undefined
   }
 
   override tell(message: unknown): void {
     if (message === undefined || this.isTerminated) this.enqueue(message)
-    else if (this.dispatcher.tap?.tracer?.holds(this, message) !== true)
-      this.enqueueObserved(this.dispatcher.tap?.told(this, message), message, DIRECT)
+    else if (this.dispatcher.tap?.tracer?.intercept(this, message) !== true)
+      this.enqueueObserved(this.dispatcher.tap?.contextForMessage(this, message), message, DIRECT)
   }
 
-  override tellSpecial(special: RuntimeEntry): void {
-    if (special.type === 'Adapted') {
-      const adapt = special.subject as (reply: unknown) => unknown
-      special.subject = (reply: unknown): unknown => (this.lastDirectMessage = adapt(reply))
+  override enqueueRuntimeEntry(entry: RuntimeEntry): void {
+    if (entry.type === 'Adapted') {
+      const adapt = entry.subject as (reply: unknown) => unknown
+      entry.subject = (reply: unknown): unknown => (this.lastDirectMessage = adapt(reply))
     }
-    super.tellSpecial(special)
+    super.enqueueRuntimeEntry(entry)
   }
 
   override stashEntry(message: unknown): unknown {
@@ -87,7 +87,7 @@ export class EntityCell extends ActorCell {
       'Observed',
       DIRECT,
       message,
-      this.dispatcher.tap?.stashed(this, message),
+      this.dispatcher.tap?.contextForStash(this, message),
     )
   }
 
@@ -112,9 +112,9 @@ export class EntityCell extends ActorCell {
    */
   takeMailbox(): unknown[] {
     return Array.from({ length: mailboxSize(this) }, () => {
-      const entry = this.first !== undefined ? this.first : this.queue?.take()
-      this.first = undefined
-      if (entry instanceof RuntimeEntry && entry.type === 'Observed') this.specials--
+      const entry = this.firstMessage !== undefined ? this.firstMessage : this.queue?.take()
+      this.firstMessage = undefined
+      if (entry instanceof RuntimeEntry && entry.type === 'Observed') this.runtimeEntryCount--
       return entry
     })
   }

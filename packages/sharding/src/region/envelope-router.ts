@@ -1,4 +1,4 @@
-import { attached, type SystemCore } from '@troupe/actor/spi'
+import { bindToAsyncContext, type SystemCore } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import { DeadRef } from '@troupe/cluster/spi'
 import { entityPath, type EntityRoutes } from '../entity-ref.ts'
@@ -115,7 +115,10 @@ export class EnvelopeRouter implements EntityRoutes {
   /** Captures the trace of the code that is sending `message`. */
   #captureTrace(entityId: string, message: unknown): unknown {
     const system = this.#env.cluster.system as SystemCore
-    return system.tap?.told(new DeadRef(system, entityPath(this.#env.type.name, entityId)), message)
+    return system.tap?.contextForMessage(
+      new DeadRef(system, entityPath(this.#env.type.name, entityId)),
+      message,
+    )
   }
 
   /** Routes a message from another node's region. */
@@ -171,7 +174,10 @@ export class EnvelopeRouter implements EntityRoutes {
     )
       return this.dispatch(envelope, from)
     // An intake runs queries at delivery, which for a buffered message is in the turn of another one.
-    return this.dispatch({ ...envelope, inContext: attached((run: () => void) => run()) }, from)
+    return this.dispatch(
+      { ...envelope, inContext: bindToAsyncContext((run: () => void) => run()) },
+      from,
+    )
   }
 
   /** Delivers, forwards, buffers or drops a message, in the region's turn. */

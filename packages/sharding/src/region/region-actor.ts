@@ -261,7 +261,7 @@ class RegionDriver<M> implements LeaveFacts {
       case 'IdleTick':
         return this.entities.passivateIdle(IDLE_CHECKS)
       case 'Isolated':
-        this.#isolation.timeIsUp()
+        this.#isolation.onTimeout()
         if (!this.#isolation.mustPause) return
         this.#log.warn(
           {},

@@ -108,7 +108,7 @@ export class RecordingCell extends ActorCell {
   }
 
   get isAwaiting(): boolean {
-    return this.extras?.held === 'Awaiting'
+    return this.extras?.suspension === 'Awaiting'
   }
 
   #begin(work: () => void): void {
@@ -257,9 +257,9 @@ export class RecordingCell extends ActorCell {
   }
 
   /** Queues the signal that loads a stored behavior's state, because `BehaviorTestKit.create` cannot await the load. */
-  override giveBack(kept: RuntimeEntry): void {
-    if (kept.type === 'Signal') this.tellSpecial(kept)
-    else super.giveBack(kept)
+  override requeueWithheld(kept: RuntimeEntry): void {
+    if (kept.type === 'Signal') this.enqueueRuntimeEntry(kept)
+    else super.requeueWithheld(kept)
   }
 
   override stash(capacity: number): StashBuffer<unknown> {
@@ -279,7 +279,7 @@ export class RecordingCell extends ActorCell {
     onReply: (reply: unknown) => unknown,
     onError: (error: unknown) => unknown,
   ): void {
-    const replyTo = new ReplyRef(this, `$ask${this.extra().nameless++}`, onReply, onError)
+    const replyTo = new ReplyRef(this, `$ask${this.ensureExtras().nameCounter++}`, onReply, onError)
     const question = create(replyTo)
     const fail = (error: unknown): void =>
       this.play(() => {
@@ -309,7 +309,7 @@ export class RecordingCell extends ActorCell {
     this.assertInTurn('pipeToSelf')
     const outcome = new ReplyRef(
       this,
-      `$pipe${this.extra().nameless++}`,
+      `$pipe${this.ensureExtras().nameCounter++}`,
       onValue as (value: unknown) => unknown,
       onError,
     )

@@ -1,4 +1,4 @@
-import { addressIn, type TracedMessage } from '@troupe/actor/spi'
+import { replyRefIn, type TracedMessage } from '@troupe/actor/spi'
 
 /** Explains an ask timeout by the outcome of the last such request, and suggests a fix. */
 export function replyAdvice(
@@ -7,7 +7,7 @@ export function replyAdvice(
 ): string[] {
   const type = / did not answer (\S+) within /.exec(error.message)?.[1]
   const traced = entries.findLast((each) => each.traced.type === type)?.traced
-  if (traced === undefined || traced.outcome === 'Dropped' || !addressIn(traced.message)) return []
+  if (traced === undefined || traced.outcome === 'Dropped' || !replyRefIn(traced.message)) return []
   return [`the last ${type} ${ADVICE[traced.outcome]}`]
 }
 

@@ -1,5 +1,5 @@
 import type { ActorRef } from '@troupe/actor'
-import { addressIn, type Arrival, type Sender, type TracedMessage } from '@troupe/actor/spi'
+import { replyRefIn, type Arrival, type Sender, type TracedMessage } from '@troupe/actor/spi'
 
 /** A fault that `exploreApp` can inject. */
 export type MessageFault =
@@ -271,7 +271,7 @@ function writeOf(
 
 function replyAddressOf(message: unknown): object | undefined {
   const { replyTo } = Object(message) as { readonly replyTo?: unknown }
-  return refsIn(replyTo, 0)[0] ?? addressIn(message)
+  return refsIn(replyTo, 0)[0] ?? replyRefIn(message)
 }
 
 function refsIn(value: unknown, depth: number): object[] {

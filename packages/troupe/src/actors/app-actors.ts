@@ -115,7 +115,7 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
       await until(() => !isBusy(actor) && !hasWorkingDescendant(actor), CHILDREN_MS)
     stopAfterMailbox(actor)
     await until(() => actor.isTerminated, MAILBOX_MS - (timers.elapsed() - began))
-    if (!actor.isTerminated && actor.extras?.held !== 'Stopping')
+    if (!actor.isTerminated && actor.extras?.suspension !== 'Stopping')
       actor.system.log.warn(
         { actor: actor.path, waiting: mailboxSize(actor) - 1 },
         'actor did not finish its mailbox in time and is stopped by force; its queued messages become dead letters. Keep its backlog short, or store work that must not be lost',
