@@ -7,12 +7,12 @@ import type { ChangedNames } from '../subscriptions/changed-names.ts'
 export function toSerializableReply(
   reply: SubscribeReply<Crdt, unknown>,
 ): SubscribeReply<Crdt, unknown> {
-  const key = new SerializableKey(reply.key.name, reply.key.type)
+  const key = new PortableKey(reply.key.name, reply.key.type)
   if (reply.type !== 'Changed') return { ...reply, key }
-  return { ...reply, key, changed: new SerializableChangedNames(reply.changed) }
+  return { ...reply, key, changed: new PortableNames(reply.changed) }
 }
 
-class SerializableKey {
+class PortableKey {
   readonly name: string
   readonly type: CrdtType<Crdt>
 
@@ -22,7 +22,7 @@ class SerializableKey {
   }
 }
 
-class SerializableChangedNames implements ChangedNames {
+class PortableNames implements ChangedNames {
   readonly added: readonly unknown[]
   readonly updated: readonly unknown[]
   readonly removed: readonly unknown[]
@@ -38,19 +38,19 @@ class SerializableChangedNames implements ChangedNames {
   }
 }
 
-registerWireValue<SerializableKey>({
+registerWireValue<PortableKey>({
   name: 'ReplicatedKey',
-  Class: SerializableKey,
+  Class: PortableKey,
   write: ({ name, type }) => [name, type.typeName],
   read: (data, system) => {
     const [name, typeName] = data as readonly unknown[]
-    return new SerializableKey(String(name), findCrdtType(String(typeName), system) ?? UNKNOWN_TYPE)
+    return new PortableKey(String(name), findCrdtType(String(typeName), system) ?? UNKNOWN_TYPE)
   },
 })
 
-registerWireValue<SerializableChangedNames>({
+registerWireValue<PortableNames>({
   name: 'ChangedNames',
-  Class: SerializableChangedNames,
+  Class: PortableNames,
   write: ({ added, updated, removed }) => ({ added, updated, removed }),
-  read: (data) => new SerializableChangedNames(data as ChangedNames),
+  read: (data) => new PortableNames(data as ChangedNames),
 })

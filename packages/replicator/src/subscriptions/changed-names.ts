@@ -27,10 +27,10 @@ export type NameIn<View> = unknown extends View
  * value that listeners saw during recovery, count as removed.
  */
 export function changedNames(value: Crdt | undefined, since: number, before?: Crdt): ChangedNames {
-  return new LazyChangedNames(value, since, before)
+  return new ChangesOf(value, since, before)
 }
 
-class LazyChangedNames implements ChangedNames {
+class ChangesOf implements ChangedNames {
   readonly #value: (Crdt & { has?(name: unknown): boolean }) | undefined
   readonly #since: number
   readonly #names: readonly unknown[]
