@@ -54,7 +54,7 @@ export class MetricSources {
     }
   }
 
-  /** Calls `follower` with every current and future source. Returns a function that unsubscribes. */
+  /** Calls `subscriber` with every current and future source. Returns a function that unsubscribes. */
   subscribe(subscriber: (source: MetricSource) => void): () => void {
     for (const source of this.#sources) subscriber(source)
     this.#subscribers.add(subscriber)

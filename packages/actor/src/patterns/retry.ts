@@ -250,7 +250,7 @@ const TRANSIENT: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Calls `work` until it succeeds, at most `attempts` times. Before each retry, awaits `goesOn`, and stops if it is
+ * Calls `work` until it succeeds, at most `attempts` times. Before each retry, awaits `shouldContinue`, and stops if it is
  * false. Rejects with the last attempt's error.
  */
 export async function retryWhile<T>(

@@ -50,7 +50,7 @@ export class InboundLink {
   #wasSingleMessageFrame = false
   #isClosed = false
 
-  /** `onGreeted` runs when the peer has proven its identity. */
+  /** `onAuthenticated` runs when the peer has proven its identity. */
   constructor(
     env: LinkEnvironment,
     delivery: Delivery,

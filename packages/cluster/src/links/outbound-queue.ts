@@ -36,7 +36,7 @@ export class OutboundQueue {
   #cachedEncoder: MessageEncoder | undefined
   #isClosed = false
 
-  /** `bytesUnderway` returns the unsent bytes in the link's batch and buffer. */
+  /** `unsentLinkBytes` returns the unsent bytes in the link's batch and buffer. */
   constructor(env: LinkEnvironment, messageBytesMax: number, unsentLinkBytes: () => number) {
     this.#env = env
     this.#messageBytesMax = messageBytesMax

@@ -35,7 +35,7 @@ describe('Joining on the first seed node', () => {
     }
   })
 
-  it('starts a cluster although one seed is silent, once a majority of seeds has reported no cluster for patienceMs', () => {
+  it('starts a cluster although one seed is silent, once a majority of seeds has reported no cluster for silentSeedWaitMs', () => {
     const joining = first()
     joining.start()
     joining.tick(30_000)
@@ -73,7 +73,7 @@ describe('Joining on the first seed node', () => {
     expect(joining.tick(PATIENCE_MS)).toMatchObject([{ type: 'AskSeeds' }])
   })
 
-  it('does not start a cluster within patienceMs of one seed reporting a cluster, even if a majority reports no cluster', () => {
+  it('does not start a cluster within silentSeedWaitMs of one seed reporting a cluster, even if a majority reports no cluster', () => {
     const joining = first()
     joining.start()
     joining.onInitJoinAck(node('c:1'), 5_000)

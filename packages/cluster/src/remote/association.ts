@@ -51,7 +51,7 @@ export class Association {
   #idleChecks = 0
 
   /**
-   * `nobody` is the recipient in dead letters for service messages. `onMet` runs on each incarnation's first handshake,
+   * `deadLetterRecipient` is for service messages. `onNewIncarnation` runs on each incarnation's first handshake,
    * which proves that its predecessor has stopped.
    */
   constructor(

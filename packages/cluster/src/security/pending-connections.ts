@@ -16,7 +16,7 @@ export class PendingConnections<T> {
   readonly #addressByConnection = new Map<T, string>()
   readonly #byAddress = new Map<string, Set<T>>()
 
-  /** `turnAway` is called with each evicted connection, after its removal. */
+  /** `onEvicted` is called with each evicted connection, after its removal. */
   constructor(limits: ConnectionLimits, onEvicted: (each: T) => void) {
     this.#limits = limits
     this.#onEvicted = onEvicted

@@ -35,7 +35,7 @@ export class AntiEntropy {
     this.#tombstoneHorizon = removals
   }
 
-  /** Sends the root digest to `node`. `awaitsFirstComparison` requests an initial sync. */
+  /** Sends the root digest to `node`. `isNew` requests an initial sync. */
   startRound(node: string, isNew: boolean): void {
     this.#post(node, { type: 'Root', digest: this.#rootDigest, isNew })
   }

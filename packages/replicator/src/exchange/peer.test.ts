@@ -43,7 +43,7 @@ describe('Peer, when the remote node acknowledges promptly', () => {
   })
 })
 
-it('Peer.slowness grows with the acknowledgment delay, and is higher still after a message is overdue', () => {
+it('Peer.expectedLatencyMs grows with the acknowledgment delay, and is higher still after a message is overdue', () => {
   const [b, c] = [knownPeer(), knownPeer()]
   for (const each of [b, c]) each.queueChanges('k', 3, 5)
   b.ackReceived(b.deltaSent('k', 3, 5, 10, 0), 2)

@@ -22,7 +22,7 @@ it.each([
   [{ a: 'bc', b: 'c' }, ''],
   [{ a: 'bcd', b: 'acd' }, ''],
 ])(
-  'ClusterHistory.confirm decides if a restored store is up to date from the nodes that may have outlived it (nodes %j, confirmed "%s")',
+  'ClusterHistory.takeConfirmedCopies decides if a restored store is up to date from the nodes that may have outlived it (nodes %j, confirmed "%s")',
   (copies, expected) => {
     const confirmed = returned(copies).takeConfirmedCopies((id) => id === 'm')
 

@@ -159,7 +159,7 @@ describe('a coordinator that takes over from a predecessor', () => {
     expect(script.said).toContain('B NobodyTakesOver')
   })
 
-  it('homesWithout lists the stored shard owners that are not cluster members', () => {
+  it('removedOwners lists the stored shard owners that are not cluster members', () => {
     const script = new Script({ stored })
 
     expect(script.coordinator.removedOwners((node) => node.uid !== 'B')).toEqual([b])

@@ -75,7 +75,7 @@ export class Coordinator {
   /** Since when leaving regions have had no host to hand their shards to. */
   #noHostSince: number | undefined
 
-  /** `completeWrite` holds the earlier coordinators' allocations. */
+  /** `stored` holds the earlier coordinators' allocations. */
   constructor(
     stored: ReadonlyMap<ShardId, StoredHome>,
     settings: CoordinatorSettings,

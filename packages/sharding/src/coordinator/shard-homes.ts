@@ -23,7 +23,7 @@ export class ShardHomes {
   readonly #epochs = new Map<ShardId, number>()
   #latestEpoch: number
 
-  /** `completeWrite` holds the earlier coordinators' allocations, and `term` is the new coordinator's. */
+  /** `stored` holds the earlier coordinators' allocations, and `term` is the new coordinator's. */
   constructor(stored: ReadonlyMap<ShardId, StoredHome>, term: number) {
     this.#latestEpoch = firstEpochOf(term) - 1
     for (const [shard, { home, epoch }] of stored) {

@@ -32,7 +32,7 @@ type Event = { readonly at: number; readonly order: number; readonly happen: () 
 export class LossyEntities {
   now = 0
   /**
-   * The deliveries by entity. `done` has the messages that consumers confirmed; `onConfirmed`, those that the producer
+   * The deliveries by entity. `done` has the messages that consumers confirmed; `confirmed`, those that the producer
    * knows to be confirmed.
    */
   readonly delivered = new Map<string, number[]>()

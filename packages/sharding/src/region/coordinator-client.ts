@@ -196,7 +196,7 @@ export class CoordinatorContact {
 
   /**
    * Advances by one retry interval. `isDue` means register now: on every tick until acknowledged, then on every tenth,
-   * to recover from lost messages. `isUnresponsive` calls for a warning, every tenth unacknowledged tick.
+   * to recover from lost messages. `isUnanswered` calls for a warning, every tenth unacknowledged tick.
    */
   tick(): { readonly isDue: boolean; readonly isUnanswered: boolean } {
     const isTenth = ++this.#retryTicks % 10 === 0

@@ -28,7 +28,7 @@ describe('a region on standby', () => {
     expect(hostsAt(standby, 2)).toBe(true)
   })
 
-  it('starts hosting after answerMs if a peer does not reply', () => {
+  it('starts hosting after replyTimeoutMs if a peer does not reply', () => {
     const standby = beside([A])
     expect([hostsAt(standby, 1_999), hostsAt(standby, 2_000)]).toEqual([false, true])
   })

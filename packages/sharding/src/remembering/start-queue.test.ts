@@ -16,7 +16,7 @@ describe('StartQueue', () => {
     expect(queue.size).toBe(1)
   })
 
-  it('holds back an entity added with addAfterRest until its delay has passed', () => {
+  it('holds back an entity added with addDelayed until its delay has passed', () => {
     const queue = new StartQueue(1_000)
     queue.addDelayed('a', 1, 0)
     queue.addDelayed('b', 1, 500)
