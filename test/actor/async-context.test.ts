@@ -10,7 +10,7 @@ import {
   type RequestNext,
   WorkPullingProducerController,
 } from '@troupe/actor/delivery'
-import { captureCarried, withCarried } from '@troupe/actor/spi'
+import { captureTrace, withTrace } from '@troupe/actor/spi'
 import { MemoryDisk, TestProbe } from '@troupe/testkit'
 import { afterAll, describe, expect, it } from 'vitest'
 import { realSystem } from './real-system.ts'
@@ -71,13 +71,13 @@ describe.each(Object.entries(BEHAVIORS))(
   },
 )
 
-it('withCarried sends a buffered message in the async context that captureCarried saved for it', async () => {
+it('withTrace sends a buffered message in the async context that captureTrace saved for it', async () => {
   const { system } = realSystem({ observer })
   const ref = system.systemActorOf(direct, 'actor')
-  const carried = tenant.run('sender', () => captureCarried(system, ref, {}))
+  const carried = tenant.run('sender', () => captureTrace(system, ref, {}))
   const replies = tenant.run('flusher', () => [
-    withCarried(system, carried, () => ask(ref)),
-    withCarried(system, undefined, () => ask(ref)),
+    withTrace(system, carried, () => ask(ref)),
+    withTrace(system, undefined, () => ask(ref)),
     ask(ref),
   ])
   expect(await Promise.all(replies)).toEqual(['sender', 'none', 'flusher'])

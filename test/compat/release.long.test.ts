@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest'
 import { BeaconTokens } from '../../apps/ad-server/src/serving/routes/beacon-token.ts'
 import { SpendJournal } from '../../apps/ad-server/src/shared/spend-journal.ts'
 import { Ledger } from '../../apps/ad-server/src/shared/ledger.ts'
-import { decodeContext, takeSender } from '../../packages/cluster/src/links/message-context.ts'
+import { decodeContext, extractSender } from '../../packages/cluster/src/links/message-context.ts'
 import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 import { decodeHeader } from '../../packages/replicator/src/durable/durable-record.ts'
 import { decodeFact } from '../../packages/replicator/src/wire/facts.ts'
@@ -180,7 +180,9 @@ it.each(setsOf('links'))(
   (release) => {
     const { features, sender } = unpack(release, 'links').expected
     expect(FEATURES).toMatchObject(features)
-    expect(takeSender(decodeContext(Buffer.from(sender, 'hex')))).toMatchObject({ sender: SENDER })
+    expect(extractSender(decodeContext(Buffer.from(sender, 'hex')))).toMatchObject({
+      sender: SENDER,
+    })
   },
 )
 

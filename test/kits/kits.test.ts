@@ -1,4 +1,4 @@
-import { switchesOf } from '@troupe/actor/spi'
+import { featureFlagsOf } from '@troupe/actor/spi'
 import { afterEach, expect, it, vi } from 'vitest'
 import { sourcesIn } from '../repo/repository.ts'
 import { seedList } from '../simulation/seeds.ts'
@@ -20,7 +20,7 @@ const sources = sourcesIn(['apps', 'examples', 'packages/troupe/template', 'test
 const importsOf = (text: string) => text.split(/^(?:const|export|function|it|describe)\b/m)[0]!
 
 it('NEWEST_DEFAULTS is the last value that the runtime accepts', () => {
-  expect(() => switchesOf('unknown')).toThrow(`'${NEWEST_DEFAULTS}' or omitted`)
+  expect(() => featureFlagsOf('unknown')).toThrow(`'${NEWEST_DEFAULTS}' or omitted`)
 })
 
 it('the template, the examples, the ad server and the sample apps of tests set the newest defaults', () => {

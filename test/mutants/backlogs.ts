@@ -58,7 +58,7 @@ export const backlogMutants: readonly Mutant[] = [
   {
     name: 'backlog: the last node does not wait for a restart',
     file: at('entity-host'),
-    search: ' || this.#parkedWork.restarts.size > 0',
+    search: ' || this.#parkedWork.backoffs.size > 0',
     replacement: '',
     ...failing,
   },

@@ -12,7 +12,7 @@ export const downingMutants: readonly Mutant[] = [
   {
     name: 'a held partition counts as stable time',
     file: 'packages/cluster/src/downing/driver.ts',
-    search: 'return this.#downing.postpone(gossip, now)',
+    search: 'return this.#downing.resetStability(gossip, now)',
     replacement: 'return',
     tests: ['test/sharding/held-partition'],
   },

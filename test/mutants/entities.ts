@@ -111,7 +111,7 @@ export const entityMutants: readonly Mutant[] = [
   {
     name: 'pending work: a leave interrupts the running handler',
     file: at('region/entity-host'),
-    search: 'now >= this.#backlogMovesAt',
+    search: 'now >= this.#backlogTransferAt',
     replacement: 'false',
     tests: acceptedWork,
   },

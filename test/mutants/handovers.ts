@@ -73,7 +73,7 @@ export const handoverMutants: readonly Mutant[] = [
     name: 'handover: the running handler is stopped by force',
     file: at('singleton-manager-actor'),
     search:
-      'if (this.#manager.hasSuccessor)\n          this.#backlog.cutOffFromInstance(this.#singleton.stopMessage === undefined)',
+      'if (this.#manager.hasSuccessor)\n          this.#backlog.detachFromMailbox(this.#singleton.stopMessage === undefined)',
     replacement: '',
     tests: handovers,
   },
@@ -115,7 +115,7 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: work accepted during a long poll loses its result',
     file: at('singleton-manager-actor'),
-    search: 'this.#pipedResultsDeadline = Math.min(deadline, this.#pipedResultsDeadlineMax)',
+    search: 'this.#pipeDeadline = Math.min(deadline, this.#pipeDeadlineMax)',
     replacement: '',
     tests: handovers,
   },

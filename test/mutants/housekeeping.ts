@@ -13,15 +13,15 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a crash leaves the times of uses as they were',
     file: replicator('housekeeping/housekeeping'),
-    search: 'if (!this.#handedOverNodes.delete(node))',
-    replacement: 'if (!this.#handedOverNodes.delete(node) && false)',
+    search: 'if (!this.#gracefulLeavers.delete(node))',
+    replacement: 'if (!this.#gracefulLeavers.delete(node) && false)',
     ...simulated,
   },
   {
     name: 'housekeeping: a graceful leave counts as a use of every key',
     file: replicator('housekeeping/housekeeping'),
-    search: 'if (!this.#handedOverNodes.delete(node))',
-    replacement: 'if (!this.#handedOverNodes.delete(node) || true)',
+    search: 'if (!this.#gracefulLeavers.delete(node))',
+    replacement: 'if (!this.#gracefulLeavers.delete(node) || true)',
     ...simulated,
   },
   {
@@ -118,8 +118,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'heir: a joiner does not learn who grants',
     file: replicator('housekeeping/housekeeping'),
-    search: '      this.#grantsFact(now),\n',
-    replacement: '',
+    search: '...facts, this.#grantsFact(now),',
+    replacement: '...facts,',
     ...tested,
   },
   {
@@ -181,8 +181,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a stale copy counts as the newest',
     file: replicator('housekeeping/store-header-builder'),
-    search: 'survivors: [...this.survivingMembers]',
-    replacement: 'survivingMembers: []',
+    search: 'survivors: [...this.mayOutliveSelf]',
+    replacement: 'mayOutliveSelf: []',
     ...simulated,
   },
   {
@@ -195,15 +195,15 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a member that has handed over counts as a survivor',
     file: replicator('housekeeping/housekeeping'),
-    search: 'this.#headerBuilder.survivingMembers.delete(from.uid)',
+    search: 'this.#headerBuilder.mayOutliveSelf.delete(from.uid)',
     replacement: '0',
     ...tested,
   },
   {
     name: 'housekeeping: a late transfer is kept',
-    file: replicator('driver/received-changes'),
-    search: 'rightsIn(entry) > before',
-    replacement: 'rightsIn(entry) < 0',
+    file: replicator('driver/change-receiver'),
+    search: 'localRightsIn(entry) > before',
+    replacement: 'localRightsIn(entry) < 0',
     ...tested,
   },
   {
@@ -216,7 +216,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: the leader keeps the rights of a retired replica',
     file: replicator('housekeeping/pruning'),
-    search: 'this.heirByRetiredReplica.set(replica, heir)',
+    search: 'this.heirByRetiredId.set(replica, heir)',
     replacement: 'void heir',
     ...tested,
   },
@@ -237,7 +237,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: an unsent key is dropped before its time',
     file: replicator('recovery/restore-rules'),
-    search: 'outlivedMs >= this.#recentExpiryMsOf(name)',
+    search: 'outlivedMs >= this.#writerExpiryMsOf(name)',
     replacement: 'outlivedMs >= 0',
     ...tested,
   },
@@ -369,7 +369,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   },
   {
     name: 'counter marks: a refusal of old totals stays on its node',
-    file: replicator('driver/received-changes'),
+    file: replicator('driver/change-receiver'),
     search: 'marked?.counterIncarnation?.hasDiscardedCounts === true',
     replacement: 'marked?.counterIncarnation?.hasDiscardedCounts === null',
     tests: ['test/replicator/second-life.test'],
@@ -377,21 +377,21 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'counter marks: a refused expiry leaves the state marked as stored',
     file: replicator('housekeeping/housekeeping'),
-    search: 'of entries) life?.expiryVetoed()',
+    search: 'of entries) life?.markCountsValid()',
     replacement: 'of entries) void life',
     tests: ['test/replicator/second-life.test'],
   },
   {
     name: 'counter marks: a write between the steps of an expiry is marked as stored',
     file: replicator('housekeeping/housekeeping'),
-    search: 'entry?.counterIncarnation?.expiryVetoed()',
+    search: 'entry?.counterIncarnation?.markCountsValid()',
     replacement: 'void entry',
     tests: ['test/replicator/expiry-steps.test'],
   },
   {
     name: 'counter marks: a write after recovery has set the key aside gets a second mark',
     file: replicator('table/counter-incarnation'),
-    search: 'this.#firstWriteBeforeSetAside > floor',
+    search: 'this.#earlierFirstWriteAt > floor',
     replacement: 'false',
     tests: ['packages/replicator/src/recovery/recovery.test'],
   },
@@ -496,9 +496,9 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'second life: a member that stops at the same time is no peer',
     file: replicator('housekeeping/housekeeping'),
-    search: 'this.#headerBuilder.survivingMembers.delete(from.uid)',
+    search: 'this.#headerBuilder.mayOutliveSelf.delete(from.uid)',
     replacement:
-      '[this.#headerBuilder.survivingMembers.delete(from.uid), this.#headerBuilder.peers.delete(from.uid)]',
+      '[this.#headerBuilder.mayOutliveSelf.delete(from.uid), this.#headerBuilder.peers.delete(from.uid)]',
     tests: ['test/replicator/clean-restart.test'],
   },
   {
@@ -525,7 +525,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'node slots: a starting node trusts the copy of a member that has not recovered',
     file: replicator('recovery/slot-copy-merger'),
-    search: 'copies.filter(hasRecovered).map(',
+    search: 'copies.filter(hadWriterRecovered).map(',
     replacement: 'copies.map(',
     tests: ['test/simulation/churn.test'],
     simulation: 'under churn',
@@ -561,7 +561,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'node slots: a node with a slow clock recovers before it has the data',
     file: replicator('driver/startup'),
-    search: '!(others && members.wasClockBehind)',
+    search: '!(others && members.isSyncBlockedByClock)',
     replacement: 'true',
     ...slots,
   },

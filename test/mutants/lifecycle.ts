@@ -19,7 +19,7 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: a resource that opens during a stop leaks',
     file: 'packages/actor/src/cell/resource.ts',
-    search: ' || this.#releaseShutdown !== undefined',
+    search: ' || this.#unblockShutdown !== undefined',
     replacement: '',
     tests: ['test/actor/resources'],
   },
@@ -47,7 +47,7 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: a shutdown does not wait for close',
     file: 'packages/actor/src/coordinated-shutdown.ts',
-    search: 'await Promise.all(this.#pendingDelays)',
+    search: 'await Promise.all(this.#blockers)',
     replacement: 'void 0',
     tests: ['test/actor/resources'],
   },
@@ -82,7 +82,7 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: a subscription of a handler is replaced',
     file: 'packages/actor/src/cell/actor-cell.ts',
-    search: 'this.system.inSetup === this',
+    search: 'this.system.cellInSetup === this',
     replacement: 'true',
     tests: ['test/replicator/restarted-subscribers'],
   },

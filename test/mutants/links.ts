@@ -144,8 +144,8 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'quarantine is lifted by asking for it again',
     file: at('links/quarantine'),
-    search: '    if (this.#nodes.has(key)) return false\n',
-    replacement: '    if (this.#nodes.delete(key)) return false\n',
+    search: '    if (this.#isHarmfulByNode.has(key)) return false\n',
+    replacement: '    if (this.#isHarmfulByNode.delete(key)) return false\n',
     tests: ['src/links/quarantine'],
   },
   {

@@ -96,8 +96,8 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'members with unknown features are not dialled',
     file: at('membership-actor'),
-    search: 'if (features.isNeeded)',
-    replacement: 'if (!features.isNeeded)',
+    search: 'if (features.wasQueried)',
+    replacement: 'if (!features.wasQueried)',
     tests: ['test/cluster/member-features'],
   },
 ]

@@ -115,7 +115,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'a node that waits for one member passes nothing on',
-    file: replicator('driver/received-changes'),
+    file: replicator('driver/change-receiver'),
     search: 'members.isSynced || (source !== undefined && members.hasSyncedFrom(source))',
     replacement: 'members.isSynced',
     tests: ['test/replicator/overlays.test'],

@@ -12,7 +12,7 @@ export const reportMutants: readonly Mutant[] = [
     name: 'any length of a frame is believed',
     report: 'akka #32791',
     file: at('transport/websocket-network'),
-    search: 'limitHandshake(link, webSocket, socket)',
+    search: 'limitHandshakeBytes(link, webSocket, socket)',
     replacement: '',
     tests: ['test/processes/cluster/hostile.test'],
   },
@@ -53,12 +53,9 @@ export const reportMutants: readonly Mutant[] = [
     name: 'refs of a node that has started again are made for the one before',
     report: 'akka #29828',
     file: at('remote/remoting'),
-    search: '      translator: (peer) => this.#translatorFor(peer),\n',
-    replacement: `      translator: (peer) => {
-        const kept = ((this as { kept?: Map<string, RefTranslator> }).kept ??= new Map())
-        if (!kept.has(peer.address)) kept.set(peer.address, this.#translatorFor(peer))
-        return kept.get(peer.address) as RefTranslator
-      },\n`,
+    search: '      translator: (peer) => this.#refTranslatorFor(peer),\n',
+    replacement:
+      '      translator: (peer) => {\n        const kept = ((this as { kept?: Map<string, RefTranslator> }).kept ??= new Map())\n        if (!kept.has(peer.address)) kept.set(peer.address, this.#refTranslatorFor(peer))\n        return kept.get(peer.address) as RefTranslator\n      },\n',
     tests: between,
   },
   {

@@ -26,8 +26,8 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'a singleton starts although its node may still run on the other side',
     file: manager,
-    search: '    const untilMs = this.#marginTracker.stoppedAt(node, now)\n',
-    replacement: '    const untilMs = 0 * this.#marginTracker.stoppedAt(node, now)\n',
+    search: '    const untilMs = this.#marginTracker.marginEndsAt(node, now)\n',
+    replacement: '    const untilMs = 0 * this.#marginTracker.marginEndsAt(node, now)\n',
     tests: singletons,
     simulation: singletonEnds,
   },

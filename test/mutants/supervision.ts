@@ -1,6 +1,6 @@
 import type { Mutant } from './mutant.ts'
 
-const decision = 'packages/actor/src/fault-tolerance/restart-decision.ts'
+const decision = 'packages/actor/src/fault-tolerance/restart-policy.ts'
 const backoff = 'packages/actor/src/fault-tolerance/backoff.ts'
 const lifecycle = 'packages/actor/src/cell/lifecycle.ts'
 const supervision = ['test/actor/supervision', 'test/actor/restart']
@@ -113,7 +113,7 @@ export const supervisionMutants: readonly Mutant[] = [
     name: 'a strategy wrapped again has its budget back',
     file: lifecycle,
     search: '? known.decision',
-    replacement: '? new RestartDecision(strategy)',
+    replacement: '? new RestartPolicy(strategy)',
     tests: supervision,
   },
   {

@@ -24,7 +24,7 @@ async function shop(options: TestClusterOptions & { isLaunched?: boolean; pruneA
     start({ system, disk }) {
       const durable = { keys: ['stock'], store: new MemoryStore(disk) }
       const data = DistributedData.start(system, { durable, pruneAfterMs })
-      if (isLaunched) replicatorOf(data).startup.predecessorIsGone()
+      if (isLaunched) replicatorOf(data).startup.markPredecessorGone()
       grantOnDemand(data, Stock)
     },
   })

@@ -49,7 +49,7 @@ it("a write to a restored counter in the middle of its expiry keeps the writer's
     nodes.deliver()
   }
   const { table } = c.replicator
-  const { state, layout } = table.changesOf(table.find(Views.name)!, 0)
+  const { state, layout } = table.encodeDelta(table.find(Views.name)!, 0)
   table.merge(Views.name, 'GCounter', state, 0, layout, true)
   nodes.advance(60_000)
   const take = (node: typeof a, step: 'Idle' | 'Expire') =>

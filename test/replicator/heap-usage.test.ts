@@ -3,7 +3,7 @@ import { keyOf, LWWMapKey, LWWRegisterKey } from '@troupe/replicator'
 import { CapturedLogs } from '@troupe/testkit'
 import { expect, it } from 'vitest'
 import type { Environment } from '../../packages/replicator/src/environment.ts'
-import { heapUsageOf, HeapWatch } from '../../packages/replicator/src/driver/heap-usage.ts'
+import { heapUsageOf, HeapMonitor } from '../../packages/replicator/src/driver/heap-usage.ts'
 import { metricsOf } from '../../packages/replicator/src/metrics.ts'
 import { Node } from './machines.ts'
 
@@ -23,10 +23,10 @@ it('heapUsageOf groups many small keys by prefix, and estimates the size of one 
   expect((groups.get('pages') ?? 0) / 10_000_000).toBeCloseTo(1, 1)
 })
 
-it('HeapWatch warns once when replicated data reaches about a quarter of the heap, and names the largest key group', () => {
+it('HeapMonitor warns once when replicated data reaches about a quarter of the heap, and names the largest key group', () => {
   const node = new Node('a')
   const logs = new CapturedLogs()
-  const watch = new HeapWatch(
+  const watch = new HeapMonitor(
     { log: logs.logger } as Environment,
     node.replicator.table,
     10_000_000,
@@ -68,10 +68,14 @@ it.each<[string, unknown]>([
   },
 )
 
-it('the HeapWatch warning names tombstones as the cause and suggests remedies when a map holds mostly tombstones', () => {
+it('the HeapMonitor warning names tombstones as the cause and suggests remedies when a map holds mostly tombstones', () => {
   const node = new Node('a')
   const logs = new CapturedLogs()
-  const watch = new HeapWatch({ log: logs.logger } as Environment, node.replicator.table, 4_000_000)
+  const watch = new HeapMonitor(
+    { log: logs.logger } as Environment,
+    node.replicator.table,
+    4_000_000,
+  )
   node.update(LWWMapKey.create<string, number>('carts'), (map) => {
     for (let i = 0; i < 10_000; i++) map.remove(`cart-${i}`)
     map.put('open', 1)

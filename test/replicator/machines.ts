@@ -11,7 +11,7 @@ import {
   writeLocal,
 } from '@troupe/replicator'
 import { Counters } from '../../packages/replicator/src/environment.ts'
-import { CommonSettings } from '../../packages/replicator/src/wire/common-settings.ts'
+import { SettingsComparer } from '../../packages/replicator/src/wire/common-settings.ts'
 import type { ReplicatorMessage } from '../../packages/replicator/src/wire/protocol.ts'
 import { Replicator } from '../../packages/replicator/src/replicator.ts'
 import type { WriteResult } from '../../packages/replicator/src/replies.ts'
@@ -138,7 +138,7 @@ export const COMPLETE: ReplicatorMessage = {
   type: 'Complete',
   number: 1,
   forgottenBefore: 0,
-  ...new CommonSettings(defaultReplicatorSettings).reportFor(true),
+  ...new SettingsComparer(defaultReplicatorSettings).reportFor(true),
 }
 
 /** Several nodes that are members for each other; `deliver` carries what they say. */

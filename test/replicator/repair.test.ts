@@ -167,7 +167,7 @@ describe('the removal of an element that a node never received', () => {
 function deltaOf({ replicator: { table } }: Node, name: string): ReplicatorMessage {
   const entry = table.find(name)
   if (entry === undefined) throw new Error(`no ${name}`)
-  const { state } = table.changesOf(entry, 0)
+  const { state } = table.encodeDelta(entry, 0)
   const valueType = entry.type?.typeName ?? ''
   return { type: 'Delta', number: 1, name, valueType, pieces: 0, state }
 }

@@ -177,7 +177,7 @@ describe('a durable counter that expired and was recreated while one member kept
     a.update(Hits, (hits) => hits.increment(5))
     nodes.deliver()
     const { table } = c.replicator
-    const { state, layout } = table.changesOf(table.find('k')!, 0)
+    const { state, layout } = table.encodeDelta(table.find('k')!, 0)
     table.merge('k', 'GCounter', state, 0, layout, true)
     nodes.advance(20_000)
     for (const node of [a, b]) ENDS.expired(node)
@@ -205,7 +205,7 @@ describe('a durable counter that expired and was recreated while one member kept
   it("drops its metadata about a departed replica once that replica's id is forgotten, without changing the counter's value", () => {
     const { a, c } = afterExpiry()
     const { table } = c.replicator
-    const markBytes = () => table.changesOf(table.find('k')!, 0).layout!.length
+    const markBytes = () => table.encodeDelta(table.find('k')!, 0).layout!.length
     c.update(Hits, (hits) => hits.prune('A', 'C'))
     const before = markBytes()
     c.replicator.receive(a.address, { type: 'Forget', replicas: ['A'] })

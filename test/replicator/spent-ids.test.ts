@@ -10,7 +10,9 @@ const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>
 const PRUNING = { pruneAfterMs: 30_000 }
 
 const hasId = (node: SimulatedNode, id: string) =>
-  new TextDecoder().decode(replicatorOf(dataOf(node)).table.encodeState(Room.name)).includes(id)
+  new TextDecoder()
+    .decode(replicatorOf(dataOf(node)).table.encodeForMeasuring(Room.name))
+    .includes(id)
 
 async function restart(cluster: TestCluster, node: SimulatedNode): Promise<void> {
   await node.stop()

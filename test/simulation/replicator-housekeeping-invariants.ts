@@ -81,7 +81,7 @@ export class HousekeepingInvariants {
     check('Counts', 'views', before.views <= after.views && after.views <= this.model.views)
     const rights = copiesOf('stock').map(({ value }) => (value as BoundedCounter).rights)
     check('Rights', 'stock', rights.reduce((sum, each) => sum + each, 0) <= this.model.stock)
-    for (const { name, changes, recordedChanges: weight } of table.entries)
+    for (const { name, changes, trackedUpTo: weight } of table.entries)
       check('Recorded changes', name, changes === weight)
     return after
   }

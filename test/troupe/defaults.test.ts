@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
-import { switchesOf } from '@troupe/actor/spi'
+import { featureFlagsOf } from '@troupe/actor/spi'
 import { checkSimulation } from '@troupe/testkit/simulator'
 import { actor, entity, refOf } from 'troupe'
 import { type ActorContext, type ActorRef, type Behavior, Behaviors, request } from 'troupe/actor'
@@ -111,7 +111,7 @@ it("with defaults: '0.9', queued requests fail with NOT_DELIVERED if a persisten
 })
 
 it("the newest defaults keep every switch on, except the one that only '0.9' has", () => {
-  const switches = Object.entries(switchesOf(NEWEST_DEFAULTS))
+  const switches = Object.entries(featureFlagsOf(NEWEST_DEFAULTS))
   expect(switches.filter(([, isOn]) => !isOn)).toEqual([['givesMocksRealTime', false]])
 })
 

@@ -82,7 +82,7 @@ export class CoordinatedShutdown {
   readonly #timeoutsMin = new Map<ShutdownPhase, number>()
   readonly #abortingPhases = new Set<ShutdownPhase>()
   readonly #reports: PhaseReport[] = []
-  readonly #pendingDelays = new Set<Promise<void>>()
+  readonly #blockers = new Set<Promise<void>>()
   #completion: Promise<void> | undefined
   #reason: ShutdownReason | undefined
   #isAborted = false
@@ -130,15 +130,15 @@ export class CoordinatedShutdown {
    * whether it was still pending. A task added after its phase began never runs.
    */
   addTask(phase: ShutdownPhase, name: string, work: ShutdownTask): () => boolean {
-    return this.#addStep(phase, 0, name, work)
+    return this.#addTaskAtStep(phase, 0, name, work)
   }
 
   static {
-    addShutdownStep = (shutdown, ...task) => shutdown.#addStep(...task)
-    delayShutdown = (shutdown) => shutdown.#addDelay()
+    addShutdownStep = (shutdown, ...task) => shutdown.#addTaskAtStep(...task)
+    delayShutdown = (shutdown) => shutdown.#addBlocker()
   }
 
-  #addStep(
+  #addTaskAtStep(
     phase: ShutdownPhase,
     step: number,
     name: string,
@@ -204,11 +204,11 @@ export class CoordinatedShutdown {
     this.#timeoutsMin.set(phase, Math.max(timeoutMs, this.#timeoutsMin.get(phase) ?? 0))
   }
 
-  #addDelay(): () => void {
+  #addBlocker(): () => void {
     let end!: () => void
     const delay = new Promise<void>((resolve) => (end = resolve))
-    this.#pendingDelays.add(delay)
-    void delay.then(() => this.#pendingDelays.delete(delay))
+    this.#blockers.add(delay)
+    void delay.then(() => this.#blockers.delete(delay))
     return end
   }
 
@@ -297,8 +297,7 @@ export class CoordinatedShutdown {
         this.#log.warn({ phase, timeoutMs, unfinished: late }, 'shutdown phase timed out')
         names.push(...late)
       }
-      if (this.#pendingDelays.size > 0 && LONG_PHASES.has(phase))
-        await Promise.all(this.#pendingDelays)
+      if (this.#blockers.size > 0 && LONG_PHASES.has(phase)) await Promise.all(this.#blockers)
     }
     const tookMs = this.#platform.clock.monotonicMs() - startedAt
     return { phase, tookMs, failed: [...failed], unfinished: names }

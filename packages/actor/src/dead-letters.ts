@@ -83,7 +83,7 @@ export class DeadLetters {
   readonly #isShuttingDown: () => boolean
   readonly #forgetAttempt: ((message: unknown) => void) | undefined
   readonly #counts = new Map<string, number>()
-  readonly #suppressed = new Map<string, number>()
+  readonly #suppressedCounts = new Map<string, number>()
   /** The published `DeadLetter` events. Losing one of them must not publish another. */
   readonly #publishedLetters = new WeakSet<DeadLetter>()
   #isPublishing = false
@@ -122,7 +122,7 @@ export class DeadLetters {
 
   /** The number of suppressed dead letters, by reason. */
   get suppressed(): ReadonlyMap<DropReason, number> {
-    return this.#suppressed
+    return this.#suppressedCounts
   }
 
   /**
@@ -144,7 +144,7 @@ export class DeadLetters {
 
   /** Records a harmless loss, which is counted separately and never logged. */
   suppress(message: unknown, recipient: ActorRef<never>, reason: DropReason): void {
-    countReason(this.#suppressed, reason)
+    countReason(this.#suppressedCounts, reason)
     this.#forgetAttempt?.(message)
     if (!this.#publishedLetters.has(message as DeadLetter)) {
       this.#publish(SuppressedDeadLetterEvents, message, recipient, reason)

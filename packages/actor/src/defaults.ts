@@ -120,7 +120,7 @@ const SWITCHES = new Map<unknown, Switches>([
 ])
 
 /** Returns the switches of `defaults`, or refuses an unknown value with the error of the caller's package. */
-export function switchesOf(
+export function featureFlagsOf(
   defaults: unknown,
   Refusal: new (code: 'INVALID_SETTING', text: string) => Error = ActorError,
 ): Switches {

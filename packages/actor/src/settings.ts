@@ -1,5 +1,5 @@
 import { ActorError } from './errors.ts'
-import { unknownName } from './system/unknown-name.ts'
+import { unknownOptionText } from './system/unknown-name.ts'
 
 /** Settings of one actor system. Invalid values throw INVALID_SETTING. */
 export interface ActorSettings {
@@ -38,7 +38,7 @@ export function actorSettings(overrides: Partial<ActorSettings> = {}): ActorSett
   const settings = { ...defaultActorSettings, ...overrides }
   for (const [name, value] of Object.entries(settings)) {
     if (!(name in defaultActorSettings))
-      throwInvalidSetting(unknownName(name, defaultActorSettings))
+      throwInvalidSetting(unknownOptionText(name, defaultActorSettings))
     if (name === 'deadLettersLoggedInShutdown') {
       if (typeof value !== 'boolean')
         throwInvalidSetting(`${name} must be true or false, got ${String(value)}`)

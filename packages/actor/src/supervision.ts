@@ -1,5 +1,5 @@
 import { checkBackoff, checkAtLeast } from './fault-tolerance/backoff.ts'
-import { checkNames } from './system/unknown-name.ts'
+import { checkKnownOptions } from './system/unknown-name.ts'
 import { outOfRange } from './errors.ts'
 
 /** What happens to an actor whose handler throws. The default, without any strategy, is to stop. */
@@ -71,7 +71,7 @@ export const SupervisorStrategy: {
   resume: { type: 'Resume' },
   stop: { type: 'Stop' },
   restart: (options = {}) => {
-    checkNames(options, RESTART_OPTIONS)
+    checkKnownOptions(options, RESTART_OPTIONS)
     if (options.withinMs !== undefined && options.limit === undefined) {
       throw outOfRange('restart: withinMs needs a limit')
     }
@@ -80,7 +80,7 @@ export const SupervisorStrategy: {
     return { type: 'Restart', ...options }
   },
   restartWithBackoff: (options) => {
-    checkNames(options, BACKOFF_OPTIONS)
+    checkKnownOptions(options, BACKOFF_OPTIONS)
     checkBackoff(options)
     checkOptionalMinimum('limit', options.limit, 0)
     checkOptionalMinimum('resetAfterMs', options.resetAfterMs, 1)

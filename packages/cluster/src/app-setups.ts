@@ -17,7 +17,11 @@ export const appSetups: WeakMap<ActorSystem, 'Running' | 'Ended'> = new WeakMap(
 export const postponedStarts: WeakMap<ActorSystem, (() => void)[]> = new WeakMap()
 
 /** Starts an actor that has just been spawned only when the node's app may run, and then calls `onStart`. */
-export function startWithApp(system: ActorSystem, ref: ActorRef<never>, onStart: () => void): void {
+export function startWhenAppReady(
+  system: ActorSystem,
+  ref: ActorRef<never>,
+  onStart: () => void,
+): void {
   const starts = postponedStarts.get(system)
   if (starts === undefined) onStart()
   else starts.push(postponeStart(ref), onStart)

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { eventsBetween, stateOf } from './cluster-events.ts'
-import { emptyGossip, type Gossip, memberTable } from './membership/gossip.ts'
+import { emptyGossip, type Gossip, sortedMemberMap } from './membership/gossip.ts'
 import { type Member, type MemberStatus } from './membership/member.ts'
 import { Reachability } from './membership/reachability.ts'
 import { nodeKey } from './node-address.ts'
@@ -15,7 +15,7 @@ function member(name: string, status: MemberStatus, uid?: string): Member {
 function view(members: readonly Member[], reachability = Reachability.none): Gossip {
   return {
     ...emptyGossip,
-    members: memberTable(members.map((each) => [nodeKey(each.node), each])),
+    members: sortedMemberMap(members.map((each) => [nodeKey(each.node), each])),
     reachability,
   }
 }

@@ -1,5 +1,5 @@
 import type { Logger } from '@troupe/actor'
-import { unknownName } from '@troupe/actor/spi'
+import { unknownOptionText } from '@troupe/actor/spi'
 import type { Arbiter } from './arbiter/roster.ts'
 import { clusterError } from './errors.ts'
 import { downingFingerprint, downingRules, type DowningSettings } from './downing/settings.ts'
@@ -164,7 +164,7 @@ export function clusterSettings(
   const said = Object.entries(overrides).filter(([, value]) => value !== undefined)
   for (const [name] of said) {
     if (!(name in defaultClusterSettings))
-      throw clusterError('INVALID_SETTING', unknownName(name, defaultClusterSettings))
+      throw clusterError('INVALID_SETTING', unknownOptionText(name, defaultClusterSettings))
   }
   const chosen: ClusterSettings = { ...defaultClusterSettings, ...Object.fromEntries(said) }
   // `downing.stableAfterMs` overrides the top-level setting, so that all components use the same value.

@@ -20,7 +20,7 @@ export { isWireValue, registerWireValue, type WireValue } from './serialization/
 export { InstanceLease, type LeaseAnswered } from './singleton/instance-lease.ts'
 export { PacedSender } from './singleton/paced-sender.ts'
 export { clusterSettings } from './settings.ts'
-export { appSetups, postponedStarts, startWithApp } from './app-setups.ts'
+export { appSetups, postponedStarts, startWhenAppReady } from './app-setups.ts'
 export { isOutsideRoster, joinProblem, rosterSlots } from './cluster.ts'
 export { lacksServices } from './services/catch-up.ts'
 export { findCrdtType, listedTypes } from './serialization/custom-crdts.ts'

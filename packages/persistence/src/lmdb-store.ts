@@ -9,9 +9,9 @@ import { resolve } from 'node:path'
 import { reasonOf } from '@troupe/actor'
 import {
   checkLmdbFile,
-  checkNames,
+  checkKnownOptions,
   runOutsideAsyncContext,
-  firstLmdbRead,
+  guardFirstLmdbRead,
   lmdbCheckSteps,
 } from '@troupe/actor/spi'
 import { type Database, open, type RootDatabase } from 'lmdb'
@@ -112,7 +112,7 @@ class LmdbStore implements PersistenceStore {
   identity: string | undefined
 
   constructor(options: LmdbStoreOptions) {
-    checkNames(options, { path: true }, PersistenceError)
+    checkKnownOptions(options, { path: true }, PersistenceError)
     const { path } = options
     // Without a path, LMDB would use a temporary file and delete it on close.
     if (typeof path !== 'string' || path === '') {
@@ -147,11 +147,11 @@ class LmdbStore implements PersistenceStore {
       checkLmdbFile(`${this.#path}-gate`)
       gate = open({ path: `${this.#path}-gate`, ...MODE })
       // Finds an equal process id before taking the gate, which would block the other process's commits meanwhile.
-      firstLmdbRead(gate.useReadTransaction.bind(gate)).done()
+      guardFirstLmdbRead(gate.useReadTransaction.bind(gate)).done()
       const { file, snapshot } = gate.transactionSync(() => {
         steps.next()
         root = open({ path: this.#path, ...MODE })
-        return { file: root, snapshot: firstLmdbRead(root.useReadTransaction.bind(root)) }
+        return { file: root, snapshot: guardFirstLmdbRead(root.useReadTransaction.bind(root)) }
       })
       // The snapshot prevents page reuse, so the check need not block other writers or the event loop.
       try {

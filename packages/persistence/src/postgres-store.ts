@@ -6,7 +6,7 @@
  */
 import { reasonOf } from '@troupe/actor'
 import {
-  checkNames,
+  checkKnownOptions,
   runOutsideAsyncContext,
   PostgresDatabase,
   type PostgresLayout,
@@ -84,7 +84,7 @@ export function postgresStore(
 export function migrationSql(
   options: { readonly schema?: string; readonly role?: string } = {},
 ): string {
-  checkNames(options, { schema: true, role: true }, PersistenceError)
+  checkKnownOptions(options, { schema: true, role: true }, PersistenceError)
   return LAYOUTS.map((layout) => postgresMigrationSql(layout, options, PersistenceError)).reduce(
     (script, next) => script.replace(/commit;\n$/, '') + next.replace(/^begin .*\n/, ''),
   )
@@ -118,7 +118,7 @@ class PostgresStore implements PersistenceStore {
   identity: string | undefined
 
   constructor(options: Options) {
-    checkNames(options, OPTIONS, PersistenceError)
+    checkKnownOptions(options, OPTIONS, PersistenceError)
     this.#database = new PostgresDatabase(options, {
       Pool: pg.Pool,
       Client: pg.Client,
@@ -126,7 +126,7 @@ class PostgresStore implements PersistenceStore {
       Invalid: PersistenceError,
     })
     this.#schema = options.schema ?? 'troupe'
-    this.place = this.#database.place
+    this.place = this.#database.displayAddress
     this.stateIndexes = new PostgresIndexes(this.#database, this.#guard)
   }
 

@@ -1,4 +1,4 @@
-import { unknownName } from '@troupe/actor/spi'
+import { unknownOptionText } from '@troupe/actor/spi'
 import { PersistenceError } from './errors.ts'
 
 /** One system's persistence settings. Invalid values throw INVALID_SETTING. */
@@ -30,7 +30,8 @@ export function persistenceSettings(
 ): PersistenceSettings {
   const settings = { ...defaultPersistenceSettings, ...overrides }
   for (const [name, value] of Object.entries(settings)) {
-    if (!(name in defaultPersistenceSettings)) refuse(unknownName(name, defaultPersistenceSettings))
+    if (!(name in defaultPersistenceSettings))
+      refuse(unknownOptionText(name, defaultPersistenceSettings))
     const isCount = name.endsWith('Max')
     const isFine = isCount ? Number.isSafeInteger(value) && value >= 1 : value > 0
     if (!isFine)

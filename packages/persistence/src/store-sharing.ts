@@ -6,7 +6,7 @@ import {
   Receptionist,
   ServiceKey,
 } from '@troupe/actor'
-import { nameFor } from '@troupe/actor/spi'
+import { escapeActorName } from '@troupe/actor/spi'
 import type { PersistenceStore } from './store.ts'
 
 /**
@@ -85,7 +85,7 @@ export class StoreSharing {
   }
 
   get #name(): string {
-    return nameFor(`persistence-store-${this.#store.identity}`)
+    return escapeActorName(`persistence-store-${this.#store.identity}`)
   }
 }
 

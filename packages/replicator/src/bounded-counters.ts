@@ -24,12 +24,12 @@ export function grantOnDemand(
   let unsubscribe = data.subscribe(key, grant)
   // A node holds its rights while its dependencies are disposed, so it must keep granting them.
   const keep = (): void => void (unsubscribe = data.subscribe(key, grant))
-  replicator?.subscriptions.resubscribeAfterEnd.add(keep)
+  replicator?.subscriptions.resubscribers.add(keep)
   let isGranting = true
   return () => {
     if (isGranting) replicator?.changeGranterCount(key.name, -1)
     isGranting = false
-    replicator?.subscriptions.resubscribeAfterEnd.delete(keep)
+    replicator?.subscriptions.resubscribers.delete(keep)
     unsubscribe()
   }
 }

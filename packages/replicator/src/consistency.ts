@@ -72,11 +72,11 @@ export function writeTo(replicas: number, { timeoutMs }: Timeout): WriteConsiste
  * ```
  */
 export function writeMajority(options: MajorityOptions): WriteConsistency {
-  return { type: 'WriteMajority', ...majorityOf({ ...options, additional: 0 }) }
+  return { type: 'WriteMajority', ...checkMajority({ ...options, additional: 0 }) }
 }
 /** Confirms a write once a majority plus `additional` members have it, capped at all members. */
 export function writeMajorityPlus(options: MajorityPlusOptions): WriteConsistency {
-  return { type: 'WriteMajority', ...majorityOf(options) }
+  return { type: 'WriteMajority', ...checkMajority(options) }
 }
 /**
  * Confirms a write once every member has it. If one is unreachable for `timeoutMs`, the reply is `UpdateTimeout`, and
@@ -107,11 +107,11 @@ export function readFrom(replicas: number, { timeoutMs }: Timeout): ReadConsiste
  * ```
  */
 export function readMajority(options: MajorityOptions): ReadConsistency {
-  return { type: 'ReadMajority', ...majorityOf({ ...options, additional: 0 }) }
+  return { type: 'ReadMajority', ...checkMajority({ ...options, additional: 0 }) }
 }
 /** Merges the replicas of a majority plus `additional` members, capped at all members. */
 export function readMajorityPlus(options: MajorityPlusOptions): ReadConsistency {
-  return { type: 'ReadMajority', ...majorityOf(options) }
+  return { type: 'ReadMajority', ...checkMajority(options) }
 }
 /** Merges the replicas of all members. */
 export function readAll({ timeoutMs }: Timeout): ReadConsistency {
@@ -161,7 +161,7 @@ function majoritySize(members: number, kept: number, { additional, minCap }: Maj
   return Math.max(majority, Math.min(members, Math.max(majority + additional, minCap)))
 }
 
-function majorityOf({ timeoutMs, additional, minCap = 0 }: MajorityPlusOptions): Majority {
+function checkMajority({ timeoutMs, additional, minCap = 0 }: MajorityPlusOptions): Majority {
   for (const [name, value] of Object.entries({ additional, minCap })) {
     if (Number.isSafeInteger(value) && value >= 0) continue
     throw new ReplicatorError(

@@ -1,5 +1,5 @@
 import { ActorError, type ActorRef, type ActorSystem, type Extension } from '@troupe/actor'
-import { checkNames, MetricSources } from '@troupe/actor/spi'
+import { checkKnownOptions, MetricSources } from '@troupe/actor/spi'
 import { type Crdt, formatDigest } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
 import {
@@ -55,7 +55,7 @@ export interface UpdateOptions {
 
 /** Returns the internal `Replicator`, for Troupe's own packages. */
 export let replicatorOf: (data: DistributedData) => Replicator
-export let inPlaceCheckOf: (data: DistributedData) => ReplicatorActor['inPlaceCheck']
+export let mutationDetectorOf: (data: DistributedData) => ReplicatorActor['mutationDetector']
 /** Whether `data` is an application's proxy or test double, which has no replicator of its own. */
 export let isWrapper: (data: DistributedData) => boolean
 
@@ -93,7 +93,7 @@ export class DistributedData {
 
   static {
     replicatorOf = (data) => data.#replicator
-    inPlaceCheckOf = (data) => data.#replicatorActor.inPlaceCheck
+    mutationDetectorOf = (data) => data.#replicatorActor.mutationDetector
     isWrapper = (data) => !(#replicator in data)
   }
 
@@ -168,9 +168,10 @@ export class DistributedData {
         new Promise((resolve) =>
           replicator.read(key, consistencyOf(options, readLocal), (result) =>
             resolve(
-              replicator.guardAgainstMisuse(
-                getReply(key, result, replicator),
-              ) as unknown as GetReply<T, View>,
+              replicator.guardReply(getReply(key, result, replicator)) as unknown as GetReply<
+                T,
+                View
+              >,
             ),
           ),
         ),
@@ -211,9 +212,10 @@ export class DistributedData {
             consistencyOf(options, writeLocal, UPDATE_OPTIONS),
             (result) =>
               resolve(
-                this.#replicator.guardAgainstMisuse(
-                  updateReply(key, result),
-                ) as unknown as UpdateReply<T, View>,
+                this.#replicator.guardReply(updateReply(key, result)) as unknown as UpdateReply<
+                  T,
+                  View
+                >,
               ),
           ),
         ),
@@ -228,7 +230,7 @@ export class DistributedData {
   ): Promise<UpdateReply<T, View>> {
     const read = await this.get(key, { consistency: readFirst })
     if (read.type !== 'GetFailure') return this.update(key, modify, options)
-    checkNames(options, UPDATE_OPTIONS, ReplicatorError)
+    checkKnownOptions(options, UPDATE_OPTIONS, ReplicatorError)
     const replicator = this.#replicator
     const apply = (): Promise<UpdateReply<T, View>> => this.update(key, modify)
     const isRefused = read.reason === 'StoreNotLoaded' || read.reason === 'KeyHasOtherType'
@@ -373,7 +375,7 @@ export class DistributedData {
   ): () => void {
     const { members } = this.#replicator
     return enforceOnceAtThreshold(this.#replicator, { source, threshold }, enforce, (act) =>
-      this.#replicator.when(() => members.hasLowestAddress, act),
+      this.#replicator.onceTrue(() => members.hasLowestAddress, act),
     )
   }
 
@@ -464,7 +466,7 @@ function consistencyOf<C>(
   otherwise: C,
   known: object = { consistency: true },
 ): C {
-  checkNames(options, known, ReplicatorError)
+  checkKnownOptions(options, known, ReplicatorError)
   return options.consistency ?? otherwise
 }
 

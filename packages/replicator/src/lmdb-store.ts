@@ -1,4 +1,4 @@
-import { checkLmdbFile, checkNames, firstLmdbRead } from '@troupe/actor/spi'
+import { checkLmdbFile, checkKnownOptions, guardFirstLmdbRead } from '@troupe/actor/spi'
 import { open, type RootDatabase } from 'lmdb'
 import type { DurableStore } from './durable-store.ts'
 import { ReplicatorError } from './errors.ts'
@@ -28,7 +28,7 @@ class LmdbStore implements DurableStore {
   #unlock: (() => Promise<void>) | undefined
 
   constructor(options: LmdbStoreOptions) {
-    checkNames(options, { path: true, fsync: true }, ReplicatorError)
+    checkKnownOptions(options, { path: true, fsync: true }, ReplicatorError)
     const { path } = options
     // Without a path, LMDB would use a temporary file and delete it on close.
     if (typeof path !== 'string' || path === '') {
@@ -115,7 +115,7 @@ async function lock(path: string): Promise<() => Promise<void>> {
     return file.close()
   }
   try {
-    reader = firstLmdbRead(() => file.useReadTransaction())
+    reader = guardFirstLmdbRead(() => file.useReadTransaction())
     file.readerCheck()
     // One line for each active reader: process, thread, transaction.
     const readers = file.readerList().match(/^\s*\d+ \w+ \d+$/gm) ?? []

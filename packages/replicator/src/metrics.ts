@@ -60,7 +60,7 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
     if (keys++ % every === 0) {
       const since = Math.max(0, entry.changes - SAMPLE_CHANGES)
       for (const _ of value.changedSince(since)) sample.entries++
-      sample.bytes += table.changesOf(entry, since).state.length
+      sample.bytes += table.encodeDelta(entry, since).state.length
     }
     entries += size
     tombstones += tombstoneCountOf(value)

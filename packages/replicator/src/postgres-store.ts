@@ -1,6 +1,6 @@
 import { reasonOf } from '@troupe/actor'
 import {
-  checkNames,
+  checkKnownOptions,
   PostgresDatabase,
   postgresFunction,
   type PostgresLayout,
@@ -49,7 +49,7 @@ export function postgresStore(
 export function migrationSql(
   options: { readonly schema?: string; readonly role?: string } = {},
 ): string {
-  checkNames(options, { schema: true, role: true }, ReplicatorError)
+  checkKnownOptions(options, { schema: true, role: true }, ReplicatorError)
   return postgresMigrationSql(LAYOUT, options, ReplicatorError)
 }
 
@@ -62,7 +62,7 @@ class PostgresStore implements DurableStore {
   #writeSequence = 0
 
   constructor(options: Options) {
-    checkNames(options, OPTIONS, ReplicatorError)
+    checkKnownOptions(options, OPTIONS, ReplicatorError)
     const { node } = options
     if (typeof node !== 'string' || node === '') {
       throw new ReplicatorError(
@@ -89,7 +89,7 @@ class PostgresStore implements DurableStore {
       const whose = `the records of node ${JSON.stringify(this.#nodeSlot)} in PostgreSQL`
       throw new ReplicatorError(
         'STORE_NOT_LOADED',
-        `${whose} cannot be read from ${this.#database.place}: ${reasonOf(cause)}`,
+        `${whose} cannot be read from ${this.#database.displayAddress}: ${reasonOf(cause)}`,
         { cause },
       )
     }

@@ -13,7 +13,7 @@ import { listedTypes, sameNode } from '@troupe/cluster/spi'
 import type { Crdt } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
 import { ActorSubscriptions, type Redelivery } from './driver/actor-subscriptions.ts'
-import { InPlaceCheck } from './driver/in-place-check.ts'
+import { MutationDetector } from './driver/mutation-detector.ts'
 import { Shutdown } from './driver/shutdown.ts'
 import { createEnvironment } from './environment.ts'
 import type { AnyKey, Key } from './key.ts'
@@ -59,7 +59,7 @@ type Message =
  */
 export class ReplicatorActor {
   readonly replicator: Replicator
-  readonly inPlaceCheck: InPlaceCheck
+  readonly mutationDetector: MutationDetector
   readonly actor: ActorRef<ReplicatorCommand>
   readonly #system: ActorSystem
   readonly #cluster: Cluster
@@ -90,7 +90,7 @@ export class ReplicatorActor {
     })
     const replicator = (this.replicator = new Replicator(env))
     const shutdown: Shutdown = new Shutdown(cluster, replicator)
-    this.inPlaceCheck = new InPlaceCheck(system, replicator.table, replicator.counters)
+    this.mutationDetector = new MutationDetector(system, replicator.table, replicator.counters)
     // Load only after spawning the actor: a duplicate start fails there, and must not touch the store.
     let load = (): void => {}
     this.loading =
@@ -164,12 +164,12 @@ export class ReplicatorActor {
           isLeader: state.leader !== undefined && sameNode(state.leader, self),
           areAllReachable: state.unreachable.length === 0,
         })
-        this.inPlaceCheck.tick()
+        this.mutationDetector.tick()
         return
       }
       case 'CompleteTick':
         this.replicator.previewStoredKeys()
-        this.#warnOfSkewOrStalledSync()
+        this.#warnOfSkewOrStall()
         return
       case 'Repeat':
         return message.subscribe()
@@ -329,7 +329,7 @@ export class ReplicatorActor {
   }
 
   /** Warns of clock skew or a stalled initial sync, as when a member runs no replicator. */
-  #warnOfSkewOrStalledSync(): void {
+  #warnOfSkewOrStall(): void {
     const { members, isSynced } = this.replicator
     const { clock } = this.#context.system.platform
     if (members.isClockAhead(clock.monotonicMs())) this.#context.log.warn({}, CLOCK_AHEAD)

@@ -6,12 +6,12 @@ import { type ReadConsistency, writeAll, type WriteConsistency } from './consist
 import { Derivations } from './dataflow/derivations.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { ImpureFold } from './dataflow/derived-fold.ts'
-import { HeapWatch } from './driver/heap-usage.ts'
+import { HeapMonitor } from './driver/heap-usage.ts'
 import type { Parts } from './driver/parts.ts'
-import { ReceivedChanges } from './driver/received-changes.ts'
+import { ChangeReceiver } from './driver/change-receiver.ts'
 import { SendScheduler } from './driver/send-scheduler.ts'
 import { Startup } from './driver/startup.ts'
-import { UpdateCallback, warnIfTypeUnlisted } from './driver/update-callback.ts'
+import { UpdateMisuseDetector, warnIfTypeUnlisted } from './driver/update-callback.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
 import type { Counters, Environment } from './environment.ts'
 import { ReplicatorError } from './errors.ts'
@@ -24,12 +24,12 @@ import type { PeerMetrics } from './exchange/peer.ts'
 import { TombstoneHorizon } from './exchange/tombstone-horizon.ts'
 import { Housekeeping, type LeaderStatus } from './housekeeping/housekeeping.ts'
 import { type AnyKey, LWWRegisterKey } from './key.ts'
-import { PendingReads, ReadReplies } from './quorum/pending-reads.ts'
+import { PendingReads, ReadResponder } from './quorum/pending-reads.ts'
 import { PendingWrites } from './quorum/pending-writes.ts'
 import { StartupQueue } from './quorum/startup-queue.ts'
 import { TracedWrites } from './quorum/traced-writes.ts'
 import { StaleDeletions } from './recovery/stale-deletions.ts'
-import { type ReadResult, resultOf, throwOnValueAccess, type WriteResult } from './replies.ts'
+import { type ReadResult, resultOf, addThrowingStubs, type WriteResult } from './replies.ts'
 import { isRuntimeKey } from './settings.ts'
 import { type Listener, notificationOf, Subscriptions } from './subscriptions/subscriptions.ts'
 import { type WaitOptions, waitWithTimeout } from './subscriptions/waiting.ts'
@@ -65,15 +65,15 @@ export class Replicator {
   readonly #pendingWrites: PendingWrites
   #tracedWrites: TracedWrites | undefined
   readonly #pendingReads: PendingReads
-  readonly #readReplies: ReadReplies
+  readonly #readResponder: ReadResponder
   readonly #antiEntropy: AntiEntropy
   /** The values whose removed elements may still need `compactRemovals`. */
   readonly #valuesToCompact = new Set<Crdt>()
   readonly #housekeeping: Housekeeping
-  readonly #heapWatch: HeapWatch
+  readonly #heapMonitor: HeapMonitor
   readonly #initialSync: InitialSync
-  readonly #sender: SendScheduler
-  readonly #received: ReceivedChanges
+  readonly #sendScheduler: SendScheduler
+  readonly #receiver: ChangeReceiver
   #lastSender: { readonly from: UniqueAddress; readonly node: string } | undefined
   readonly #waiters = new Set<{ readonly isReached: () => boolean; readonly resolve: () => void }>()
 
@@ -108,15 +108,17 @@ export class Replicator {
     }
     this.counters = env.counters
     this.#env = env
-    this.startup = new Startup(this.parts, (isReached, resolve) => this.when(isReached, resolve))
+    this.startup = new Startup(this.parts, (isReached, resolve) =>
+      this.onceTrue(isReached, resolve),
+    )
     this.#pendingWrites = new PendingWrites(env, dissemination)
-    this.#sender = new SendScheduler(env, dissemination, this.#pendingWrites)
-    const received = (this.#received = new ReceivedChanges(this.parts, this.#sender))
+    this.#sendScheduler = new SendScheduler(env, dissemination, this.#pendingWrites)
+    const received = (this.#receiver = new ChangeReceiver(this.parts, this.#sendScheduler))
     this.#pendingReads = new PendingReads(env, table, members, received.merge.bind(received))
-    this.#readReplies = new ReadReplies(env, table)
+    this.#readResponder = new ReadResponder(env, table)
     this.#antiEntropy = new AntiEntropy(env, table, members, dissemination, horizon)
     this.#initialSync = new InitialSync(env, table, members, this.#antiEntropy)
-    this.#heapWatch = new HeapWatch(env, table)
+    this.#heapMonitor = new HeapMonitor(env, table)
     this.#derivations = new Derivations({
       find: (key) => this.findEntry(key),
       subscriptions,
@@ -152,7 +154,7 @@ export class Replicator {
     const from = known?.changes ?? 0
     const counter = known?.value instanceof BoundedCounter ? known.value : undefined
     const grantCalls = counter && grantCallsOf(counter)
-    const callback = new UpdateCallback(this.#env)
+    const callback = new UpdateMisuseDetector(this.#env)
     let thrown: { readonly cause: unknown } | undefined
     try {
       if (!this.table.update(key, (value) => callback.run(modify, value), this.#env.now())) {
@@ -206,7 +208,7 @@ export class Replicator {
       this.#env.tracer === undefined
         ? reply
         : this.#traceWrite({ name: entry.name, from, upTo }, consistency, reply)
-    if (this.#wouldBeLostAtShutdown(entry.name, consistency)) {
+    if (this.#isTooLateToWrite(entry.name, consistency)) {
       this.#reportWriteAfterLeave(entry.name)
       return done(NO_QUORUM)
     }
@@ -220,7 +222,7 @@ export class Replicator {
       }
     }
     if (consistency.type === 'WriteLocal') {
-      this.#sender.countLocalWrite()
+      this.#sendScheduler.countLocalWrite()
       doneHere({ type: 'Success' })
       return
     }
@@ -236,7 +238,7 @@ export class Replicator {
         isMajority: consistency.type === 'WriteMajority',
         done: (outcome) => doneHere(resultOf(outcome)),
       })
-      this.#sender.sendNow()
+      this.#sendScheduler.sendInMicrotask()
     }
     const isReady = (): boolean => this.members.hasJoined
     if (isReady()) return start(consistency.timeoutMs)
@@ -305,7 +307,7 @@ export class Replicator {
 
   /** Returns a key's stored value without restoring it, unless the table has the key or its type differs. */
   #previewOf({ name, type }: AnyKey): Entry | undefined {
-    const entry = this.table.find(name) ? undefined : this.startup.recovery?.storedEntry(name)
+    const entry = this.table.find(name) ? undefined : this.startup.recovery?.peekStoredEntry(name)
     return entry?.type?.typeName === type.typeName ? entry : undefined
   }
 
@@ -374,7 +376,7 @@ export class Replicator {
     for (const name of this.startup.recovery?.possiblyExpiredNames ?? [])
       if (!this.table.find(name))
         this.subscriptions.preview(name, () => {
-          const entry = this.startup.recovery?.storedEntry(name)
+          const entry = this.startup.recovery?.peekStoredEntry(name)
           return entry?.value instanceof BoundedCounter ? undefined : entry
         })
   }
@@ -400,8 +402,8 @@ export class Replicator {
   }
 
   /** Under `strict: 'warnings'`, makes the reply throw a helpful error if it is mistaken for the value. */
-  guardAgainstMisuse<Reply extends { readonly type: string }>(reply: Reply): Reply {
-    return this.#env.tracer?.listener.isStrict ? throwOnValueAccess(reply) : reply
+  guardReply<Reply extends { readonly type: string }>(reply: Reply): Reply {
+    return this.#env.tracer?.listener.isStrict ? addThrowingStubs(reply) : reply
   }
 
   get limitedLog(): Environment['limitedLog'] {
@@ -429,7 +431,7 @@ export class Replicator {
   }
 
   /** Whether a write would end with this process. After the leave, only the local store can still keep one. */
-  #wouldBeLostAtShutdown(name: string, { type }: WriteConsistency): boolean {
+  #isTooLateToWrite(name: string, { type }: WriteConsistency): boolean {
     if (this.durable?.isClosed === true && this.durable.isDurable(name)) return true
     return this.#env.hasLeft() && (type !== 'WriteLocal' || this.durable?.isDurable(name) !== true)
   }
@@ -444,7 +446,7 @@ export class Replicator {
     const listener = tracer?.listener.wrote?.(write.name, type, tracer.sender)
     if (listener === undefined) return reply
     this.#tracedWrites ??= new TracedWrites(this.#dissemination)
-    this.#tracedWrites.add({ ...write, waiting: new Set(this.#dissemination.nodeKeys), listener })
+    this.#tracedWrites.add({ ...write, waiting: new Set(this.#dissemination.peerKeys), listener })
     return (result) => {
       const problem = result.type === 'Shortfall' ? result.reason : result.type
       listener.ended(result.type === 'Success' ? undefined : problem)
@@ -460,7 +462,7 @@ export class Replicator {
       this.durable?.scheduleSnapshot(entry.name)
     }
     if (entry.value?.compactRemovals !== undefined) this.#valuesToCompact.add(entry.value)
-    this.#heapWatch.entryChanged()
+    this.#heapMonitor.entryChanged()
     if (since === 0) this.#housekeeping.entryAdded(entry)
     if (this.subscriptions.entryChanged(entry, since)) this.#env.requestFlush()
     const { tracer } = this.#env
@@ -470,9 +472,9 @@ export class Replicator {
 
   // ---- the end of a turn ----
 
-  /** Ends a turn: sends queued messages, starts store writes, notifies listeners and checks the `when` conditions. */
+  /** Ends a turn: sends queued messages, starts store writes, notifies listeners and checks the `onceTrue` conditions. */
   flush(): void {
-    this.#sender.flush()
+    this.#sendScheduler.flush()
     this.durable?.flush()
     this.#housekeeping.announceGrants()
     this.subscriptions.flush()
@@ -480,7 +482,7 @@ export class Replicator {
       for (const each of Array.from(this.#waiters))
         if (each.isReached() && this.#waiters.delete(each)) each.resolve()
     }
-    if (this.#readReplies.flush()) this.#sender.flushLater()
+    if (this.#readResponder.flush()) this.#sendScheduler.flushLater()
   }
 
   // ---- messages from other replicas ----
@@ -495,11 +497,11 @@ export class Replicator {
     }
     switch (message.type) {
       case 'Delta':
-        return this.#received.deltaReceived(from, node, message)
+        return this.#receiver.deltaReceived(from, node, message)
       case 'Piece':
-        return this.#received.pieceReceived(node, message)
+        return this.#receiver.pieceReceived(node, message)
       case 'Deletion':
-        return this.#received.deletionReceived(from, node, message)
+        return this.#receiver.deletionReceived(from, node, message)
       case 'Complete':
         return this.#syncCompleted(from, node, message)
       case 'Ack':
@@ -508,7 +510,7 @@ export class Replicator {
         return this.#refusalReceived(node, message)
       case 'Read':
         // Do not reply before the initial sync ends: a restart may have lost acknowledged writes.
-        if (this.members.isSynced) this.#readReplies.replyTo(from, message)
+        if (this.members.isSynced) this.#readResponder.replyTo(from, message)
         return
       case 'ReadPart':
         return this.#pendingReads.partReceived(node, message)
@@ -552,12 +554,12 @@ export class Replicator {
     const wasComplete = this.members.isSynced
     this.members.syncFinishedFrom(node)
     if (!wasComplete && this.members.isSynced) this.table.buildDigestTrees()
-    this.parts.horizon.adoptHorizon(message.forgottenBefore)
+    this.parts.horizon.raiseTo(message.forgottenBefore)
     for (const { name, ...values } of this.#dissemination.differentSettings(node, message)) {
       const fields = { self: this.#env.self.address, node: from.address, ...values }
       this.#env.log.warn(fields, SETTINGS_DIFFER[name])
     }
-    this.#received.acknowledge(from, message.number)
+    this.#receiver.acknowledge(from, message.number)
     // Skip this node's own comparison: the peer has already compared both replicas, and requested what it lacked.
     this.#dissemination.peer(node)?.comparisonFinished()
     this.#initialSync.requestMissingData()
@@ -616,7 +618,7 @@ export class Replicator {
 
   /** Drops old tombstones, and refreshes the store's liveness timestamp. */
   sweepTick(): void {
-    this.table.collectTombstones(Math.floor(this.parts.horizon.forgottenBefore(this.#env.wallMs())))
+    this.table.purgeTombstones(Math.floor(this.parts.horizon.forgottenBefore(this.#env.wallMs())))
     // The timestamp tells the next start how current the store is. So refresh it only once the initial sync has
     // delivered the removals that this node missed.
     if (this.isSynced) this.durable?.markUpToDate()
@@ -630,7 +632,7 @@ export class Replicator {
   /** Runs cluster-wide garbage collection, the heap check and compaction. */
   housekeepingTick(standing: LeaderStatus): void {
     this.#housekeeping.tick(standing)
-    this.#heapWatch.check()
+    this.#heapMonitor.check()
     for (const value of this.#valuesToCompact) {
       if (value.compactRemovals?.() !== true) this.#valuesToCompact.delete(value)
     }
@@ -662,7 +664,7 @@ export class Replicator {
         this.#pendingWrites.nodeRemoved(change.node)
         this.#pendingReads.nodeRemoved(change.node)
         this.#antiEntropy.nodeRemoved(change.node)
-        this.#received.nodeRemoved(change.node)
+        this.#receiver.nodeRemoved(change.node)
         this.startup.memberDeparted(change.uid)
       }
     }
@@ -679,11 +681,11 @@ export class Replicator {
 
   /** Whether this node has finished its initial sync. */
   get isSynced(): boolean {
-    return this.members.isSynced && !this.members.wasClockBehind
+    return this.members.isSynced && !this.members.isSyncBlockedByClock
   }
 
   /** Calls `resolve` at the end of the turn in which `isReached` holds. Returns a cancel function. */
-  when(isReached: () => boolean, resolve: () => void): () => void {
+  onceTrue(isReached: () => boolean, resolve: () => void): () => void {
     this.#env.requestFlush()
     const waiter = { isReached, resolve }
     this.#waiters.add(waiter)
@@ -694,7 +696,7 @@ export class Replicator {
   waitUntil(isReached: () => boolean, options: WaitOptions, late: () => Error): Promise<void> {
     if (isReached()) return Promise.resolve()
     return waitWithTimeout(this.#env.timers, options, late, (resolve) =>
-      this.when(isReached, () => resolve()),
+      this.onceTrue(isReached, () => resolve()),
     )
   }
 
@@ -709,7 +711,7 @@ export class Replicator {
 
   /** Cancels the send timers permanently. */
   stop(): void {
-    this.#sender.stop()
+    this.#sendScheduler.stop()
   }
 
   /** Returns each peer's replication lag. */

@@ -261,7 +261,7 @@ export const UNKNOWN_TYPE: CrdtType<Crdt> = {
  * Adds throwing stubs of the CRDTs' read methods to a reply. They are non-enumerable, so comparing and printing are
  * unaffected.
  */
-export function throwOnValueAccess<Reply extends { readonly type: string }>(reply: Reply): Reply {
+export function addThrowingStubs<Reply extends { readonly type: string }>(reply: Reply): Reply {
   const value = (): never => {
     throw new TypeError(
       `${reply.type} is a reply, not the replicated value; use data.read(key), or the field value of a GetSuccess`,

@@ -1,4 +1,4 @@
-import { unknownName } from '@troupe/actor/spi'
+import { unknownOptionText } from '@troupe/actor/spi'
 import type { Member } from '@troupe/cluster'
 import { type Crdt, type CrdtType, VALUE_BYTES_LIMIT, VALUE_BYTES_MAX } from '@troupe/crdt'
 import type { DurableSettings } from './durable-store.ts'
@@ -92,7 +92,10 @@ export function replicatorSettings(
   } = settings
   for (const name of Object.keys(numbers)) {
     if (!(name in defaultReplicatorSettings) && name !== 'probeIntervalMs')
-      throw new ReplicatorError('INVALID_SETTING', unknownName(name, defaultReplicatorSettings))
+      throw new ReplicatorError(
+        'INVALID_SETTING',
+        unknownOptionText(name, defaultReplicatorSettings),
+      )
   }
   const times = Object.entries({ ...expireAfterMs }).map(
     ([key, ms]) => [`expireAfterMs: ${key}`, ms] as const,

@@ -1,4 +1,4 @@
 // Internal API for Troupe's own packages, which may change in any release.
-export { inPlaceCheckOf, replicatorOf } from './distributed-data.ts'
+export { mutationDetectorOf, replicatorOf } from './distributed-data.ts'
 export { DamagedCopy, type Slots, type SlotStore } from './durable-store.ts'
 export { isRuntimeKey } from './settings.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem, Extension } from '@troupe/actor'
-import { checkNames, MetricSources } from '@troupe/actor/spi'
+import { checkKnownOptions, MetricSources } from '@troupe/actor/spi'
 import { Cluster, type Lease, type UniqueAddress } from '@troupe/cluster'
 import { appSetups, DeadRef, differingOptions, registerWireValue } from '@troupe/cluster/spi'
 import { DistributedData } from '@troupe/replicator'
@@ -93,7 +93,7 @@ export class ClusterSharding {
    * type or options differ.
    */
   start<M>(type: EntityType<M>, options: StartOptions = {}): Shards<M> {
-    checkNames(options, OPTIONS, ShardingError)
+    checkKnownOptions(options, OPTIONS, ShardingError)
     const known = this.#startedTypes.get(type.name)
     if (known !== undefined) {
       checkSameStart(known, type, options)

@@ -1,5 +1,5 @@
 import type { ActorRef, ActorSystem, Askable, AskOptions } from '@troupe/actor'
-import { nameFor, PromiseRef, type SystemCore, tracerOf } from '@troupe/actor/spi'
+import { escapeActorName, PromiseRef, type SystemCore, tracerOf } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import { registerWireValue } from '@troupe/cluster/spi'
 import { recordAskSent } from './region/ask-tracker.ts'
@@ -77,7 +77,7 @@ export class EntityRef<in M> implements Askable<M> {
    * @internal
    */
   get actorPath(): string {
-    return `/system/${regionName(this.typeName)}/${nameFor(this.entityId)}`
+    return `/system/${regionName(this.typeName)}/${escapeActorName(this.entityId)}`
   }
 
   /**

@@ -1,5 +1,5 @@
 import type { ActorRef, Behavior } from '@troupe/actor'
-import { checkName, checkNames } from '@troupe/actor/spi'
+import { checkName, checkKnownOptions } from '@troupe/actor/spi'
 import { ShardingError } from './errors.ts'
 import { kafkaPartitionOf, type ShardId, shardOf } from './shard-id.ts'
 
@@ -112,7 +112,7 @@ export const EntityType: {
 } = {
   create: (name, behavior, options = {}) => {
     checkName(name)
-    checkNames(options, OPTIONS, ShardingError)
+    checkKnownOptions(options, OPTIONS, ShardingError)
     const { stopMessage, shardBy, spread = 'Even' } = options
     const shardOfKey = SPREADS[spread]
     if (shardOfKey === undefined) {

@@ -1,4 +1,4 @@
-import { failAsk, RateLimitedLog, type SystemCore, withCarried } from '@troupe/actor/spi'
+import { failAsk, RateLimitedLog, type SystemCore, withTrace } from '@troupe/actor/spi'
 import type { Cluster, UniqueAddress } from '@troupe/cluster'
 import { DeadRef, PacedSender, type Protocol } from '@troupe/cluster/spi'
 import { entityPath } from './entity-ref.ts'
@@ -107,7 +107,7 @@ export class ShardingLinks {
     const { envelopes } = this.#protocols
     if (traffic.type !== 'Envelope' || (system as SystemCore).tap === null) {
       remoting.post(node, envelopes, traffic)
-    } else withCarried(system, traffic.carried, () => remoting.post(node, envelopes, traffic))
+    } else withTrace(system, traffic.carried, () => remoting.post(node, envelopes, traffic))
   }
 
   /** Sends to the region of another node in order, waiting for room on the link. */
@@ -160,7 +160,7 @@ export class ShardingLinks {
   }
 
   /** Warns that `from` maps an entity to a different shard than this node does. */
-  warnMisplaced(from: UniqueAddress, entity: string): void {
+  warnOfShardMismatch(from: UniqueAddress, entity: string): void {
     const count = ++this.#misplacedCount
     const fields = { entityType: this.#typeName, node: from.address, entity, count }
     this.#log.warn(

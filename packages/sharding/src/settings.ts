@@ -1,4 +1,4 @@
-import { unknownName } from '@troupe/actor/spi'
+import { unknownOptionText } from '@troupe/actor/spi'
 import { ShardingError } from './errors.ts'
 import { PASSIVATION_ORDERS, type PassivationOrder } from './passivation/passivation-order.ts'
 
@@ -94,7 +94,7 @@ export function shardingSettings(overrides: Partial<ShardingSettings> = {}): Sha
   }
   for (const [name, value] of Object.entries(numbers)) {
     if (!(name in defaultShardingSettings))
-      throw new ShardingError('INVALID_SETTING', unknownName(name, defaultShardingSettings))
+      throw new ShardingError('INVALID_SETTING', unknownOptionText(name, defaultShardingSettings))
     const isNone = MAY_BE_NONE.has(name) && value === 0
     const isWhole = !COUNTS.has(name) || Number.isSafeInteger(value)
     if (typeof value === 'number' && isWhole && (value > 0 || isNone)) continue

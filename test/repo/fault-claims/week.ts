@@ -126,7 +126,7 @@ function sizeOf(data: DistributedData) {
   for (const { name, value } of table.entries) {
     size.keys++
     if (value instanceof LWWMap) size.tombstones += value.tombstones
-    if (value !== undefined) size.bytes += table.encodeState(name).length
+    if (value !== undefined) size.bytes += table.encodeForMeasuring(name).length
   }
   return size
 }

@@ -12,7 +12,7 @@ import { PriorityQueue } from '../mailbox/priority-queue.ts'
 import { Ring } from '../mailbox/ring.ts'
 import { RuntimeEntry, messageOf } from '../mailbox/runtime-entry.ts'
 import { SystemMessage } from '../refs/internal-ref.ts'
-import { checkNames } from '../system/unknown-name.ts'
+import { checkKnownOptions } from '../system/unknown-name.ts'
 import type { SpawnOptions } from '../behavior.ts'
 import { logWithPath, notifyObserver } from './lifecycle.ts'
 
@@ -90,7 +90,7 @@ function entryPriorityFunction(
 }
 
 function checkOptions(options: SpawnOptions<never>): void {
-  checkNames(options, SPAWN_OPTIONS)
+  checkKnownOptions(options, SPAWN_OPTIONS)
   const { mailboxCapacity = 1, handlerTimeoutMs = 1, overflow, priority } = options
   if (!(mailboxCapacity >= 1))
     throw invalidSettingError(`mailboxCapacity must be >= 1, got ${mailboxCapacity}`)

@@ -149,14 +149,12 @@ function setMessageHandler(cell: ActorCell, extras: CellExtras, handler: Handler
  */
 const gatedHandler: Handler = (message, context) => {
   const extras = (context as ActorCell).extras as GatedExtras
-  if (extras.gatekeeper.letsPass(context))
-    return handlePastGatekeeper(context as ActorCell, message)
-  const receive = (each: unknown): never =>
-    handlePastGatekeeper(context as ActorCell, each) as never
+  if (extras.gatekeeper.letsPass(context)) return handleBehindGate(context as ActorCell, message)
+  const receive = (each: unknown): never => handleBehindGate(context as ActorCell, each) as never
   return extras.gatekeeper.keep(message, context, receive)
 }
 
-function handlePastGatekeeper(cell: ActorCell, message: unknown): unknown {
+function handleBehindGate(cell: ActorCell, message: unknown): unknown {
   if (cell.dispatcher.attempts.waitingCount !== 0 && skipsMessage(cell, message, 'Fence'))
     return Behaviors.same
   return (cell.extras as GatedExtras).handlerBehindGate(message, cell)

@@ -2,7 +2,7 @@ import { Behaviors } from '../behaviors.ts'
 import { typeOf } from '../dead-letters.ts'
 import { ActorError, catchIfPromise } from '../errors.ts'
 import { reportedMarkOf } from '../fault-tolerance/reported-error.ts'
-import { RestartDecision } from '../fault-tolerance/restart-decision.ts'
+import { RestartPolicy } from '../fault-tolerance/restart-policy.ts'
 import { RestartPace } from '../fault-tolerance/restart-pace.ts'
 import { drainMailbox, dropEntry, mailboxSize, nextEntry } from '../mailbox/operations.ts'
 import { deliveredMessageOf, type RuntimeEntry } from '../mailbox/runtime-entry.ts'
@@ -25,8 +25,8 @@ import {
 } from './death-watch.ts'
 import {
   decideOnFailure,
-  failCaller,
-  reportIfStoppedPermanently,
+  failAskOnThrow,
+  reportPermanentStop,
   restartingParents,
   type Verdict,
 } from './failure.ts'
@@ -214,9 +214,9 @@ export function addSupervisor(
   const decision =
     known?.decision.hasSameStrategy(strategy) === true
       ? known.decision
-      : new RestartDecision(strategy)
+      : new RestartPolicy(strategy)
   const layer: SupervisionLayer = { type: 'Supervision', errorClass, decision, initial: inner }
-  if (decision.isDefaultStrategy && cell.system.switches.revivesActors)
+  if (decision.isDefaultStrategy && cell.system.features.revivesActors)
     layer.pace = new RestartPace()
   extras.wrappers = [...wrappers.filter((each) => each !== known), layer]
 }
@@ -230,7 +230,7 @@ export function handleFailure(cell: ActorCell, error: unknown, message: unknown)
     return
   }
   const extras = cell.ensureExtras()
-  const isAsk = failCaller(cell, deliveredMessageOf(message), error)
+  const isAsk = failAskOnThrow(cell, deliveredMessageOf(message), error)
   const { layer, decision } = decideOnFailure(cell, error, message, isAsk)
   reportFailure(cell, error, deliveredMessageOf(message), { layer, decision })
   if (layer?.decision.isChosenByUser(decision) !== true && reportedMarkOf(error) === undefined) {
@@ -245,7 +245,7 @@ export function handleFailure(cell: ActorCell, error: unknown, message: unknown)
     case 'Resume':
       return
     case 'Stop':
-      reportIfStoppedPermanently(cell)
+      reportPermanentStop(cell)
       beginStop(cell, new Failure(error, deliveredMessageOf(message), layer !== undefined))
       return
     case 'Restart': {
@@ -253,12 +253,12 @@ export function handleFailure(cell: ActorCell, error: unknown, message: unknown)
       extras.wrappers = extras.wrappers?.filter(
         (each, at) => at <= index || each.type === 'Resource',
       )
-      system.failedOnByActor.set(
+      system.failedMessageTypes.set(
         cell,
         message === undefined ? 'Start' : typeOf(deliveredMessageOf(message)),
       )
       if (layer?.decision.hasUnlimitedBackoff === true && decision.delayMs > 0)
-        system.failedOnByActor.delete(cell)
+        system.failedMessageTypes.delete(cell)
       beginRestart(cell, layer as SupervisionLayer, decision)
       return
     }
@@ -308,10 +308,10 @@ export function signalAdaptionFailure(
   error: unknown,
 ): unknown {
   const signal = { type: 'MessageAdaptionFailure', cause: error } as const
-  adapted.delivered = signal
+  adapted.deliveredMessage = signal
   const next = cell.extras?.onSignal?.(signal, cell)
   if (next === undefined || next === Behaviors.unhandled) throw error
-  const isSuspicion = !cell.system.switches.printsAdaptionFailures
+  const isSuspicion = !cell.system.features.printsAdaptionFailures
   mistakeLog(cell.system, { log: cell.system.rateLimitedLog, isAdvice: true, isSuspicion }).warn(
     { actor: cell.path, err: error },
     'message conversion failed in an adapter, pipeToSelf or context.ask, and the signal handler ignored or handled that. Return Behaviors.unhandled for signals that you do not expect',
@@ -335,7 +335,7 @@ function beginRestart(
   clearBehavior(cell)
   extras.restartingSupervisor = layer
   if (stopChildren) {
-    if (cell.system.switches.forgetsStoppedChildren) unwatchChildren(cell, extras)
+    if (cell.system.features.forgetsStoppedChildren) unwatchChildren(cell, extras)
     for (const child of extras.children?.values() ?? []) {
       // The restarted behavior does not know these children, so it must not receive their `Terminated`.
       extras.watching?.delete(child)
@@ -422,8 +422,8 @@ function markTerminated(cell: ActorCell, failure: Failure | undefined): void {
   cell.status = DEAD
   clearBehavior(cell)
   cell.system.abandonedWork.onMailboxDrained(cell, drainMailbox(cell))
-  // Unless `failCaller` has failed the ask, do so only now, because the `PostStop` handler may have replied.
-  if (failure !== undefined && !cell.system.switches.reportsThrows)
+  // Unless `failAskOnThrow` has failed the ask, do so only now, because the `PostStop` handler may have replied.
+  if (failure !== undefined && !cell.system.features.reportsThrows)
     notifyAskerOfLoss(failure.message, cell, 'ActorFailed')
   cell.parent?.tellSystem(new SystemMessage('ChildTerminated', cell, failure))
   cell.system.actorsStopped++

@@ -18,7 +18,7 @@ export class ResourceLayer {
   #state: 'Opening' | 'Open' | 'Closing' | 'Ended' = 'Opening'
   #resource: unknown
   /** Releases the system shutdown that waits for this resource. Set by `close`. */
-  #releaseShutdown: (() => void) | undefined
+  #unblockShutdown: (() => void) | undefined
 
   constructor(cell: ActorCell, kind: ResourceKind) {
     this.#cell = cell
@@ -37,7 +37,7 @@ export class ResourceLayer {
       this.#state = 'Open'
       this.#resource = value
       if (isLate) this.#addToCell()
-      if (isLate || this.#releaseShutdown !== undefined) return this.close()
+      if (isLate || this.#unblockShutdown !== undefined) return this.close()
       const next: Kind = { tag: 'setup', factory: () => this.#behavior.factory(value, cell) }
       cell.tellSystem(new SystemMessage('Settled', undefined, next, suspensionId))
     }
@@ -51,7 +51,7 @@ export class ResourceLayer {
   /** Closes the resource, now or when it has opened. Idempotent. */
   close(): void {
     const { system, path } = this.#cell
-    this.#releaseShutdown ??= delayShutdown(system.coordinatedShutdown)
+    this.#unblockShutdown ??= delayShutdown(system.coordinatedShutdown)
     if (this.#state !== 'Open') return
     this.#state = 'Closing'
     const close = (): unknown => this.#behavior.close(this.#resource)
@@ -94,8 +94,8 @@ export class ResourceLayer {
     if (extras !== null) extras.wrappers = extras.wrappers?.filter((layer) => layer !== this)
     this.#state = 'Ended'
     this.#cell.tellSystem(new SystemMessage('ResourceEnded'))
-    this.#releaseShutdown?.()
-    this.#releaseShutdown = undefined
+    this.#unblockShutdown?.()
+    this.#unblockShutdown = undefined
   }
 }
 

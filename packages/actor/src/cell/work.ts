@@ -20,7 +20,7 @@ export function isBusy(cell: ActorCell): boolean {
  */
 export function hasWorkingDescendant(cell: ActorCell, withinMs: number = Infinity): boolean {
   if (cell.extras?.children === undefined) return false
-  if (cell.system.switches.awaitsChildResults && queuedMessageCount(cell) > 0) return true
+  if (cell.system.features.awaitsChildResults && queuedMessageCount(cell) > 0) return true
   // Visit all of them, so that each backlog is noted.
   return descendantsOf(cell).filter((each) => isWorking(each, withinMs)).length > 0
 }
@@ -58,7 +58,7 @@ function hasNonPollingWork(cell: ActorCell): boolean {
     backlogged.delete(cell)
     return false
   }
-  if (cell.system.switches.awaitsChildResults || usedPools.has(cell.parent as ActorCell))
+  if (cell.system.features.awaitsChildResults || usedPools.has(cell.parent as ActorCell))
     return true
   // A single waiting message may be the next poll.
   if (backlogSize(cell) > 1) backlogged.add(cell)

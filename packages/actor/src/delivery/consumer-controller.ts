@@ -4,8 +4,8 @@ import type { Behavior } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
 import type { Signal } from '../signal.ts'
-import { captureCarried, withCarried } from '../system/tap.ts'
-import { checkNames } from '../system/unknown-name.ts'
+import { captureTrace, withTrace } from '../system/tap.ts'
+import { checkKnownOptions } from '../system/unknown-name.ts'
 import { Backoff } from './backoff.ts'
 import { type ConsumerEffect, ConsumerWindow } from './consumer-window.ts'
 import { concatChunks, type MessageCodec } from './message-codec.ts'
@@ -36,7 +36,7 @@ export const ConsumerController: {
   create<A>(options?: ConsumerControllerOptions<A>): Behavior<ConsumerControllerCommand<A>>
 } = {
   create: <A>(options: ConsumerControllerOptions<A> = {}) => {
-    checkNames(options, { settings: true, codec: true })
+    checkKnownOptions(options, { settings: true, codec: true })
     const settings = consumerControllerSettings(options.settings)
     return Behaviors.setup<Message<A>>((context) => {
       const driver = new ConsumerDriver(context, options, settings)
@@ -65,7 +65,7 @@ class ConsumerDriver<A> {
   /** The current producer's controller. */
   #producer: ActorRef<Request | RegisterConsumer<A>> | undefined
   /** The producer to register with. Cleared once its messages arrive. */
-  #producerToRegisterWith: ActorRef<RegisterConsumer<A>> | undefined
+  #pendingProducer: ActorRef<RegisterConsumer<A>> | undefined
 
   constructor(
     context: ActorContext<Message<A>>,
@@ -88,12 +88,12 @@ class ConsumerDriver<A> {
         this.#perform(this.#window.onConfirmed(message.seqNr, this.#now()))
         return Behaviors.same
       case 'Start':
-        this.#watchInstead(message.deliverTo, this.#consumer)
+        this.#replaceWatch(message.deliverTo, this.#consumer)
         this.#consumer = message.deliverTo
         this.#perform(this.#window.onConsumerStarted())
         return Behaviors.same
       case 'RegisterToProducer':
-        this.#producerToRegisterWith = message.producer
+        this.#pendingProducer = message.producer
         this.#registerBackoff.reset()
         this.#register()
         return Behaviors.same
@@ -122,20 +122,20 @@ class ConsumerDriver<A> {
   }
 
   #register(): void {
-    if (this.#producerToRegisterWith === undefined) return
+    if (this.#pendingProducer === undefined) return
     const { self, timers } = this.#context
-    this.#producerToRegisterWith.tell({ type: 'RegisterConsumer', consumer: self })
+    this.#pendingProducer.tell({ type: 'RegisterConsumer', consumer: self })
     const delayMs = this.#registerBackoff.currentMs
     timers.startSingleTimer('register', { type: 'RegisterAgain' }, delayMs)
   }
 
   #onSequenced(message: Sequenced<A>): void {
-    const carried = captureCarried(this.#context.system, this.#context.self, message)
+    const carried = captureTrace(this.#context.system, this.#context.self, message)
     if (carried !== undefined) this.#traces.set(message, carried)
-    const isWanted = this.#producerToRegisterWith?.equals(message.producer) === true
+    const isWanted = this.#pendingProducer?.equals(message.producer) === true
     this.#perform(this.#window.onMessage(message, this.#now(), isWanted))
     if (isWanted && this.#producer?.equals(message.producer) === true) {
-      this.#producerToRegisterWith = undefined
+      this.#pendingProducer = undefined
       this.#context.timers.cancel('register')
     }
   }
@@ -150,7 +150,7 @@ class ConsumerDriver<A> {
           this.#producer?.tell(effect)
           break
         case 'Follow':
-          this.#watchInstead(effect.message.producer, this.#producer)
+          this.#replaceWatch(effect.message.producer, this.#producer)
           this.#producer = effect.message.producer
           break
         case 'Register':
@@ -187,7 +187,7 @@ class ConsumerDriver<A> {
       this.#perform(this.#window.onConfirmed(seqNr, this.#now()))
       return
     }
-    withCarried(this.#context.system, this.#traces.get(last), () =>
+    withTrace(this.#context.system, this.#traces.get(last), () =>
       this.#consumer?.tell({ type: 'Delivery', message, producerId, seqNr, confirmTo: self }),
     )
   }
@@ -214,7 +214,7 @@ class ConsumerDriver<A> {
     system.deadLetters.drop(message, this.#consumer ?? self, reason)
   }
 
-  #watchInstead(ref: ActorRef<never>, before: ActorRef<never> | undefined): void {
+  #replaceWatch(ref: ActorRef<never>, before: ActorRef<never> | undefined): void {
     if (before?.equals(ref) === true) return
     if (before !== undefined) this.#context.unwatch(before)
     this.#context.watch(ref)

@@ -44,7 +44,7 @@ export class ConsumerWindow<A> {
   #confirmedSeqNr = 0
   #requestedSeqNr = 0
   /** The last `confirmedSeqNr` sent to the producer. */
-  #reportedConfirmedSeqNr = 0
+  #ackedSeqNr = 0
   /** The chunks of the message being reassembled. */
   #chunks: Sequenced<A>[] = []
   /** Whether the current message's remaining chunks are discarded. */
@@ -115,7 +115,7 @@ export class ConsumerWindow<A> {
     const effects: ConsumerEffect<A>[] = []
     if (isBusy) {
       this.#backoff.reset()
-      if (this.#confirmedSeqNr > this.#reportedConfirmedSeqNr) this.#sendRequest(0, effects)
+      if (this.#confirmedSeqNr > this.#ackedSeqNr) this.#sendRequest(0, effects)
     } else {
       this.#sendRequest(this.#receivedSeqNr + 1, effects)
       this.#backoff.grow()
@@ -185,7 +185,7 @@ export class ConsumerWindow<A> {
     this.#receivedSeqNr = seqNr
     this.#confirmedSeqNr = seqNr
     this.#requestedSeqNr = seqNr
-    this.#reportedConfirmedSeqNr = seqNr
+    this.#ackedSeqNr = seqNr
     this.#highestSeenSeqNr = seqNr
     this.#resendRequestedUpTo = seqNr
   }
@@ -296,7 +296,7 @@ export class ConsumerWindow<A> {
     if (this.#currentProducer === undefined) return
     const { flowControlWindow, onlyFlowControl } = this.#settings
     this.#requestedSeqNr = Math.max(this.#requestedSeqNr, this.#windowStart + flowControlWindow)
-    this.#reportedConfirmedSeqNr = this.#confirmedSeqNr
+    this.#ackedSeqNr = this.#confirmedSeqNr
     effects.push({
       type: 'Request',
       incarnation: this.#currentProducer.incarnation,

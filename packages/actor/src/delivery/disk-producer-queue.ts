@@ -22,14 +22,14 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   readonly #disk: Disk
   readonly #file: string
   readonly #codec: MessageCodec<A>
-  readonly #compactBytes: number
+  readonly #compactAtBytes: number
   #state = new QueueState()
   #logBytes = 0
   #isLoaded = false
   #hasWarnedOfCodec = false
   /** Whether a write may have left a partial record, so that the file must be rewritten. */
   #mayHaveTornTail = false
-  #nextBatch: Batch = emptyBatch()
+  #nextBatch: Batch = newWriteBatch()
   #lastOperation: Promise<unknown> = Promise.resolve()
 
   /** Creates a queue at the path `file`. For plain data, pass `jsonCodec()` as `codec`. */
@@ -42,7 +42,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     this.#disk = disk
     this.#file = file
     this.#codec = codec
-    this.#compactBytes = compactBytes
+    this.#compactAtBytes = compactBytes
   }
 
   load(): Promise<DurableState<A>> {
@@ -95,7 +95,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     const batch = this.#nextBatch
     add(batch)
     return (batch.written ??= this.#runInOrder(() => {
-      this.#nextBatch = emptyBatch()
+      this.#nextBatch = newWriteBatch()
       return this.#write(batch)
     }))
   }
@@ -114,7 +114,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     const length = this.#logBytes + bytes.length
     // Memory is now ahead of the file. If this write fails, the next one rewrites the file.
     this.#state.apply(record)
-    const isWaste = length > this.#compactBytes && length > 2 * this.#state.liveBytes
+    const isWaste = length > this.#compactAtBytes && length > 2 * this.#state.liveBytes
     if (this.#mayHaveTornTail || isWaste) return this.#rewriteFile()
     this.#mayHaveTornTail = true
     await this.#disk.append(this.#file, bytes)
@@ -178,7 +178,7 @@ interface Batch {
   written: Promise<void> | undefined
 }
 
-function emptyBatch(): Batch {
+function newWriteBatch(): Batch {
   return { sent: [], confirmed: [], written: undefined }
 }
 

@@ -2,7 +2,7 @@ import type { ActorRef } from '../actor-ref.ts'
 import type { Behavior } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
-import { checkNames } from '../system/unknown-name.ts'
+import { checkKnownOptions } from '../system/unknown-name.ts'
 import type { DurableState } from './durable-producer-queue.ts'
 import type {
   ConsumerControllerCommand,
@@ -44,7 +44,7 @@ export const ProducerController: {
   ): Behavior<ProducerControllerCommand<A>>
 } = {
   create: <A>(producerId: string, options: ProducerControllerOptions<A> = {}) => {
-    checkNames(options, PRODUCER_OPTIONS)
+    checkKnownOptions(options, PRODUCER_OPTIONS)
     const settings = producerControllerSettings(options.settings)
     return Behaviors.setup<Message<A> | DriverMessage<A>>((context) =>
       new PointToPointDriver(context, producerId, options, settings).start(),
@@ -66,7 +66,7 @@ class PointToPointDriver<A> extends ProducerDriver<
   protected handle(message: Message<A>): Behavior<Message<A> | DriverMessage<A>> {
     switch (message.type) {
       case 'RegisterConsumer':
-        this.watchInstead(message.consumer, this.#consumer)
+        this.replaceWatch(message.consumer, this.#consumer)
         this.#consumer = message.consumer
         this.perform(this.machine?.onConsumerRegistered())
         return Behaviors.same

@@ -5,7 +5,7 @@ import { Behaviors } from '../behaviors.ts'
 import { reasonOf } from '../errors.ts'
 import { failAsk } from '../refs/undelivered.ts'
 import type { Signal } from '../signal.ts'
-import { captureCarried, withCarried } from '../system/tap.ts'
+import { captureTrace, withTrace } from '../system/tap.ts'
 import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
 import { type Chunking, payloadsOf } from './message-codec.ts'
 import {
@@ -128,7 +128,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
   #receive(message: DriverMessage<A>): Behavior<Own | DriverMessage<A>> {
     switch (message.type) {
       case 'Start':
-        this.watchInstead(message.producer, this.#producer)
+        this.replaceWatch(message.producer, this.#producer)
         this.#producer = message.producer
         this.perform(this.machine?.onProducerStarted())
         return Behaviors.same
@@ -144,7 +144,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
         this.perform(this.machine?.onStored(message.entries))
         return Behaviors.same
       case 'ConfirmationsStored':
-        this.queueClient?.confirmationsStored()
+        this.queueClient?.onConfirmationsStored()
         return Behaviors.same
       case 'QueueFailed':
         throw message.cause
@@ -163,7 +163,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
       case 'PreRestart':
       case 'PostStop':
         if (this.queueClient === undefined) this.#dropUnconfirmed()
-        else this.queueClient.end()
+        else this.queueClient.stopRetrying()
         return Behaviors.same
       case 'MessageAdaptionFailure':
         return Behaviors.unhandled
@@ -172,7 +172,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     }
   }
 
-  protected watchInstead(ref: ActorRef<never>, before: ActorRef<never> | undefined): void {
+  protected replaceWatch(ref: ActorRef<never>, before: ActorRef<never> | undefined): void {
     if (before?.equals(ref) === true) return
     if (before !== undefined) this.context.unwatch(before)
     this.context.watch(ref)
@@ -198,7 +198,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     const payloads = this.#payloadsOf(message, replyTo)
     // The dropped message used up the producer's `RequestNext`, so send another.
     if (payloads === undefined) this.requestNext()
-    const carried = captureCarried(this.context.system, this.context.self, message)
+    const carried = captureTrace(this.context.system, this.context.self, message)
     if (payloads === undefined) return
     if (carried !== undefined) for (const payload of payloads) this.#traces.set(payload, carried)
     // With a durable queue, storing triggers the receipt, so no consumer acknowledgment is needed.
@@ -222,7 +222,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
       incarnation,
       producer: self,
     })
-    withCarried(system, this.#traces.get(effect.entry.payload), () => to?.tell(message))
+    withTrace(system, this.#traces.get(effect.entry.payload), () => to?.tell(message))
   }
 
   #payloadsOf(message: A, replyTo: Accept<A>['replyTo']): readonly Payload<A>[] | undefined {

@@ -11,7 +11,7 @@ type QueueSettings = Pick<ProducerControllerSettings, 'queueTimeoutMs' | 'queueA
 export type QueueEvent<A> =
   | { readonly type: 'Loaded'; readonly state: DurableState<A> }
   | { readonly type: 'Stored'; readonly entries: readonly Entry<A>[] }
-  /** The controller must call `confirmationsStored`. */
+  /** The controller must call `onConfirmationsStored`. */
   | { readonly type: 'ConfirmationsStored' }
   /** The controller must throw `cause`. */
   | { readonly type: 'QueueFailed'; readonly cause: unknown }
@@ -62,13 +62,13 @@ export class QueueClient<A> {
     )
   }
 
-  confirmationsStored(): void {
+  onConfirmationsStored(): void {
     this.#isStoring = false
     this.storeConfirmed([])
   }
 
   /** Ends retries when the controller stops, because its successor may take over the queue. */
-  end(): void {
+  stopRetrying(): void {
     this.#isStopped = true
   }
 
@@ -78,7 +78,7 @@ export class QueueClient<A> {
 
   /**
    * Does `work` again until it succeeds, at most `queueAttempts` times; then rejects with
-   * QUEUE_FAILED and the last cause. Never settles after `end`.
+   * QUEUE_FAILED and the last cause. Never settles after `stopRetrying`.
    */
   async #retry<T>(work: () => Promise<T>): Promise<T> {
     const { platform } = this.#context.system

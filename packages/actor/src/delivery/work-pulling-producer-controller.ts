@@ -5,7 +5,7 @@ import { Behaviors } from '../behaviors.ts'
 import { Receptionist } from '../receptionist.ts'
 import type { Listing, ServiceKey } from '../receptionist/messages.ts'
 import { internal } from '../refs/internal-ref.ts'
-import { checkNames } from '../system/unknown-name.ts'
+import { checkKnownOptions } from '../system/unknown-name.ts'
 import type { DurableState } from './durable-producer-queue.ts'
 import type {
   ConsumerControllerCommand,
@@ -77,7 +77,7 @@ export const WorkPullingProducerController: {
     workers: WorkerSource<A>,
     options: ProducerControllerOptions<A> = {},
   ) => {
-    checkNames(options, PRODUCER_OPTIONS)
+    checkKnownOptions(options, PRODUCER_OPTIONS)
     const settings = producerControllerSettings(options.settings)
     return Behaviors.setup<Message<A> | DriverMessage<A>>((context) => {
       const behavior = new WorkPullingDriver(context, producerId, options, settings).start()

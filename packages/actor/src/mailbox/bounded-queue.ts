@@ -46,7 +46,7 @@ export class BoundedQueue implements MailboxQueue {
   }
 
   /** Runs `add` without the bound, for messages that another bounded queue has accepted. */
-  unbounded(add: () => void): void {
+  runUnbounded(add: () => void): void {
     const capacity = this.#capacity
     this.#capacity = Infinity
     try {

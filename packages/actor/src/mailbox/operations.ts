@@ -35,7 +35,7 @@ export function setMailboxCapacity(cell: ActorCell, capacity: number): void {
   cell.firstMessage = undefined
   const entries = Array.from({ length: queue.size }, () => queue.take())
   cell.queue = new BoundedQueue(queue, capacity, 'DropNew', (entry) => dropOnOverflow(cell, entry))
-  let inherited = cell.extras?.inherited ?? 0
+  let inherited = cell.extras?.inheritedCount ?? 0
   for (const entry of entries) {
     if (isUserMessage(entry) && inherited-- > 0) queue.push(entry)
     else cell.queue.push(entry)

@@ -30,7 +30,7 @@ export class RuntimeEntry {
   /** The observer's context, such as a trace. */
   readonly carried: unknown
   /** The message that this entry delivered, kept for error reports. */
-  delivered: unknown = undefined
+  deliveredMessage: unknown = undefined
 
   constructor(type: RuntimeEntryType, subject?: unknown, value?: unknown, carried?: unknown) {
     this.type = type
@@ -45,7 +45,7 @@ export class PipedResult extends RuntimeEntry {}
 
 /** Returns the message that a processed mailbox entry delivered. */
 export function deliveredMessageOf(taken: unknown): unknown {
-  return taken instanceof RuntimeEntry ? taken.delivered : taken
+  return taken instanceof RuntimeEntry ? taken.deliveredMessage : taken
 }
 
 /** Returns true for a user message, even if wrapped, and false for a runtime entry. */

@@ -1,7 +1,7 @@
 import type { ActorSystem } from '../actor-system.ts'
 import { ActorError } from '../errors.ts'
 import { timerTask, type TimerTask } from '../platform.ts'
-import { checkNames } from '../system/unknown-name.ts'
+import { checkKnownOptions } from '../system/unknown-name.ts'
 
 /**
  * The part of a `node:http` or `node:https` server that `closeWithSystem` uses. Frameworks expose their underlying
@@ -84,7 +84,7 @@ export function closeWithSystem(
   server: HttpServer,
   options: CloseWithSystemOptions = {},
 ): void {
-  checkNames(options, { drainMs: true })
+  checkKnownOptions(options, { drainMs: true })
   const { drainMs = DRAIN_MS } = options
   if (!(drainMs >= 0 && drainMs < Infinity)) {
     throw new ActorError('INVALID_SETTING', `drainMs must be >= 0 ms, got ${drainMs}`)

@@ -7,7 +7,7 @@ import { backoffMs, checkBackoff } from '../fault-tolerance/backoff.ts'
 import { timerTask } from '../platform.ts'
 import { overloadErrors, PromiseRef } from '../refs/promise-ref.ts'
 import type { SystemCore } from '../system/system-core.ts'
-import { checkNames } from '../system/unknown-name.ts'
+import { checkKnownOptions } from '../system/unknown-name.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
 
 /** The attempt limit and backoff of `retry`. */
@@ -47,7 +47,7 @@ export async function retry<T>(
   work: (attempt: number) => Promise<T>,
   options: RetryOptions,
 ): Promise<T> {
-  checkNames(options, OPTIONS)
+  checkKnownOptions(options, OPTIONS)
   checkBackoff(options)
   const { attempts, shouldRetry = () => true, signal } = options
   const core = system as SystemCore

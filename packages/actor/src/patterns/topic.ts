@@ -149,7 +149,7 @@ class TopicInstance<M> {
             return Behaviors.same
           case 'ShardedSubscribers':
             if (message.restarts === this.#restarts)
-              this.#tellOnce(message.subscribers, message.message, message.number)
+              this.#tellDeduplicated(message.subscribers, message.message, message.number)
             return Behaviors.same
           case 'Sweep':
             this.#duplicateFilter.forgetIdleSubscribers()
@@ -207,14 +207,14 @@ class TopicInstance<M> {
     const sharded = [...this.#shardedSubscribers.values()]
     if (origin === undefined) return sharded.forEach((subscriber) => subscriber.tell(message))
     const [publisher, restarts, number] = origin
-    if (publisher.equals(self)) return this.#tellOnce(sharded, message, number)
+    if (publisher.equals(self)) return this.#tellDeduplicated(sharded, message, number)
     for (let i = 0; i < sharded.length; i += REPLY_SUBSCRIBERS_MAX) {
       const subscribers = sharded.slice(i, i + REPLY_SUBSCRIBERS_MAX)
       publisher.tell({ type: 'ShardedSubscribers', message, restarts, number, subscribers })
     }
   }
 
-  #tellOnce(subscribers: readonly ActorRef<M>[], message: M, number: number): void {
+  #tellDeduplicated(subscribers: readonly ActorRef<M>[], message: M, number: number): void {
     for (const each of subscribers)
       if (this.#duplicateFilter.acceptIfNew(each.path, number)) each.tell(message)
     this.#scheduleSweep()

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { checkName, generatedName, nameFor } from './actor-path.ts'
+import { checkName, generatedName, escapeActorName } from './actor-path.ts'
 
 describe('actor names', () => {
   it.each(['account-1', 'a', 'A_b.c*d', "x+:@&=,!~';", 'caf%c3%a9', 'a$b'])(
@@ -18,11 +18,11 @@ describe('actor names', () => {
 
   it('nameFor converts any string to a valid name, and distinct strings to distinct names', () => {
     const texts = ['plain', '', 'ä', 'a b', 'a%20b', '%20', '$a', 'a/b', '雪', '%00', '\u0000']
-    const names = texts.map(nameFor)
+    const names = texts.map(escapeActorName)
 
     for (const name of names) expect(() => checkName(name)).not.toThrow()
     expect(new Set(names).size).toBe(texts.length)
-    expect(nameFor('plain')).toBe('plain')
+    expect(escapeActorName('plain')).toBe('plain')
   })
 
   it('generatedName numbers anonymous children $a, $b and so on, in base 36', () => {

@@ -13,7 +13,7 @@ export function checkName(name: string): void {
 }
 
 /** Escapes any string, such as an entity id, into a valid actor name. Different strings get different names. */
-export function nameFor(text: string): string {
+export function escapeActorName(text: string): string {
   if (VALID_NAME.test(text) && !text.includes('%')) return text
   let name = ''
   for (const byte of new TextEncoder().encode(text)) {

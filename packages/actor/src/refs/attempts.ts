@@ -30,7 +30,7 @@ export class Attempt {
   state: 'Waiting' | 'Begun' | 'Skipped' | 'Gone' = 'Waiting'
   hasReply: boolean
   /** The highest number of a waiting retry that this attempt's reply also satisfies. Set when handling begins. */
-  repliesForRetriesUpTo = 0
+  lastCoveredRetry = 0
   /** The waiting retries of the same request. These fields are the set's only strong references. */
   waitingRetries: Set<Attempt> | undefined = undefined
   readonly requestId: string
@@ -178,17 +178,17 @@ export class Attempts {
    */
   markBegun(attempt: Attempt, hasBacklog: boolean): void {
     this.#endWaiting(attempt, 'Begun')
-    if (hasBacklog) attempt.repliesForRetriesUpTo = Infinity
+    if (hasBacklog) attempt.lastCoveredRetry = Infinity
     else
       for (const { number } of this.#retriesOf(attempt.requestId) ?? NONE)
-        attempt.repliesForRetriesUpTo = Math.max(attempt.repliesForRetriesUpTo, number)
+        attempt.lastCoveredRetry = Math.max(attempt.lastCoveredRetry, number)
   }
 
   /**
    * Passes a reply to the request's waiting retries immediately, because they would time out before reaching the actor.
    */
   onReply(attempt: Attempt, reply: unknown): void {
-    const { requestId, repliesForRetriesUpTo } = attempt
+    const { requestId, lastCoveredRetry } = attempt
     attempt.replyTo.attempt = undefined
     // The runtime replied instead of a behavior, as it does for `EntityRef.start`.
     if (attempt.state === 'Waiting' && !attempt.hasReply) this.#endWaiting(attempt, 'Gone')
@@ -196,7 +196,7 @@ export class Attempts {
     if (retries === undefined || isFailure(reply)) return
     let newest = attempt
     for (const repeat of retries) {
-      if (repeat.hasReply || repeat.number > repliesForRetriesUpTo) continue
+      if (repeat.hasReply || repeat.number > lastCoveredRetry) continue
       repeat.hasReply = true
       if (repeat.number > newest.number) newest = repeat
     }

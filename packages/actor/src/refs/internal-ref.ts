@@ -125,7 +125,7 @@ export function reverseSystemMessages(newest: SystemMessage): SystemMessage {
 }
 
 /** Makes Node's `inspect` print instances of `refClass` as a short string, instead of their whole object graph. */
-export function printAsText(refClass: { readonly prototype: { toString(): string } }): void {
+export function setCustomInspect(refClass: { readonly prototype: { toString(): string } }): void {
   Object.defineProperty(refClass.prototype, Symbol.for('nodejs.util.inspect.custom'), {
     value(this: { toString(): string }): string {
       return `ActorRef(${this.toString()})`

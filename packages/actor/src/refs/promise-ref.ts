@@ -14,7 +14,7 @@ import {
   internal,
   type InternalRef,
   type LocalRef,
-  printAsText,
+  setCustomInspect,
   SystemMessage,
 } from './internal-ref.ts'
 import { Undelivered } from './undelivered.ts'
@@ -259,11 +259,7 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
     const { executor } = this.system.platform
     // Reject after I/O, so that a tight retry loop cannot starve the I/O that would fix the failure.
     this.settle(
-      rejectionWithCallerStack(
-        this.callSite,
-        error,
-        new Promise((resolve) => executor.afterIo(resolve)),
-      ),
+      rejectionWithStack(this.callSite, error, new Promise((resolve) => executor.afterIo(resolve))),
     )
   }
 
@@ -272,7 +268,7 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
     const { target, request } = this
     const { node } = this.targetLocation
     if (!this.isPending || node === undefined || !isLost(node)) return
-    this.settle(rejectionWithCallerStack(this.callSite, outcomeUnknownError(target, request)))
+    this.settle(rejectionWithStack(this.callSite, outcomeUnknownError(target, request)))
   }
 
   private get targetLocation(): TargetLocation {
@@ -288,9 +284,7 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
   }
 
   onSystemTerminated(): void {
-    this.settle(
-      rejectionWithCallerStack(this.callSite, systemTerminatedError(this.system, this.target)),
-    )
+    this.settle(rejectionWithStack(this.callSite, systemTerminatedError(this.system, this.target)))
   }
 
   fire(lateMs = 0): void {
@@ -298,7 +292,7 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
     if (this.askExtras?.lossError !== undefined) return this.failAfterIo(this.askExtras.lossError)
     this.system.asksTimedOut++
     this.system.failingAsks.onAskEnded(this.target, 'timedOut')
-    this.settle(rejectionWithCallerStack(this.callSite, this.timeoutError(lateMs)))
+    this.settle(rejectionWithStack(this.callSite, this.timeoutError(lateMs)))
   }
 
   private timeoutError(lateMs: number): ActorError {
@@ -390,7 +384,7 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
   }
 }
 
-printAsText(PromiseRef)
+setCustomInspect(PromiseRef)
 
 const DEADLOCK =
   'deadlock: the actor has asked itself, and handles no message while its handler awaits. Call a function instead, or use context.ask'
@@ -561,7 +555,7 @@ function undeliveredError(
 }
 
 /**
- * Creates an error without a stack, which would only show a timer or socket. `rejectionWithCallerStack` adds the
+ * Creates an error without a stack, which would only show a timer or socket. `rejectionWithStack` adds the
  * caller's stack.
  */
 function errorWithoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions): ActorError {
@@ -579,7 +573,7 @@ function errorWithoutStack(code: ActorErrorCode, text: string, options?: ErrorOp
  * V8 builds an async stack trace by following the chain of promises from the running reaction. The
  * final `then(resolve)` settles nothing: it links that reaction to the caller's promise.
  */
-function rejectionWithCallerStack(
+function rejectionWithStack(
   site: Error | undefined,
   error: ActorError,
   ready: Promise<void> = Promise.resolve(),

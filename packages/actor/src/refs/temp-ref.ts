@@ -1,6 +1,6 @@
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import { ActorError } from '../errors.ts'
-import { internal, type LocalRef, printAsText, type SystemMessage } from './internal-ref.ts'
+import { internal, type LocalRef, setCustomInspect, type SystemMessage } from './internal-ref.ts'
 
 /** A local ref under `/temp` that is not an actor. It equals only itself, and prints as its path. */
 export abstract class TempRef {
@@ -25,7 +25,7 @@ export abstract class TempRef {
   }
 }
 
-printAsText(TempRef)
+setCustomInspect(TempRef)
 
 const NAME = 'ignore'
 

@@ -4,7 +4,7 @@ import { Behaviors, type OnSignal } from '../behaviors.ts'
 import type { Listing, ServiceKey } from '../receptionist/messages.ts'
 import { ReceptionistCore } from '../receptionist.ts'
 import { internal } from '../refs/internal-ref.ts'
-import { checkNames } from '../system/unknown-name.ts'
+import { checkKnownOptions } from '../system/unknown-name.ts'
 import { Routees } from './routees.ts'
 import { RoutingStrategy } from './routing-strategy.ts'
 
@@ -20,7 +20,7 @@ export interface GroupRouterOptions<in M> {
 
 /** Implements `Routers.group`. */
 export function groupRouter<M>(key: ServiceKey<M>, options: GroupRouterOptions<M>): Behavior<M> {
-  checkNames(options, { strategy: true, broadcast: true, preferLocalRoutees: true })
+  checkKnownOptions(options, { strategy: true, broadcast: true, preferLocalRoutees: true })
   const { strategy = RoutingStrategy.random(), broadcast, preferLocalRoutees = false } = options
   return Behaviors.setup<M | ListingChanged<M>>((context) => {
     const { deadLetters } = context.system

@@ -38,7 +38,7 @@ export function* lmdbCheckSteps(path: string): Generator<void, void> {
  * whose offset is the process id. If another process holds that byte, `lmdb` retries for 10 s, and then fails with an
  * unrelated error.
  */
-export function firstLmdbRead<T>(read: () => T): T {
+export function guardFirstLmdbRead<T>(read: () => T): T {
   try {
     return read()
   } catch (cause) {
@@ -105,7 +105,7 @@ function* findDamageInCommit(
       if (!isLeaf) pending.push(lmdb.childOf(page, node))
       else if (lmdb.overflows(page, node)) {
         if (data + 8 > pageBytes) return damaged
-        const start = lmdb.numberAt(page, data) * pageBytes + lmdb.PAGE_HEAD_BYTES
+        const start = lmdb.int64At(page, data) * pageBytes + lmdb.PAGE_HEAD_BYTES
         if (start + length > size) return 'it is truncated'
       } else if (data + length > pageBytes) return damaged
       else if (lmdb.holdsTree(page, node)) {

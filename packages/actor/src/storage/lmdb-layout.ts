@@ -34,7 +34,7 @@ export function isHeader(bytes: Buffer): boolean {
 export function headerOf(bytes: Buffer): Header {
   return {
     pageBytes: bytes.readUInt32LE(META.pageBytes),
-    commit: numberAt(bytes, META.commit),
+    commit: int64At(bytes, META.commit),
     free: treeAt(bytes, META.free),
     main: treeAt(bytes, META.main),
   }
@@ -42,19 +42,19 @@ export function headerOf(bytes: Buffer): Header {
 
 export function treeAt(bytes: Buffer, start: number): LmdbTree {
   return {
-    root: numberAt(bytes, start + TREE.root),
-    entries: numberAt(bytes, start + TREE.entries),
+    root: int64At(bytes, start + TREE.root),
+    entries: int64At(bytes, start + TREE.entries),
   }
 }
 
-export function numberAt(bytes: Buffer, offset: number): number {
+export function int64At(bytes: Buffer, offset: number): number {
   return Number(bytes.readBigInt64LE(offset))
 }
 
 /** Whether `page` has this number, and is either a branch or a leaf. */
 export function isTreePage(page: Buffer, number: number): boolean {
   const kind = page.readUInt16LE(PAGE.flags) & (BRANCH | LEAF)
-  return numberAt(page, 0) === number && (kind === BRANCH || kind === LEAF)
+  return int64At(page, 0) === number && (kind === BRANCH || kind === LEAF)
 }
 
 export const isLeafPage = (page: Buffer): boolean => (page.readUInt16LE(PAGE.flags) & LEAF) !== 0

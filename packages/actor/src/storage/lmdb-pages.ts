@@ -23,7 +23,7 @@ export class LmdbPages {
   }
 
   /** Returns the main tree of the latest commit. */
-  latest(): lmdb.LmdbTree {
+  latestTree(): lmdb.LmdbTree {
     return latestMainTree(this.#readHeaders())
   }
 
@@ -140,7 +140,7 @@ export class Cursor {
     const length = lmdb.valueBytes(page, node)
     const start = lmdb.keyEnd(page, node)
     if (lmdb.overflows(page, node))
-      return this.#pages.readOverflowValue(lmdb.numberAt(page, start), length)
+      return this.#pages.readOverflowValue(lmdb.int64At(page, start), length)
     if (start + length > page.length) throw this.#pages.damagedError()
     return page.subarray(start, start + length)
   }

@@ -2,13 +2,13 @@ import { reasonOf } from '../errors.ts'
 import { postgresClientClass, type PostgresClientClass } from './postgres-client.ts'
 import {
   DURABLE_COMMIT,
-  functionsOf,
+  sqlFunctionNames,
   MIGRATION_TIMEOUT_MS,
   type PostgresLayout,
   postgresMigrationSql,
   quotedName,
   type SettingError,
-  tuningBlock,
+  tuningSql,
 } from './postgres-schema.ts'
 
 /** The part of `pg.Pool` that a store uses. */
@@ -56,7 +56,7 @@ export class PostgresDatabase {
   #ownPool: OwnPool | undefined
   #closing: Promise<void> | undefined
   /** Host, database and schema, without credentials. */
-  readonly place: string
+  readonly displayAddress: string
   /** The timeout of one statement, including the wait for a connection. */
   timeoutMs = 10_000
 
@@ -88,7 +88,7 @@ export class PostgresDatabase {
           `characters percent-encoded; ${url ? 'it is not shown because it may hold a password' : 'it is missing'}`,
       )
     }
-    this.place = `${address}, schema ${schema}`
+    this.displayAddress = `${address}, schema ${schema}`
     this.#options = { ...options, connectionsMax }
     this.#driver = driver
     this.#schema = schema
@@ -96,10 +96,10 @@ export class PostgresDatabase {
 
   /** Migrates if needed and checks privileges. With current, tuned tables it takes no lock and changes nothing. */
   async open(layout: PostgresLayout, role?: string): Promise<void> {
-    const version = await this.check(layout)
+    const version = await this.checkSchema(layout)
     const latest = layout.migrations.length
     if (version === latest && role === undefined) {
-      const block = layout.tuning && tuningBlock(layout.tuning, this.#schema, this.#quotedSchema)
+      const block = layout.tuning && tuningSql(layout.tuning, this.#schema, this.#quotedSchema)
       // Tuning is optional, and the next start tries again.
       if (block)
         await this.#runWithTimeout(`do $tuning$${block} $tuning$`, [], this.timeoutMs).catch(ignore)
@@ -113,11 +113,11 @@ export class PostgresDatabase {
         version < latest ? `the migration from version ${version} to ${latest} failed: ` : '',
       )
     })
-    await this.check(layout)
+    await this.checkSchema(layout)
   }
 
   /** Returns the stored version. Rejects a newer one, and missing privileges on current tables. Changes nothing. */
-  async check(layout: PostgresLayout): Promise<number> {
+  async checkSchema(layout: PostgresLayout): Promise<number> {
     const { versionTable, migrations } = layout
     const [found] = await this.query<{ read_only: string; is_marked: boolean }>(INSPECT, [
       this.#schema,
@@ -143,7 +143,7 @@ export class PostgresDatabase {
     const needs = Object.entries(layout.tables).flatMap(([name, all]) =>
       all.map((privilege) => ({ name, privilege })),
     )
-    for (const name of functionsOf(migrations)) needs.push({ name, privilege: 'execute' })
+    for (const name of sqlFunctionNames(migrations)) needs.push({ name, privilege: 'execute' })
     const [lacks] = await this.query<{ role: string; list: string | null }>(MISSING, [
       this.#schema,
       JSON.stringify(needs),

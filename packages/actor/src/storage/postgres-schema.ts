@@ -58,7 +58,7 @@ export function postgresMigrationSql(
     for (const [table, privileges] of needs) {
       grants += `grant ${privileges.join(', ')} on ${name}.${table} ${to}`
     }
-    for (const each of functionsOf(migrations))
+    for (const each of sqlFunctionNames(migrations))
       grants += `grant execute on function ${name}.${each} ${to}`
   }
   return `begin isolation level read committed;
@@ -88,7 +88,7 @@ begin
       and t.tablename in (${needs.map(([table]) => `'${table}'`).join(', ')})
   loop
     execute format('alter table %I.%I owner to %I', ${text}, added.tablename, added.tableowner);
-  end loop;${tuning === undefined ? '' : tuningBlock(tuning, schema, name)}
+  end loop;${tuning === undefined ? '' : tuningSql(tuning, schema, name)}
 end
 $migration$;
 ${grants}commit;
@@ -96,7 +96,7 @@ ${grants}commit;
 }
 
 /** Builds the PL/pgSQL block for `tuning`. Its lock timeout is short, because running nodes queue behind it. */
-export function tuningBlock(
+export function tuningSql(
   { index, statements }: NonNullable<PostgresLayout['tuning']>,
   schema: string,
   quoted: string,
@@ -138,7 +138,7 @@ export function postgresFunction(
 }
 
 /** Lists the functions that `postgresFunction` defines in `migrations`. */
-export function functionsOf(migrations: readonly string[]): readonly string[] {
+export function sqlFunctionNames(migrations: readonly string[]): readonly string[] {
   return migrations.join().match(/\w+(?=\(lock_timeout_ms int)/g) ?? []
 }
 

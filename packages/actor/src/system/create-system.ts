@@ -2,12 +2,12 @@ import { pino } from 'pino'
 import type { ActorSystem as ActorSystemBase, ActorSystemOptions } from '../actor-system.ts'
 import type { Behavior } from '../behavior.ts'
 import { kindOf } from '../cell/behavior-kind.ts'
-import { switchesOf } from '../defaults.ts'
+import { featureFlagsOf } from '../defaults.ts'
 import { nodePlatform } from '../node/node-platform.ts'
 import { checkName } from '../refs/actor-path.ts'
 import { actorSettings } from '../settings.ts'
 import { SystemCore } from './system-core.ts'
-import { checkNames } from './unknown-name.ts'
+import { checkKnownOptions } from './unknown-name.ts'
 import { warnOfMixedInstalls } from './mixed-installs.ts'
 
 // Check at import, because a program may use a second copy of the package without creating a system from it.
@@ -45,9 +45,9 @@ export const ActorSystem: {
 } = {
   create: (guardian, name, options = {}) => {
     checkName(name)
-    checkNames(options, OPTIONS)
+    checkKnownOptions(options, OPTIONS)
     return new SystemCore(kindOf(guardian), name, {
-      switches: switchesOf(options.defaults),
+      switches: featureFlagsOf(options.defaults),
       platform: options.platform ?? nodePlatform(),
       logger: options.logger ?? pino({ level: 'info', base: { system: name } }),
       settings: actorSettings(options.settings),

@@ -262,7 +262,7 @@ export class Dispatcher {
 
   /** Picks the next actor: every urgent actor, then one ordinary actor, and so on. */
   #takeNextActor(): Runnable | undefined {
-    if (this.#executor.choose !== undefined) this.#putChosenFirst()
+    if (this.#executor.choose !== undefined) this.#rotateToChosenActor()
     if (this.#urgentTurnsLeft < 0 || this.#queue.isEmpty)
       this.#urgentTurnsLeft = this.#urgentQueue.size
     const isUrgent = this.#urgentTurnsLeft-- > 0
@@ -348,7 +348,7 @@ export class Dispatcher {
   }
 
   /** Rotates the queue until the actor chosen by the executor is first. */
-  #putChosenFirst(): void {
+  #rotateToChosenActor(): void {
     const { size } = this.#queue
     const place = size > 1 ? (this.#executor.choose?.(size) ?? 0) : 0
     for (let i = 0; i < place; i++) this.#queue.push(this.#queue.take())

@@ -15,7 +15,7 @@ import { guardedLogger, type Logger } from '../logger.ts'
 import { BacklogMonitor } from '../mailbox/backlog-monitor.ts'
 import type { Platform } from '../platform.ts'
 import { CallSites } from '../refs/call-sites.ts'
-import { type LocalRef, printAsText, SystemMessage } from '../refs/internal-ref.ts'
+import { type LocalRef, setCustomInspect, SystemMessage } from '../refs/internal-ref.ts'
 import { type NodeName, PromiseRef, type TargetLocation } from '../refs/promise-ref.ts'
 import type { ActorSettings } from '../settings.ts'
 import { FailingAskMonitor } from '../telemetry/failing-asks.ts'
@@ -47,7 +47,7 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly uid: string
   readonly platform: Platform
   readonly settings: ActorSettings
-  readonly switches: Switches
+  readonly features: Switches
   readonly log: Logger
   /** A rate-limited log, for warnings that each actor or message could repeat. */
   readonly rateLimitedLog: RateLimitedLog
@@ -68,11 +68,11 @@ export class SystemCore implements ActorSystem<unknown> {
   /** The restart count of each restarted actor. The map saves a field in all other actors. */
   readonly restartsByActor: WeakMap<object, number> = new WeakMap()
   /** The type of the message that caused each actor's last restart. */
-  readonly failedOnByActor: WeakMap<object, string> = new WeakMap()
+  readonly failedMessageTypes: WeakMap<object, string> = new WeakMap()
   /** The names of the app's actors that have stopped permanently after a failure. */
-  readonly permanentlyStoppedActors: string[] = []
+  readonly failedAppActors: string[] = []
   /** The actor whose `setup` is running. */
-  inSetup: ActorCell | undefined = undefined
+  cellInSetup: ActorCell | undefined = undefined
   readonly backlogMonitor: BacklogMonitor
   readonly abandonedWork: AbandonedWork = new AbandonedWork(this)
   unhandledCount = 0
@@ -103,7 +103,7 @@ export class SystemCore implements ActorSystem<unknown> {
     this.uid = platform.random.id()
     this.platform = platform
     this.settings = settings
-    this.switches = parts.switches
+    this.features = parts.switches
     this.log = logger
     this.rateLimitedLog = new RateLimitedLog(logger, platform.clock)
     this.backlogMonitor = new BacklogMonitor(logger, platform.clock)
@@ -317,4 +317,4 @@ export class SystemCore implements ActorSystem<unknown> {
 const BEING_MADE = Symbol('being made')
 const PUBLISHED = '/temp/'
 
-printAsText(SystemCore)
+setCustomInspect(SystemCore)

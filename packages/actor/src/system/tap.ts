@@ -6,7 +6,12 @@ import { isUnknownMessage } from '../cell/behavior-kind.ts'
 import { EarlyReplyDetector } from '../telemetry/early-replies.ts'
 import { MessageTracer, type TracerHost } from '../telemetry/message-tracer.ts'
 import { mistakeLog } from '../telemetry/mistakes.ts'
-import { type Sender, Traced, type TraceListener, untraced } from '../telemetry/traced.ts'
+import {
+  type Sender,
+  TracedContext,
+  type TraceListener,
+  observerContextOf,
+} from '../telemetry/traced.ts'
 import type { Observer } from '../telemetry/observer.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD } from '../cell/cell-status.ts'
@@ -26,7 +31,7 @@ export class MessageTap {
   readonly #system: SystemCore
   readonly #observer: Observer | undefined
   readonly #messageCheck: MessageCheck | undefined
-  /** The context that `withCarried` currently attaches to outgoing messages. */
+  /** The context that `withTrace` currently attaches to outgoing messages. */
   forwardedContext: { readonly carried: unknown } | undefined = undefined
   /** Set in tests and under `troupe dev`. */
   tracer: MessageTracer | undefined = undefined
@@ -70,14 +75,16 @@ export class MessageTap {
     this.tracer?.listener.sent?.(recipient, sender)
     if (this.forwardedContext !== undefined) return this.forwardedContext.carried
     const carried = this.#observerContext(recipient, message)
-    return sender === undefined ? carried : new Traced(sender, carried)
+    return sender === undefined ? carried : new TracedContext(sender, carried)
   }
 
   /** Returns the context for a message to an adapter, including the unconverted message for the tracer. */
   contextForAdapter(adapter: ActorRef<never>, original: unknown): unknown {
     const carried = this.contextForMessage(adapter, original)
     if (this.tracer === undefined) return carried
-    return Object.assign(new Traced(this.sender, untraced(carried)), { originalMessage: original })
+    return Object.assign(new TracedContext(this.sender, observerContextOf(carried)), {
+      originalMessage: original,
+    })
   }
 
   /** Returns the context for a message that `cell` stashes. */
@@ -103,7 +110,7 @@ export class MessageTap {
   get sender(): Sender | undefined {
     if (this.forwardedContext === undefined) return this.tracer?.sender
     const { carried } = this.forwardedContext
-    return carried instanceof Traced ? carried.sender : undefined
+    return carried instanceof TracedContext ? carried.sender : undefined
   }
 
   #observerContext(recipient: ActorRef<never>, message: unknown): unknown {
@@ -165,18 +172,18 @@ export class MessageTap {
   drop(cell: ActorCell, { value, carried }: RuntimeEntry, reason: string): void {
     const drop = (): void => this.#system.deadLetters.drop(value, cell, reason)
     if (this.tracer === undefined) drop()
-    else withCarried(this.#system, carried, drop)
+    else withTrace(this.#system, carried, drop)
   }
 
   /** Reports a skipped request to the tracer, without counting a dead letter. */
   onRequestSkipped(cell: ActorCell, message: unknown, carried: unknown, reason: string): void {
-    withCarried(this.#system, carried, () => this.tracer?.onSkipped(cell, message, reason))
+    withTrace(this.#system, carried, () => this.tracer?.onSkipped(cell, message, reason))
   }
 
   /** Runs the cell's handler inside the observer and tracer. */
   handle(cell: ActorCell, message: unknown, { type, carried }: RuntimeEntry): unknown {
     if (this.tracer === undefined) return this.#handleInObserver(cell, message, carried)
-    const run = (): unknown => this.#handleInObserver(cell, message, untraced(carried))
+    const run = (): unknown => this.#handleInObserver(cell, message, observerContextOf(carried))
     return this.tracer.handle(
       cell,
       message,
@@ -207,7 +214,7 @@ export function traceMessages(
     contextForMessage: (recipient, message) => tap.contextForMessage(recipient, message),
     sender: () => tap.sender,
     onIntercepted: (message) => dispatcher.attempts.onIntercepted(message),
-    withCarried: (carried, send) => withCarried(system, carried, send),
+    withCarried: (carried, send) => withTrace(system, carried, send),
     isUnhandled: (next, message) => next === Behaviors.unhandled || isUnknownMessage(next, message),
   }
   const tracer = (tap.tracer = new MessageTracer(host, node, listener))
@@ -220,7 +227,7 @@ export function tracerOf(system: ActorSystem): MessageTracer | undefined {
 }
 
 /** Captures the sender's observer context (its trace), for a message that is buffered outside a mailbox. */
-export function captureCarried(
+export function captureTrace(
   system: ActorSystem,
   recipient: ActorRef<never>,
   message: unknown,
@@ -229,7 +236,7 @@ export function captureCarried(
 }
 
 /** Runs `send`, attaching the context `carried` (none if undefined) to the messages that it sends synchronously. */
-export function withCarried<T>(system: ActorSystem, carried: unknown, send: () => T): T {
+export function withTrace<T>(system: ActorSystem, carried: unknown, send: () => T): T {
   const { tap } = system as SystemCore
   if (tap === null) return send()
   const outer = tap.forwardedContext
@@ -247,7 +254,7 @@ export function traceHeadersOf(
   message: unknown,
 ): Readonly<Record<string, string>> | undefined {
   const { tap } = (actor as ActorCell).dispatcher
-  const headers = tap?.toHeaders(untraced(tap.contextForMessage(actor, message)))
+  const headers = tap?.toHeaders(observerContextOf(tap.contextForMessage(actor, message)))
   if (typeof headers !== 'object' || headers === null) return undefined
   if (![Object.prototype, null].includes(Object.getPrototypeOf(headers) as object)) return undefined
   let room = TRACE_LENGTH_MAX

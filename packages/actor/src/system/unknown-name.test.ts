@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { unknownName } from './unknown-name.ts'
+import { unknownOptionText } from './unknown-name.ts'
 
-describe('unknownName', () => {
+describe('unknownOptionText', () => {
   const known = { minMs: true, maxMs: true, randomFactor: true, criticalLogLevel: true }
 
   it.each([
@@ -15,7 +15,7 @@ describe('unknownName', () => {
   ])(
     'suggests a similarly named setting, or lists all settings if none is similar (unknown name: %s)',
     (name, text) => {
-      expect(unknownName(name, known)).toBe(text)
+      expect(unknownOptionText(name, known)).toBe(text)
     },
   )
 })

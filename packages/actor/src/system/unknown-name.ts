@@ -1,13 +1,14 @@
 import { ActorError } from '../errors.ts'
 
 /** Throws INVALID_SETTING for an unknown option. `Refusal` is the calling package's error class. */
-export function checkNames(
+export function checkKnownOptions(
   options: object,
   known: object,
   Refusal: new (code: 'INVALID_SETTING', text: string) => Error = ActorError,
 ): void {
   for (const name in options) {
-    if (!Object.hasOwn(known, name)) throw new Refusal('INVALID_SETTING', unknownName(name, known))
+    if (!Object.hasOwn(known, name))
+      throw new Refusal('INVALID_SETTING', unknownOptionText(name, known))
   }
 }
 
@@ -15,7 +16,7 @@ export function checkNames(
  * Builds the error message for an unknown option, suggesting the closest name. Ignoring a misspelling would silently
  * keep the default.
  */
-export function unknownName(name: string, known: object): string {
+export function unknownOptionText(name: string, known: object): string {
   const names = Object.keys(known)
   const distances = names.map((each) => editDistance(name.toLowerCase(), each.toLowerCase()))
   const least = Math.min(...distances)

@@ -7,7 +7,7 @@ import {
   type Arrival,
   type CallsIn,
   type Sender,
-  Traced,
+  TracedContext,
   type TracedMessage,
   type TraceListener,
   TYPE_LENGTH_MAX,
@@ -102,7 +102,7 @@ export class MessageTracer {
 
   /** Whether the messages of `actor` have to pass through `handle`. */
   isTraced(actor: Ref, carried: unknown): boolean {
-    return carried instanceof Traced || this.#appActorName(actor) !== undefined
+    return carried instanceof TracedContext || this.#appActorName(actor) !== undefined
   }
 
   /** Runs and traces the handler of `actor`. `isOwn` means that the message comes from its own timer. */
@@ -115,7 +115,7 @@ export class MessageTracer {
   ): unknown {
     const { node } = this
     const to = this.#appActorName(actor)
-    const known = carried instanceof Traced ? carried : undefined
+    const known = carried instanceof TracedContext ? carried : undefined
     if (to === undefined)
       return known && isProxy(actor) ? runInScope({ actor, sender: known.sender }, run) : run()
     const from = isOwn ? { name: to, node } : known?.sender
@@ -157,7 +157,7 @@ export class MessageTracer {
    * Returns a callback that attributes a state change to the actor's current message. Call it once the store confirms
    * the write.
    */
-  storeCallbackFor(actor: Ref): ((state: unknown) => void) | undefined {
+  onStoredCallback(actor: Ref): ((state: unknown) => void) | undefined {
     const sender = this.#runningHandlers.get(actor)
     return sender && ((state) => this.listener.stored?.(sender, state))
   }
@@ -180,9 +180,11 @@ export class MessageTracer {
    */
   contextForStash(message: unknown, carried: unknown): unknown {
     const traced = currentScope()?.traced
-    if (!(carried instanceof Traced) || traced === undefined || traced.message !== message)
+    if (!(carried instanceof TracedContext) || traced === undefined || traced.message !== message)
       return carried
-    return Object.assign(new Traced(traced.sender, carried.carried), { stashedRecord: traced })
+    return Object.assign(new TracedContext(traced.sender, carried.carried), {
+      stashedRecord: traced,
+    })
   }
 
   /** Records the running actor as the owner of a new adapter, or of the reply ref of an ask to `target`. */
@@ -283,9 +285,9 @@ export class MessageTracer {
       sender,
       isReleased,
       carried: observed,
-    } = carried instanceof Traced ? carried : new Traced(undefined, carried)
+    } = carried instanceof TracedContext ? carried : new TracedContext(undefined, carried)
     if (isReleased) return false
-    const released = Object.assign(new Traced(sender, observed), { isReleased: true })
+    const released = Object.assign(new TracedContext(sender, observed), { isReleased: true })
     const deliver = (): void => this.#host.withCarried(released, () => via.tell(message as never))
     const call = this.#entityCalls.get(recipient)
     const batch = call

@@ -110,7 +110,7 @@ export type CallsIn = (message: unknown) => readonly {
 }[]
 
 /** The context attached to a traced message: its sender, and the observer's own context. */
-export class Traced {
+export class TracedContext {
   readonly sender: Sender | undefined
   readonly carried: unknown
   /** Whether a test has intercepted and then released the message. */
@@ -126,9 +126,9 @@ export class Traced {
   }
 }
 
-/** Extracts the observer's context from a possible `Traced` wrapper. */
-export function untraced(carried: unknown): unknown {
-  return carried instanceof Traced ? carried.carried : carried
+/** Extracts the observer's context from a possible `TracedContext` wrapper. */
+export function observerContextOf(carried: unknown): unknown {
+  return carried instanceof TracedContext ? carried.carried : carried
 }
 
 /** Whether a message has a `type` field that names it. Never throws. */

@@ -174,7 +174,7 @@ export class Arbitration {
   /** Returns the roster to write, or `read` itself if no write is needed. */
   proposeRoster(read: Roster, round: Round, now: number): Roster {
     if (round.startedAt - this.#lastRoundAt > GAP_MS) this.#storeReachableSince = now
-    this.#lastKnownCommitAt = this.#provenCommitTime(read, round)
+    this.#lastKnownCommitAt = this.#commitLowerBound(read, round)
     this.#lastRead = { version: read.version, startedAt: round.startedAt }
     this.#updatePeers(read, now)
     this.#rosterReadAt = now
@@ -236,7 +236,7 @@ export class Arbitration {
    * Returns a time after which the store has provably committed. A newer version was written after the previous round
    * started.
    */
-  #provenCommitTime({ version }: Roster, { startedAt }: Round): number {
+  #commitLowerBound({ version }: Roster, { startedAt }: Round): number {
     if (this.#store.cannotFailOver === true) return startedAt
     return version > this.#lastRead.version ? this.#lastRead.startedAt : this.#lastKnownCommitAt
   }

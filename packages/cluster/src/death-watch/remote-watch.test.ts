@@ -74,7 +74,7 @@ describe('RemoteWatch with local watchers of remote actors', () => {
     watch.add(one.ref, remote(B))
     watch.add(one.ref, remote(AGAIN))
 
-    watch.onNodeStarted(AGAIN)
+    watch.onNewIncarnation(AGAIN)
 
     expect(one.heard).toHaveLength(1)
     watch.onNodeRemoved(AGAIN)

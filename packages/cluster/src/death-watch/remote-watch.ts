@@ -81,7 +81,7 @@ export class RemoteWatch {
   }
 
   /** Treats every other incarnation at the address of `node` as removed. */
-  onNodeStarted(node: UniqueAddress): void {
+  onNewIncarnation(node: UniqueAddress): void {
     for (const key of new Set([...this.#outgoingWatches.keys(), ...this.#incomingWatches.keys()])) {
       if (!key.startsWith(`${node.address}#`) || key === nodeKey(node)) continue
       this.onNodeRemoved({ address: node.address, uid: key.slice(node.address.length + 1) })

@@ -1,5 +1,5 @@
 import { nodeKey } from '../node-address.ts'
-import { emptyGossip, type Gossip, memberTable } from '../membership/gossip.ts'
+import { emptyGossip, type Gossip, sortedMemberMap } from '../membership/gossip.ts'
 import { type Member, type MemberStatus, UP_NUMBER_NONE } from '../membership/member.ts'
 import { Reachability } from '../membership/reachability.ts'
 
@@ -32,7 +32,7 @@ export function view(
   const members = (seen + unseen).split('').map((name) => member(name, statuses[name]))
   return {
     ...emptyGossip,
-    members: memberTable(members.map((each) => [nodeKey(each.node), each])),
+    members: sortedMemberMap(members.map((each) => [nodeKey(each.node), each])),
     seen: new Set(seen.split('').map(keyOf)),
     reachability,
   }

@@ -32,7 +32,7 @@ export class Downing {
   }
 
   /** Restarts the stability period without deciding. Called instead of `tick`. */
-  postpone(gossip: Gossip, now: number): void {
+  resetStability(gossip: Gossip, now: number): void {
     this.#stability = new PartitionStability()
     this.onGossip(gossip, now)
   }

@@ -39,7 +39,7 @@ export class DowningDriver {
     const { isMember, gossip, confirmedExits } = this.#env.membership
     if (!isMember) return
     const now = this.#env.now()
-    if (downingSuspended.has(this.#env.remoting)) return this.#downing.postpone(gossip, now)
+    if (downingSuspended.has(this.#env.remoting)) return this.#downing.resetStability(gossip, now)
     const report = this.#downing.tick(gossip, now, confirmedExits)
     if (report !== undefined && this.#mustAwaitHeartbeats(report)) return
     if (report?.lease === undefined || this.#lease === undefined) {

@@ -1,4 +1,4 @@
-import { checkNames } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import { clusterError, ClusterError } from '../errors.ts'
 import type { Lease } from '../lease.ts'
 import type { UniqueAddress } from '../node-address.ts'
@@ -80,7 +80,7 @@ export function downingRules(settings: DowningSettings, stableAfterMs: number): 
     leaseReleaseAfterMs: settings.leaseReleaseAfterMs ?? LEASE_RELEASE_AFTER_MS,
   }
   // The keys of `rules` are the valid setting names.
-  checkNames(settings, rules, ClusterError)
+  checkKnownOptions(settings, rules, ClusterError)
   checkRules(rules)
   return rules
 }

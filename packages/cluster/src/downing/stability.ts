@@ -62,12 +62,12 @@ function hasStatusChanged({ members: before }: Gossip, { members }: Gossip): boo
   for (const [key, member] of members) {
     const known = before.get(key)
     if (known === member || isNotUpYet(member)) continue
-    if (known === undefined || phaseOf(known) !== phaseOf(member)) return true
+    if (known === undefined || votingStatusOf(known) !== votingStatusOf(member)) return true
   }
   return false
 }
 
-function phaseOf(member: Member): string {
+function votingStatusOf(member: Member): string {
   if (isNotUpYet(member)) return 'NotUpYet'
   return isVoting(member) ? 'Voting' : member.status
 }
@@ -80,18 +80,18 @@ function hasReachabilityChanged(before: Gossip, after: Gossip): boolean {
     const known = old.get(observer)
     if (known === row || (known === undefined && row.unreachable.size === 0)) continue
     if (!countsForReachability(after, observer)) continue
-    if (hasExtraSubject(after, row.unreachable, known?.unreachable)) return true
-    if (known !== undefined && hasExtraSubject(after, known.unreachable, row.unreachable))
+    if (hasSubjectNotIn(after, row.unreachable, known?.unreachable)) return true
+    if (known !== undefined && hasSubjectNotIn(after, known.unreachable, row.unreachable))
       return true
   }
   for (const [observer, { unreachable }] of old) {
     if (rows.has(observer) || !countsForReachability(after, observer)) continue
-    if (hasExtraSubject(after, unreachable, undefined)) return true
+    if (hasSubjectNotIn(after, unreachable, undefined)) return true
   }
   return false
 }
 
-function hasExtraSubject(
+function hasSubjectNotIn(
   gossip: Gossip,
   subjects: ReadonlySet<string>,
   others: ReadonlySet<string> | undefined,
@@ -105,7 +105,7 @@ function hasExtraSubject(
 function hasUnreachableMembers(gossip: Gossip): boolean {
   for (const [observer, { unreachable }] of gossip.reachability.rows) {
     if (unreachable.size === 0 || !countsForReachability(gossip, observer)) continue
-    if (hasExtraSubject(gossip, unreachable, undefined)) return true
+    if (hasSubjectNotIn(gossip, unreachable, undefined)) return true
   }
   return false
 }

@@ -66,7 +66,7 @@ export function decideOnPartition(partition: Partition, rules: DowningRules): Ru
   if (strategy === 'LeaseMajority') return leaseMajority(count, rules)
   const first = applyStrategy(count, rules)
   if (first.verdict !== 'Stay') return first
-  for (const recount of alternativeCounts(partition, rules)) {
+  for (const recount of otherSideRecounts(partition, rules)) {
     const again = applyStrategy(recount.count, rules)
     if (again.verdict !== 'Stay') {
       const why = `${first.reason}, but not ${recount.when}: ${again.reason}`
@@ -156,7 +156,7 @@ interface Recount {
 }
 
 /** Lists other counts that the other side might use. */
-function alternativeCounts(
+function otherSideRecounts(
   partition: Partition,
   { strategy, role }: DowningRules,
 ): readonly Recount[] {

@@ -21,7 +21,7 @@ export class Fence implements Gate {
   #heldFromLinks: { readonly handOver: () => void; readonly drop: () => void }[] = []
   #heldFromMailboxes: { readonly message: RuntimeEntry; readonly cell: ActorCell }[] = []
   /** The clock is read again when the dispatcher leaves this round, or after `#messagesUntilClockRead` messages. */
-  #dispatcherRun = -1
+  #lastRunCount = -1
   #messagesUntilClockRead = 0
   #messagesPerClockRead = 1
   #clockReadAt = 0
@@ -39,10 +39,10 @@ export class Fence implements Gate {
 
   /** Consults the guard once for all messages of an arriving frame. */
   onFrameArrived(): void {
-    this.#consultGuard(this.#now())
+    this.#updateIsClosed(this.#now())
   }
 
-  #consultGuard(now: number): void {
+  #updateIsClosed(now: number): void {
     if (this.#guard !== undefined) this.#isClosed = this.#guard.isFenced(now)
   }
 
@@ -54,14 +54,14 @@ export class Fence implements Gate {
    * within a round, up to 15 messages may still pass.
    */
   isClosedForNextMessage({ runCount }: ActorCell['dispatcher']): boolean {
-    if (runCount !== this.#dispatcherRun || --this.#messagesUntilClockRead <= 0) {
-      this.#dispatcherRun = runCount
+    if (runCount !== this.#lastRunCount || --this.#messagesUntilClockRead <= 0) {
+      this.#lastRunCount = runCount
       const now = this.#now()
       const isSlow = now - this.#clockReadAt > SHORT_MS
       this.#clockReadAt = now
       this.#messagesPerClockRead = isSlow ? 1 : Math.min(2 * this.#messagesPerClockRead, STRIDE_MAX)
       this.#messagesUntilClockRead = this.#messagesPerClockRead
-      this.#consultGuard(now)
+      this.#updateIsClosed(now)
     }
     return this.#isClosed
   }

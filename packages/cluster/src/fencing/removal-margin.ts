@@ -18,7 +18,7 @@ export class RemovalMargin {
     this.#marginMs = marginMs
   }
 
-  /** Records unreachable members. Call it for every view, before `stoppedAt`. */
+  /** Records unreachable members. Call it for every view, before `marginEndsAt`. */
   onMembersChanged(members: readonly Member[], unreachable: readonly Member[], now: number): void {
     if (unreachable.length === 0 && this.#unreachableSince.size === 0) return
     const silent = new Set(unreachable.map(({ node }) => nodeKey(node)))
@@ -33,7 +33,7 @@ export class RemovalMargin {
   }
 
   /** Returns the time by which `node`, removed at `now`, has stopped. */
-  stoppedAt(node: UniqueAddress, now: number): number {
+  marginEndsAt(node: UniqueAddress, now: number): number {
     const silentSince = this.#unreachableSince.get(nodeKey(node)) ?? now - this.#marginMs
     return Math.max(now + this.#marginMs, silentSince + 2 * this.#marginMs)
   }

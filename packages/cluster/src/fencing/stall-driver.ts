@@ -13,7 +13,7 @@ export class StallDriver {
   readonly #guard: StallGuard
   readonly #env: MembershipEnvironment
   /** Whether the downing strategy prevents a minority of voters from downing the majority. */
-  readonly #majorityDecides: boolean
+  readonly #onlyMajorityCanDown: boolean
 
   constructor(env: MembershipEnvironment, heartbeats: HeartbeatsDriver) {
     const { stallLimitMs, heartbeatIntervalMs, downing, stableAfterMs } = env.settings
@@ -22,7 +22,7 @@ export class StallDriver {
       heartbeats.lastMajorityContactAt(),
     )
     this.#env = env
-    this.#majorityDecides = strategy === 'KeepMajority' && role === undefined
+    this.#onlyMajorityCanDown = strategy === 'KeepMajority' && role === undefined
     this.#guard = new StallGuard(env.self, stallLimitMs, env.now(), pauses)
     this.#guard.isDowningSuspended = () => downingSuspended.has(env.remoting)
     env.node.setStallGuard(this.#guard)
@@ -39,7 +39,7 @@ export class StallDriver {
     // News of a recent join may not have arrived yet, and a denial would shut the new node down.
     if (!gossip.members.has(key) && !gossip.tombstones.has(key)) return
     const isInDoubt = isMember && this.#guard.isFenced(this.#env.now())
-    if (isInDoubt && !this.#guard.mayConfirm(from, gossip, this.#majorityDecides)) return
+    if (isInDoubt && !this.#guard.mayConfirm(from, gossip, this.#onlyMajorityCanDown)) return
     this.#env.remoting.post(from, membershipProtocol, { type: 'StillMemberAck', round, isMember })
   }
 

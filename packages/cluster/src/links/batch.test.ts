@@ -87,7 +87,7 @@ describe('BatchWriter and BatchReader', () => {
       (records) => seen.push(`records ${records.join()}`),
     )
     writer.add('x', bytes(1))
-    writer.addRecords(bytes(9, 9))
+    writer.addRecordDefinitions(bytes(9, 9))
     writer.add('x', bytes(2))
 
     batch.read(writer.takeFrame())

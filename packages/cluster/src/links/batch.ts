@@ -1,11 +1,11 @@
-import { Traced } from '@troupe/actor/spi'
+import { TracedContext } from '@troupe/actor/spi'
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
 
 /** A message's metadata: bytes in its frame or, in a simulation, its traced sender (see `sendersByFrame`). */
-export type MessageContext = Uint8Array | Traced
+export type MessageContext = Uint8Array | TracedContext
 
 /** The senders of the messages in a frame, by position. A simulated link delivers the very object that was sent. */
-export const sendersByFrame: WeakMap<Uint8Array, readonly Traced[]> = new WeakMap()
+export const sendersByFrame: WeakMap<Uint8Array, readonly TracedContext[]> = new WeakMap()
 
 /**
  * Packs many messages into one frame.
@@ -19,7 +19,7 @@ export class BatchWriter {
   /** Messages in the batch so far. */
   count = 0
   /** Each message's traced sender, for `sendersByFrame`. */
-  senders: Traced[] | undefined = undefined
+  senders: TracedContext[] | undefined = undefined
 
   get bytes(): number {
     return this.#writer.length
@@ -57,13 +57,13 @@ export class BatchWriter {
   }
 
   #addContext(context: MessageContext): void {
-    if (context instanceof Traced) return void ((this.senders ??= [])[this.count] = context)
+    if (context instanceof TracedContext) return void ((this.senders ??= [])[this.count] = context)
     this.#writer.uint(CONTEXT)
     this.#writer.bytes(context)
   }
 
   /** Appends record definitions that the peer needs to decode later messages. See `PayloadCodec`. */
-  addRecords(definitions: Uint8Array): void {
+  addRecordDefinitions(definitions: Uint8Array): void {
     this.#writer.uint(RECORDS)
     this.#writer.bytes(definitions)
   }
@@ -108,7 +108,7 @@ export class BatchReader {
   }
 
   /** Delivers every message of a frame. Throws if the framing is malformed; each target validates its own payloads. */
-  read(received: Uint8Array, senders?: readonly Traced[]): void {
+  read(received: Uint8Array, senders?: readonly TracedContext[]): void {
     // Frames come as Buffers, whose views are four times as expensive.
     const frame = new Uint8Array(received.buffer, received.byteOffset, received.length)
     const reader = new ByteReader(frame)

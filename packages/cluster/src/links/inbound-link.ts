@@ -12,7 +12,7 @@ import {
 } from '../security/handshake.ts'
 import { FrameVerifier } from '../security/secure-frames.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
-import { mayClaim } from '../transport/attested-link.ts'
+import { mayClaimAddress } from '../transport/attested-link.ts'
 import { BatchReader, sendersByFrame } from './batch.ts'
 import { type LinkEnvironment, reportRefusedLink } from './environment.ts'
 import { DecodeFailureLimit } from './decode-failure-limit.ts'
@@ -150,7 +150,7 @@ export class InboundLink {
     features,
     frameKey,
   }: HandshakeResult & { readonly type: 'Accepted' }): void {
-    if (!mayClaim(this.#link, peer.address)) {
+    if (!mayClaimAddress(this.#link, peer.address)) {
       this.refuse(WRONG_ADDRESS, `the certificate is not for the host of ${peer.address}`)
       return
     }

@@ -16,7 +16,7 @@ export class MessageEncoder {
   readonly payloadCodec: PayloadCodec
   readonly #env: LinkEnvironment
   readonly #messageBytesMax: number
-  readonly #serviceMessageBytesMax: number
+  readonly #serviceBytesMax: number
   readonly #codecs = new Map<Protocol<unknown>, Codec<unknown>>()
 
   /** `messageBytesMax` limits user messages. Services split their own messages, which may fill a frame. */
@@ -24,8 +24,8 @@ export class MessageEncoder {
     this.#env = env
     this.payloadCodec = payload
     this.#messageBytesMax = messageBytesMax
-    this.#serviceMessageBytesMax = FRAME_BYTES_MAX - env.settings.batchBytes - ROOM_FOR_NAMES
-    payload.nestedBytesMax = this.#serviceMessageBytesMax
+    this.#serviceBytesMax = FRAME_BYTES_MAX - env.settings.batchBytes - ROOM_FOR_NAMES
+    payload.nestedBytesMax = this.#serviceBytesMax
   }
 
   /** Encodes a user message, or drops it and returns undefined. The bytes are valid until the next call. */
@@ -47,7 +47,7 @@ export class MessageEncoder {
   /** Encodes a service message, or drops it and returns undefined. The bytes are valid until any encoder's next call. */
   encodeServiceMessage(post: ServiceMessage): Uint8Array | undefined {
     const { protocol, message } = post
-    const bytesMax = this.#serviceMessageBytesMax
+    const bytesMax = this.#serviceBytesMax
     // A getter or toJSON() may send a message while this one is being encoded.
     const writer = idle ?? new ByteWriter()
     idle = undefined
@@ -162,6 +162,6 @@ export class LinkEncoder {
 
   #addRecordDefinitions(): void {
     const definitions = this.#payloadCodec.takeNewRecords()
-    if (definitions !== undefined) this.batch.addRecords(definitions)
+    if (definitions !== undefined) this.batch.addRecordDefinitions(definitions)
   }
 }

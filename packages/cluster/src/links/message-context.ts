@@ -1,4 +1,4 @@
-import { type Sender, Traced } from '@troupe/actor/spi'
+import { type Sender, TracedContext } from '@troupe/actor/spi'
 import { decode, encode, map, string } from '@troupe/crdt/wire'
 import { CONTEXT_BYTES_MAX } from './batch.ts'
 
@@ -62,12 +62,12 @@ export function addSender(context: Uint8Array | undefined, sender: Sender): Uint
 }
 
 /** Reverses `addSender` on a decoded context. */
-export function takeSender(context: Readonly<Record<string, string>> | undefined): unknown {
+export function extractSender(context: Readonly<Record<string, string>> | undefined): unknown {
   if (context?.[SENDER] === undefined) return context
   const { [SENDER]: text = '', ...others } = context
   const [node = '', cause, flow, name = ''] = text.split('\0')
   const sender = { name, node, cause: cause || undefined, flow: flow || undefined }
-  return new Traced(sender, Object.keys(others).length > 0 ? others : undefined)
+  return new TracedContext(sender, Object.keys(others).length > 0 ? others : undefined)
 }
 
 const SENDER = 'troupe-sender'

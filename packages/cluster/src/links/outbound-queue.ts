@@ -63,11 +63,11 @@ export class OutboundQueue {
   }
 
   addUserMessage(ref: RemoteRef, message: unknown, context: MessageContext | undefined): void {
-    const refusal = this.#refusalForUserMessage(message, 0)
+    const refusal = this.#userDropReason(message, 0)
     if (refusal !== undefined) return this.#refuse(ref, message, refusal)
     const bytes = this.#encoder.encodeUserMessage(ref, message)
     if (bytes === undefined) return
-    if (this.#refusalForUserMessage(message, bytes.length) !== undefined)
+    if (this.#userDropReason(message, bytes.length) !== undefined)
       this.#refuse(ref, message, 'LinkQueueFull')
     else this.#push({ kind: 'Tell', ref, bytes: new Uint8Array(bytes), context })
   }
@@ -88,14 +88,14 @@ export class OutboundQueue {
       if (!this.#isClosed) this.#push({ kind: 'Post', post, bytes: undefined })
       return
     }
-    const refusal = this.#refusalForServiceMessage(post, 0)
+    const refusal = this.#serviceDropReason(post, 0)
     if (refusal !== undefined) {
       this.dropServiceMessage(post, post.message, refusal)
       return
     }
     const bytes = this.#encoder.encodeServiceMessage(post)
     if (bytes === undefined) return
-    if (this.#refusalForServiceMessage(post, bytes.length) !== undefined) {
+    if (this.#serviceDropReason(post, bytes.length) !== undefined) {
       this.dropServiceMessage(post, post.message, 'LinkQueueFull')
     } else this.#push({ kind: 'Post', post: { ...post, message: undefined }, bytes: bytes.slice() })
   }
@@ -181,7 +181,7 @@ export class OutboundQueue {
   }
 
   /** Returns the reason, if any, to reject a message of this size. With nothing pending, any size is accepted. */
-  #refusalForSize(bytes: number): string | undefined {
+  #capacityDropReason(bytes: number): string | undefined {
     const { linkQueueMax, linkBytesMax } = this.#env.settings
     if (this.#isClosed) return 'LinkClosed'
     if (this.count >= linkQueueMax) return 'LinkQueueFull'
@@ -191,22 +191,22 @@ export class OutboundQueue {
   }
 
   /**
-   * Applies `#refusalForSize` to an actor's message. The notices that fail asks are small, and have as many places
+   * Applies `#capacityDropReason` to an actor's message. The notices that fail asks are small, and have as many places
    * again.
    */
-  #refusalForUserMessage(message: unknown, bytes: number): string | undefined {
+  #userDropReason(message: unknown, bytes: number): string | undefined {
     const { reportsDroppedReplies, settings } = this.#env
     if (!reportsDroppedReplies || !(message instanceof Undelivered) || this.#isClosed)
-      return this.#refusalForSize(bytes)
+      return this.#capacityDropReason(bytes)
     return this.count >= 2 * settings.linkQueueMax ? 'LinkQueueFull' : undefined
   }
 
   /**
-   * Applies `#refusalForSize` to a service message. Urgent messages have a separate, small limit, because they quickly
+   * Applies `#capacityDropReason` to a service message. Urgent messages have a separate, small limit, because they quickly
    * become stale.
    */
-  #refusalForServiceMessage({ protocol }: ServiceMessage, bytes: number): string | undefined {
-    if (protocol.isUrgent !== true || this.#isClosed) return this.#refusalForSize(bytes)
+  #serviceDropReason({ protocol }: ServiceMessage, bytes: number): string | undefined {
+    if (protocol.isUrgent !== true || this.#isClosed) return this.#capacityDropReason(bytes)
     return this.#urgentMessages.length >= URGENT_MAX ? 'LinkQueueFull' : undefined
   }
 }

@@ -5,26 +5,26 @@ import { nodeKey, type UniqueAddress } from '../node-address.ts'
  * connects. One that left gracefully is not, because that notice forces a shutdown.
  */
 export class Quarantine {
-  readonly #nodes = new Map<string, boolean>()
+  readonly #isHarmfulByNode = new Map<string, boolean>()
 
   /** Quarantines a node. Returns false if it already was; a quarantine is never lifted or changed. */
   add(node: UniqueAddress, isHarmful: boolean): boolean {
     const key = nodeKey(node)
-    if (this.#nodes.has(key)) return false
-    this.#nodes.set(key, isHarmful)
-    if (this.#nodes.size > QUARANTINED_MAX) {
-      const [oldest = key] = this.#nodes.keys()
-      this.#nodes.delete(oldest)
+    if (this.#isHarmfulByNode.has(key)) return false
+    this.#isHarmfulByNode.set(key, isHarmful)
+    if (this.#isHarmfulByNode.size > QUARANTINED_MAX) {
+      const [oldest = key] = this.#isHarmfulByNode.keys()
+      this.#isHarmfulByNode.delete(oldest)
     }
     return true
   }
 
   has(node: UniqueAddress): boolean {
-    return this.#nodes.size > 0 && this.#nodes.has(nodeKey(node))
+    return this.#isHarmfulByNode.size > 0 && this.#isHarmfulByNode.has(nodeKey(node))
   }
 
   mustNotifyOfRemoval(node: UniqueAddress): boolean {
-    return this.#nodes.get(nodeKey(node)) === true
+    return this.#isHarmfulByNode.get(nodeKey(node)) === true
   }
 }
 

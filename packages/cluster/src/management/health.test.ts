@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { runHealthChecks, mayTakeWork } from './health.ts'
+import { runHealthChecks, isReadyStatus } from './health.ts'
 import { managementView } from './management-view.ts'
 
 const withTimeout = <T>(answer: T | Promise<T>) => Promise.race([answer, settled()])
@@ -27,10 +27,10 @@ describe('health checks', () => {
     })
   })
 
-  it('mayTakeWork returns true for a node that is Up, and false for one that is joining, leaving or down', () => {
+  it('isReadyStatus returns true for a node that is Up, and false for one that is joining, leaving or down', () => {
     const states = ['Joining', 'Up', 'Leaving', 'Exiting', 'Down'] as const
-    expect(states.filter(mayTakeWork)).toEqual(['Up'])
-    expect(mayTakeWork(undefined)).toBe(false)
+    expect(states.filter(isReadyStatus)).toEqual(['Up'])
+    expect(isReadyStatus(undefined)).toBe(false)
   })
 })
 

@@ -11,7 +11,7 @@ export interface Health {
 export type HealthCheck = () => boolean | Promise<boolean>
 
 /** Whether a node with this status may receive client requests. */
-export function mayTakeWork(status: MemberStatus | undefined): boolean {
+export function isReadyStatus(status: MemberStatus | undefined): boolean {
   return status === 'Up' || status === 'WeaklyUp' || status === 'PreparingForShutdown'
 }
 

@@ -1,6 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { type AddressInfo, isIP } from 'node:net'
-import { checkNames, timerTask } from '@troupe/actor/spi'
+import { checkKnownOptions, timerTask } from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
 import { clusterError, ClusterError, listenError } from '../errors.ts'
 import { formatAddress } from '../node-address.ts'
@@ -11,7 +11,7 @@ import {
   runHealthChecks,
   type HealthCheck,
   type WithTimeout,
-  mayTakeWork,
+  isReadyStatus,
 } from './health.ts'
 import { managementView } from './management-view.ts'
 
@@ -59,7 +59,7 @@ export async function startManagement(
   cluster: Cluster,
   options: ManagementOptions = {},
 ): Promise<Management> {
-  checkNames(options, OPTIONS, ClusterError)
+  checkKnownOptions(options, OPTIONS, ClusterError)
   const { host = '127.0.0.1', port = 7_626, isExposed = false } = options
   if (!isLoopback(host) && !isExposed) {
     throw clusterError(
@@ -106,7 +106,7 @@ async function handleRequest(
   request.resume()
   const [path = '', query = ''] = (request.url ?? '').split('?')
   try {
-    const refusal = browserRefusal(request, path, options)
+    const refusal = refuseIfFromBrowser(request, path, options)
     send(response, refusal ?? (await route(cluster, options, request.method ?? '', path, query)))
   } catch (err) {
     send(response, [500, { error: "internal error; see the node's log" }])
@@ -142,7 +142,7 @@ function send(response: ServerResponse, [status, body, headers = {}]: HttpReply)
  * Refuses requests from web pages, including those that reach the endpoint through DNS rebinding. Probes
  * take any Host: a local proxy forwards them with the machine's name, and they reveal only the node's health.
  */
-function browserRefusal(
+function refuseIfFromBrowser(
   { headers }: IncomingMessage,
   path: string,
   { isExposed }: ManagementOptions,
@@ -199,7 +199,7 @@ async function route(
         await runHealthChecks({ member: () => !cluster.isShutDown }, timeoutWrapper(cluster)),
       )
     case '/ready': {
-      const member = (): boolean => mayTakeWork(cluster.selfMember?.status) && !cluster.isFenced
+      const member = (): boolean => isReadyStatus(cluster.selfMember?.status) && !cluster.isFenced
       // A node that is shutting down should receive no new work.
       const { reason, isAborted } = cluster.system.coordinatedShutdown
       const stays = (): boolean => reason === undefined || isAborted

@@ -36,8 +36,8 @@ export function nodesToNotifyNow(
 ): readonly UniqueAddress[] {
   const told = moved.slice(0, NOTIFIED_MAX).map(({ node }) => node)
   const exiting = moved.filter(({ status }) => status === 'Exiting')
-  if (exiting.length > 0) told.push(...oldestMembersFor(gossip, exiting))
-  if (removed.length > 0) told.push(...survivorsOf(gossip, self))
+  if (exiting.length > 0) told.push(...singletonSuccessors(gossip, exiting))
+  if (removed.length > 0) told.push(...survivorsToNotify(gossip, self))
   if (gossip.members.get(nodeKey(self))?.status === 'Exiting')
     told.push(...nextLeadersOf(gossip, self))
   const others = new Map(told.map((node) => [nodeKey(node), node]))
@@ -49,7 +49,7 @@ export function nodesToNotifyNow(
  * Lists up to `NOTIFIED_MAX` reachable peers that remain in the cluster. Failover cannot begin until they learn of a
  * member's end.
  */
-export function survivorsOf(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
+export function survivorsToNotify(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
   const unreachable = unreachableOf(gossip, self)
   return membersOf(gossip)
     .filter((member) => !isDownOrExiting(member))
@@ -59,7 +59,7 @@ export function survivorsOf(gossip: Gossip, self: UniqueAddress): readonly Uniqu
 }
 
 /** Lists the two oldest members, overall and for each role of the `exiting` ones. Singletons move to them. */
-function oldestMembersFor(gossip: Gossip, exiting: readonly Member[]): readonly UniqueAddress[] {
+function singletonSuccessors(gossip: Gossip, exiting: readonly Member[]): readonly UniqueAddress[] {
   const old = byAge(gossip.members.values()).filter((member) => !isDownOrExiting(member))
   const roles = [...new Set(exiting.flatMap((member) => member.roles))].slice(0, NOTIFIED_MAX)
   return [old, ...roles.map((role) => old.filter((member) => member.roles.includes(role)))]

@@ -11,7 +11,7 @@ import {
   type Gossip,
   isConverged,
   leaderOf,
-  memberTable,
+  sortedMemberMap,
   mergeGossip,
   markSeenBy,
   unreachableOf,
@@ -33,7 +33,7 @@ function member(name: string, status: MemberStatus = 'Up', upNumber = 1): Member
 function gossip(members: readonly Member[], seen: readonly string[] = []): Gossip {
   return {
     ...emptyGossip,
-    members: memberTable(members.map((each) => [nodeKey(each.node), each])),
+    members: sortedMemberMap(members.map((each) => [nodeKey(each.node), each])),
     seen: new Set(seen.map(key)),
   }
 }

@@ -32,7 +32,7 @@ export interface Gossip {
 }
 
 /**
- * Members by node key, in ascending order, on which leader choice and the wire format depend. Built by `memberTable`.
+ * Members by node key, in ascending order, on which leader choice and the wire format depend. Built by `sortedMemberMap`.
  */
 export type Members = ReadonlyMap<string, Member>
 
@@ -45,7 +45,7 @@ export const emptyGossip: Gossip = {
 }
 
 /** Builds a sorted member map. For a duplicate key, the last entry wins. */
-export function memberTable(entries: Iterable<readonly [string, Member]>): Members {
+export function sortedMemberMap(entries: Iterable<readonly [string, Member]>): Members {
   return new Map([...entries].sort((a, b) => compareText(a[0], b[0])))
 }
 
@@ -88,7 +88,7 @@ export function withSeen(gossip: Gossip, keys: Iterable<string>): Gossip {
 
 /** The members of `gossip`, with `members` added or replacing their earlier states. */
 export function withMembers(gossip: Gossip, ...members: readonly Member[]): Members {
-  return memberTable([
+  return sortedMemberMap([
     ...gossip.members,
     ...members.map((each) => [nodeKey(each.node), each] as const),
   ])
@@ -137,7 +137,7 @@ export function mergeGossip(a: Gossip, b: Gossip): Gossip {
   let version = a.version.merge(b.version)
   for (const key of tombstones.keys()) version = version.without(key)
   return {
-    members: memberTable(members),
+    members: sortedMemberMap(members),
     seen: NO_KEYS,
     reachability: a.reachability.merge(b.reachability).retain((key) => members.has(key)),
     version,

@@ -19,9 +19,9 @@ describe('MemberFeatures.commonFeatures', () => {
   it('is 0 (no features) until a handshake with every member has completed', () => {
     const features = new MemberFeatures(A, 0b11)
     features.onMembersChanged([A, B, C], (node) => (node === B ? 0b11 : undefined))
-    expect([features.commonFeatures, features.membersWithoutHandshake]).toEqual([0, [C]])
+    expect([features.commonFeatures, features.membersToDial]).toEqual([0, [C]])
     features.onHandshake(C, 0b01)
-    expect([features.commonFeatures, features.membersWithoutHandshake]).toEqual([0b01, []])
+    expect([features.commonFeatures, features.membersToDial]).toEqual([0b01, []])
   })
 
   it("remembers a member's features when its handshake data is no longer available", () => {

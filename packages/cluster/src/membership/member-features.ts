@@ -8,7 +8,7 @@ export class MemberFeatures {
   /** The bits that every member is known to have. 0 while this node is not a member. */
   commonFeatures = 0
   /** Whether any caller has needed `commonFeatures`. Until then, no link is opened just to learn features. */
-  isNeeded = false
+  wasQueried = false
   readonly #selfKey: string
   readonly #ownFeatures: number
   /** Each member's feature bits by node key; undefined until known. */
@@ -20,7 +20,7 @@ export class MemberFeatures {
   }
 
   /** The members with which no handshake has taken place. */
-  get membersWithoutHandshake(): readonly UniqueAddress[] {
+  get membersToDial(): readonly UniqueAddress[] {
     return [...this.#featuresByMember].flatMap(([key, bits]) =>
       bits === undefined ? nodeOfKey(key) : [],
     )

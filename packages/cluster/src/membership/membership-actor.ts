@@ -19,7 +19,7 @@ import type { Remoting } from '../remote/remoting.ts'
 import { type ClusterSettings, joinConfigOf } from '../settings.ts'
 import type { DriverMessage, MembershipEnvironment } from './environment.ts'
 import { endsGracefulLeave, logEvent } from './event-log.ts'
-import { survivorsOf } from './gossip-targets.ts'
+import { survivorsToNotify } from './gossip-targets.ts'
 import { emptyGossip, type Gossip, unreachableOf } from './gossip.ts'
 import { JoinGate, type JoinVerdict, USES_A_COPY } from './join-gate.ts'
 import { JoiningDriver } from './joining-driver.ts'
@@ -310,7 +310,10 @@ class MembershipDriver implements MembershipEnvironment {
     const node = memberAt(gossip, address)?.node
     if (node === undefined) return
     // Another leader could remove an unreachable member between the two steps.
-    if (unreachableOf(gossip, self).has(nodeKey(node)) && survivorsOf(gossip, self).length > 0) {
+    if (
+      unreachableOf(gossip, self).has(nodeKey(node)) &&
+      survivorsToNotify(gossip, self).length > 0
+    ) {
       this.perform(this.membership.downAsStopped(node))
       return
     }
@@ -386,7 +389,7 @@ class MembershipDriver implements MembershipEnvironment {
 
   #onJoinChecked(from: UniqueAddress, join: Join, verdict: JoinVerdict): void {
     if (verdict === 'Admit') return this.#receive(from, join)
-    this.remoting.countRefusedMessage('StoreNotShared')
+    this.remoting.refused('StoreNotShared')
     if (verdict === 'Refuse')
       this.remoting.post(from, membershipProtocol, {
         type: 'InitJoinAck',
@@ -416,7 +419,7 @@ class MembershipDriver implements MembershipEnvironment {
   }
 
   #reportDuplicateUid(node: UniqueAddress, owner: string): void {
-    this.remoting.countRefusedMessage('UidTaken')
+    this.remoting.refused('UidTaken')
     const fields = { node: node.address, uid: node.uid, owner }
     this.log.error(fields, 'refused a joining node with a duplicate uid. Restart that process')
   }
@@ -455,8 +458,7 @@ class MembershipDriver implements MembershipEnvironment {
   /** Dials members whose features are unknown, since a large cluster is not fully connected. */
   #dialForFeatures(): void {
     const { features } = this.node
-    if (features.isNeeded)
-      for (const node of features.membersWithoutHandshake) this.#heartbeats.dial(node)
+    if (features.wasQueried) for (const node of features.membersToDial) this.#heartbeats.dial(node)
   }
 
   /** Quarantines the incarnations that were removed between the two views. */

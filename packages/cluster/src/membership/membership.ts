@@ -6,7 +6,7 @@ import { receiveGossip, receiveStatus, type GossipOutcome } from './gossip-excha
 import {
   gossipTarget,
   nextLeadersOf,
-  survivorsOf,
+  survivorsToNotify,
   nodesToNotifyNow,
   unawareDownedNodes,
 } from './gossip-targets.ts'
@@ -196,7 +196,7 @@ export class Membership {
     const effects = this.#updateGossipIfChanged(markExiting(this.#gossip, this.#self, from))
     if (!this.#isLeader) return effects
     // The removal needs convergence. Random gossip can take so long that the arbiter downs the departed node.
-    const unseen = survivorsOf(this.#gossip, this.#self).filter(
+    const unseen = survivorsToNotify(this.#gossip, this.#self).filter(
       (node) => !this.#gossip.seen.has(nodeKey(node)),
     )
     return [...effects, ...unseen.map((node) => sendGossip(node, this.#gossip))]
@@ -270,7 +270,7 @@ export class Membership {
     if (view === this.#gossip) return []
     const effects = this.#updateGossip(view)
     // Notify the downed nodes too, in case they are still running.
-    const told = [...victims, ...survivorsOf(this.#gossip, this.#self)]
+    const told = [...victims, ...survivorsToNotify(this.#gossip, this.#self)]
     return [...told.map((node) => sendGossip(node, this.#gossip)), ...effects]
   }
 

@@ -40,7 +40,7 @@ export class Associations {
   getOrCreate(address: string): Association {
     let association = this.#byAddress.get(address)
     if (association === undefined) {
-      const recipient = serviceRecipientAt(this.#system, address)
+      const recipient = serviceDeadRef(this.#system, address)
       association = new Association(
         this.#env,
         address,
@@ -52,7 +52,7 @@ export class Associations {
             peer,
             'another incarnation of this node has started',
           )
-          this.#remoteWatch.onNodeStarted(peer)
+          this.#remoteWatch.onNewIncarnation(peer)
           this.#onNewIncarnation(peer, features)
         },
       )
@@ -158,7 +158,7 @@ export class Associations {
 }
 
 /** Returns the recipient shown in dead letters for service messages. */
-export function serviceRecipientAt(system: ActorSystem, address: string): DeadRef {
+export function serviceDeadRef(system: ActorSystem, address: string): DeadRef {
   return new DeadRef(system, `troupe://${address}/system`)
 }
 

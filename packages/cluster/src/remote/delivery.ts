@@ -7,17 +7,17 @@ import {
   type RateLimitedLog,
   type SystemCore,
   notifyAskerOfLoss,
-  Traced,
+  TracedContext,
   tracerOf,
   Undelivered,
-  withCarried,
+  withTrace,
 } from '@troupe/actor/spi'
 import { type Codec, decode } from '@troupe/crdt/wire'
 import { Fence } from '../fencing/fence.ts'
 import type { Deliver, MessageContext } from '../links/batch.ts'
 import type { LinkCounters } from '../links/link-counters.ts'
 import type { DecodeFailureLimit } from '../links/decode-failure-limit.ts'
-import { decodeContext, takeSender } from '../links/message-context.ts'
+import { decodeContext, extractSender } from '../links/message-context.ts'
 import type { Protocol } from '../links/protocol.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import { MessageRefused, ValidationPending } from '../serialization/message-types.ts'
@@ -67,8 +67,8 @@ export class Delivery {
     failureLimit: DecodeFailureLimit,
   ): Deliver {
     return target.startsWith('p')
-      ? this.#deliveryToService(peer, target.slice(1), payload, failureLimit)
-      : this.#deliveryToActor(peer, target, payload, failureLimit)
+      ? this.#serviceHandlerFor(peer, target.slice(1), payload, failureLimit)
+      : this.#actorHandlerFor(peer, target, payload, failureLimit)
   }
 
   /** Finds a local actor for a peer. Returns a `DeadRef` unless the actor's ref has left the process before. */
@@ -79,7 +79,7 @@ export class Delivery {
     return new DeadRef(this.#system, path, uid)
   }
 
-  #deliveryToActor(
+  #actorHandlerFor(
     peer: UniqueAddress,
     target: string,
     payload: PayloadCodec,
@@ -120,27 +120,27 @@ export class Delivery {
   #tell(ref: LocalRef | DeadRef, message: unknown, carried: unknown): void {
     if (ref instanceof ActorCell && !ref.isTerminated && message !== undefined) {
       const { tap } = this.#system as SystemCore
-      if (tap?.tracer !== undefined && this.#isIntercepted(ref, message, carried)) return
+      if (tap?.tracer !== undefined && this.#offerToTracer(ref, message, carried)) return
       ref.enqueueObserved(carried ?? tap?.contextForMessage(ref, message), message, this.fence)
     } else if (carried === undefined) ref.tell(message)
-    else withCarried(this.#system, carried, () => ref.tell(message))
+    else withTrace(this.#system, carried, () => ref.tell(message))
   }
 
-  #isIntercepted(ref: LocalRef, message: unknown, carried: unknown): boolean {
+  #offerToTracer(ref: LocalRef, message: unknown, carried: unknown): boolean {
     const system = this.#system
-    return withCarried(system, carried, () => tracerOf(system)?.intercept(ref, message) === true)
+    return withTrace(system, carried, () => tracerOf(system)?.intercept(ref, message) === true)
   }
 
   /** Decodes a message's context, if this node has an observer or tracer that uses it. */
   #decodeContext(context: MessageContext | undefined): unknown {
-    if (context === undefined || context instanceof Traced) return context
-    if (tracerOf(this.#system) !== undefined) return takeSender(decodeContext(context))
+    if (context === undefined || context instanceof TracedContext) return context
+    if (tracerOf(this.#system) !== undefined) return extractSender(decodeContext(context))
     return (this.#system as SystemCore).observer?.handling === undefined
       ? undefined
       : decodeContext(context)
   }
 
-  #deliveryToService(
+  #serviceHandlerFor(
     peer: UniqueAddress,
     name: string,
     payload: PayloadCodec,
@@ -195,7 +195,7 @@ export class Delivery {
   ): void {
     try {
       if (carried === undefined) handle(peer, message)
-      else withCarried(this.#system, carried, () => handle(peer, message))
+      else withTrace(this.#system, carried, () => handle(peer, message))
     } catch (error) {
       // A failing handler must not throw into the socket's callback.
       this.#counters.drop('ServiceFailed', 1)

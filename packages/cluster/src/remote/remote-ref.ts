@@ -5,7 +5,7 @@ import {
   internal,
   type InternalRef,
   type LocalRef,
-  printAsText,
+  setCustomInspect,
   PromiseRef,
   type SystemCore,
   SystemMessage,
@@ -91,7 +91,7 @@ export class RemoteRef implements InternalRef {
   }
 }
 
-printAsText(RemoteRef)
+setCustomInspect(RemoteRef)
 
 /**
  * A ref to an actor that has stopped or never existed. It keeps the path for logs. Its messages become dead letters,
@@ -151,7 +151,7 @@ export class DeadRef implements LocalRef {
   }
 }
 
-printAsText(DeadRef)
+setCustomInspect(DeadRef)
 
 /** The path prefix of asks' reply refs, which expire with the reply or timeout. */
 const REPLY_PREFIX = '/temp/q'

@@ -6,7 +6,7 @@ import {
   type SystemCore,
   type SystemMessage,
   timerTask,
-  Traced,
+  TracedContext,
   tracerOf,
 } from '@troupe/actor/spi'
 import { RemoteWatch } from '../death-watch/remote-watch.ts'
@@ -29,7 +29,7 @@ import { type Credentials, identityOf } from '../security/identity.ts'
 import { MessageTypes } from '../serialization/message-types.ts'
 import type { RefTranslator } from '../serialization/payload-codec.ts'
 import type { AssociationSnapshot } from './association.ts'
-import { Associations, serviceRecipientAt } from './associations.ts'
+import { Associations, serviceDeadRef } from './associations.ts'
 import { Delivery } from './delivery.ts'
 import { RemoteRefCache } from './remote-ref-cache.ts'
 import { DeadRef, type RefTransport, RemoteRef } from './remote-ref.ts'
@@ -95,9 +95,9 @@ export class Remoting implements RefTransport {
       rateLimitedLog,
       counters: this.#counters,
       quarantine: this.#quarantine,
-      translator: (peer) => this.#translatorFor(peer),
-      reportsDroppedReplies: (system as SystemCore).switches.reportsDroppedReplies,
-      queueTranslator: this.#queueTranslator(),
+      translator: (peer) => this.#refTranslatorFor(peer),
+      reportsDroppedReplies: (system as SystemCore).features.reportsDroppedReplies,
+      queueTranslator: this.#queuedRefTranslator(),
       drop: (message, recipient, reason) => {
         this.#counters.drop(reason, 1)
         system.deadLetters.drop(message, recipient, reason)
@@ -198,21 +198,21 @@ export class Remoting implements RefTransport {
     const reason = this.#isShutDown ? 'LinkClosed' : 'NodeRemoved'
     dropServiceMessage(
       this.#env,
-      { protocol, recipient: serviceRecipientAt(this.system, to.address) },
+      { protocol, recipient: serviceDeadRef(this.system, to.address) },
       message,
       reason,
     )
   }
 
   #contextOf(carried: unknown): MessageContext | undefined {
-    if (!(carried instanceof Traced)) return this.#observerContext(carried)
+    if (!(carried instanceof TracedContext)) return this.#encodeTraceContext(carried)
     // The observer of a simulated node has no context.
     if (tracerOf(this.system)?.isSimulated === true) return carried
-    const context = this.#observerContext(carried.carried)
+    const context = this.#encodeTraceContext(carried.carried)
     return carried.sender === undefined ? context : addSender(context, carried.sender)
   }
 
-  #observerContext(carried: unknown): Uint8Array | undefined {
+  #encodeTraceContext(carried: unknown): Uint8Array | undefined {
     if (carried === undefined) return undefined
     const { observer, tap } = this.system as SystemCore
     return observer?.toHeaders === undefined
@@ -240,12 +240,12 @@ export class Remoting implements RefTransport {
   }
 
   /** Counts and logs a refused connection. */
-  reportRefusedLink(remote: string, reason: string): void {
+  linkRefused(remote: string, reason: string): void {
     reportRefusedLink(this.#env, remote, reason)
   }
 
   /** Counts a message that its service did not accept. */
-  countRefusedMessage(reason: string): void {
+  refused(reason: string): void {
     this.#counters.drop(reason, 1)
   }
 
@@ -253,7 +253,7 @@ export class Remoting implements RefTransport {
     return this.#isShutDown || this.#quarantine.has(node)
   }
 
-  #translatorFor(peer: UniqueAddress): RefTranslator {
+  #refTranslatorFor(peer: UniqueAddress): RefTranslator {
     return {
       self: this.self,
       peer,
@@ -270,11 +270,11 @@ export class Remoting implements RefTransport {
   }
 
   /** Creates the translator for queued messages, whose peer is unknown. Local refs decode back to local refs. */
-  #queueTranslator(): RefTranslator {
+  #queuedRefTranslator(): RefTranslator {
     const local = (path: string, uid: number): LocalRef | DeadRef =>
       this.#delivery.findLocalRef(path, uid)
     return {
-      ...this.#translatorFor(UNKNOWN_PEER),
+      ...this.#refTranslatorFor(UNKNOWN_PEER),
       remote: (node, path, uid) =>
         node === UNKNOWN_PEER ? local(path, uid) : this.remoteRef(node, path, uid),
     }

@@ -159,7 +159,7 @@ export class AcceptorHandshake {
   readonly #identity: Identity
   readonly #nonce: Uint8Array
   /** The handshake's state after the Hello. */
-  #afterHello:
+  #acceptedHello:
     | {
         readonly transcript: Uint8Array
         readonly stream: StreamName
@@ -176,7 +176,7 @@ export class AcceptorHandshake {
   receive(frame: Uint8Array): HandshakeResult {
     const message = decodeHandshake(frame)
     if (message === undefined) return refuse(MALFORMED, 'this is not a Troupe handshake')
-    if (this.#afterHello === undefined) return this.#onHello(message, frame)
+    if (this.#acceptedHello === undefined) return this.#onHello(message, frame)
     return this.#onProof(message)
   }
 
@@ -218,13 +218,13 @@ export class AcceptorHandshake {
       proof: NO_PROOF,
     }
     const transcript = transcriptOf(frame, encodeWithoutProof(challenge))
-    this.#afterHello = { transcript, stream: message.stream, from: message.from, features }
+    this.#acceptedHello = { transcript, stream: message.stream, from: message.from, features }
     const signed = { ...challenge, proof: proofsOf(secrets, 'acceptor', transcript) }
     return { type: 'Send', frame: encode(handshakeCodec, signed) }
   }
 
   #onProof(message: HandshakeMessage): HandshakeResult {
-    const greeting = this.#afterHello
+    const greeting = this.#acceptedHello
     if (message.type !== 'Proof' || greeting === undefined) {
       return refuse(MALFORMED, 'expected a Proof')
     }

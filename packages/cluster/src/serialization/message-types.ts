@@ -1,4 +1,4 @@
-import { checkNames } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import { clusterError, ClusterError } from '../errors.ts'
 
 /**
@@ -53,7 +53,7 @@ export interface MessageType<M = unknown> {
 }
 
 /** A message encoded by its custom codec. */
-export class CodedMessage {
+export class CustomEncodedMessage {
   readonly type: string
   readonly bytes: Uint8Array
 
@@ -104,7 +104,7 @@ export class MessageTypes {
           `messageTypes: expected each type once, got ${JSON.stringify(each.type)}`,
         )
       }
-      checkNames(each, { type: true, schema: true, codec: true }, ClusterError)
+      checkKnownOptions(each, { type: true, schema: true, codec: true }, ClusterError)
       this.#types.set(each.type, each)
     }
   }
@@ -121,18 +121,18 @@ export class MessageTypes {
     if (!(bytes instanceof Uint8Array)) {
       throw new TypeError(`the codec of ${type.type} must return a Uint8Array`)
     }
-    return new CodedMessage(type.type, bytes)
+    return new CustomEncodedMessage(type.type, bytes)
   }
 
   /** Applies an incoming message's custom codec and schema. Throws `MessageRefused`. */
   decodeAndValidate(unpacked: unknown, validator: Validator | undefined): unknown {
-    const message = unpacked instanceof CodedMessage ? this.#decode(unpacked) : unpacked
+    const message = unpacked instanceof CustomEncodedMessage ? this.#decode(unpacked) : unpacked
     const type = this.#typeOf(message)
     if (type?.schema === undefined || validator === undefined) return message
     return validateOrThrow(type.type, type.schema, message, validator)
   }
 
-  #decode({ type, bytes }: CodedMessage): unknown {
+  #decode({ type, bytes }: CustomEncodedMessage): unknown {
     const codec = this.#types.get(type)?.codec
     if (codec === undefined) {
       throw new MessageRefused('UnknownMessageType', type, `no codec for ${type} on this node`)

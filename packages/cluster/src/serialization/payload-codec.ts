@@ -32,7 +32,12 @@ import {
   WIRE_VALUE,
 } from './message-format.ts'
 import { MessageReader } from './message-reader.ts'
-import { CodedMessage, MessageRefused, type MessageTypes, type Validator } from './message-types.ts'
+import {
+  CustomEncodedMessage,
+  MessageRefused,
+  type MessageTypes,
+  type Validator,
+} from './message-types.ts'
 import { MessageTooLarge, type WriteContext, writeMessage } from './message-writer.ts'
 import { RecordTable } from './record-table.ts'
 import { isWireValue, wireValueNamed, wireValueOf } from './wire-values.ts'
@@ -126,7 +131,7 @@ export class PayloadCodec implements Codec<unknown> {
     try {
       bytes = writeMessage(outgoing, this.#writeContext, bytesMax)
     } catch (error) {
-      bytes = this.#packWithoutOptionalParts(outgoing, bytesMax, error)
+      bytes = this.#repackIfTooLarge(outgoing, bytesMax, error)
     }
     if (this.#outgoingAttempt !== undefined) this.#attempts?.forget(message)
     this.#outgoingAttempt = undefined
@@ -152,7 +157,7 @@ export class PayloadCodec implements Codec<unknown> {
     return this.#optionalParts === 'Written'
   }
 
-  #packWithoutOptionalParts(message: unknown, bytesMax: number, error: unknown): Uint8Array {
+  #repackIfTooLarge(message: unknown, bytesMax: number, error: unknown): Uint8Array {
     if (!(error instanceof MessageTooLarge) || this.#optionalParts === 'None') throw error
     this.#optionalParts = 'Dropped'
     const lost = 'error stacks and CRDT layouts are dropped to fit the size limit; send less data'
@@ -210,7 +215,7 @@ export class PayloadCodec implements Codec<unknown> {
     }
     if (messageTypes !== undefined)
       return messageTypes.decodeAndValidate(unpacked, this.#options.validator)
-    if (!(unpacked instanceof CodedMessage)) return unpacked
+    if (!(unpacked instanceof CustomEncodedMessage)) return unpacked
     throw new MessageRefused('UnknownMessageType', unpacked.type, 'no codec on this node')
   }
 
@@ -230,7 +235,7 @@ export class PayloadCodec implements Codec<unknown> {
     // values instead.
     if (typeof ref.tellSystem === 'function' && !(isSimulated && isWireValue(value)))
       return this.#options.isDryRun ? [REF, []] : taggedRef(wireRefOf(ref, this.#refTranslator))
-    if (value instanceof CodedMessage) return [CODED_MESSAGE, [value.type, value.bytes]]
+    if (value instanceof CustomEncodedMessage) return [CODED_MESSAGE, [value.type, value.bytes]]
     const kind = wireValueOf(value)
     if (kind === undefined) {
       this.#hasClassInstance ||= !PLAIN_CLASSES.has(value.constructor)
@@ -252,7 +257,8 @@ export class PayloadCodec implements Codec<unknown> {
           data,
           attached instanceof Uint8Array ? attached : undefined,
         )
-      if (tag === CODED_MESSAGE && data instanceof Uint8Array) return new CodedMessage(name, data)
+      if (tag === CODED_MESSAGE && data instanceof Uint8Array)
+        return new CustomEncodedMessage(name, data)
     }
     throw new TypeError('malformed message')
   }
@@ -272,7 +278,9 @@ export class PayloadCodec implements Codec<unknown> {
 
 function hasOwnEncoding(value: object): boolean {
   return (
-    'tellSystem' in internal(value as never) || value instanceof CodedMessage || isWireValue(value)
+    'tellSystem' in internal(value as never) ||
+    value instanceof CustomEncodedMessage ||
+    isWireValue(value)
   )
 }
 

@@ -50,7 +50,7 @@ type Message =
  */
 export function clusterReceptionistActor(cluster: LocalNode): Behavior<never> {
   const behavior = Behaviors.setup<Message>((context) => {
-    const driver = new ClusterReceptionistDriver(context, cluster)
+    const driver = new ReceptionistDriver(context, cluster)
     return Behaviors.receive((message) => {
       driver.receive(message)
       driver.checkCatchUp()
@@ -60,7 +60,7 @@ export function clusterReceptionistActor(cluster: LocalNode): Behavior<never> {
   return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume) as Behavior<never>
 }
 
-class ClusterReceptionistDriver {
+class ReceptionistDriver {
   readonly #context: ActorContext<Message>
   readonly #cluster: LocalNode
   readonly #knownServices: KnownServices

@@ -1,13 +1,13 @@
 import {
   type ActorCell,
-  captureCarried,
+  captureTrace,
   type Gate,
   type InternalRef,
   RateLimitedLog,
   RuntimeEntry,
   type SystemCore,
   takeGated,
-  withCarried,
+  withTrace,
 } from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
 import { FEATURES } from '../links/protocol.ts'
@@ -55,10 +55,10 @@ export class SingletonBacklog implements Gate, InletOwner {
   /** Whether to collect the remaining stash after the instance's cleanup (`PostStop`, resources). */
   #awaitsStash = false
   /**
-   * Whether an unstash after `cutOffFromInstance` moves the whole stash into the backlog. Until then it stays available
+   * Whether an unstash after `detachFromMailbox` moves the whole stash into the backlog. Until then it stays available
    * to `PostStop`.
    */
-  #takesStashAfterCutOff = false
+  #takesStashOnUnstash = false
   #pacedSender: PacedSender<BacklogEntry | undefined> | undefined
 
   /** `onStateChanged` is called when `state` may have changed. */
@@ -76,7 +76,7 @@ export class SingletonBacklog implements Gate, InletOwner {
   state(now: number): BacklogState {
     if (this.#stage === 'Growing' && !this.#awaitsStash) {
       const members = this.#cluster.state.members.map(({ node }) => nodeKey(node))
-      if (this.senders.haveFinished(members, now)) this.close('Sealed')
+      if (this.senders.haveAllFinished(members, now)) this.close('Sealed')
     }
     if (this.#stage === 'Open' || this.#stage === 'Cut') return 'Open'
     if (this.#stage === 'Growing') return this.#awaitsStash ? 'AwaitingStash' : 'Growing'
@@ -93,7 +93,7 @@ export class SingletonBacklog implements Gate, InletOwner {
     this.consumedCount = 0
     this.#cell = cell
     this.#stage = 'Open'
-    cell.ensureExtras().inherited = this.#messages.length
+    cell.ensureExtras().inheritedCount = this.#messages.length
     for (const { value, carried } of this.#messages.splice(0))
       cell.enqueueObserved(carried, value, this)
   }
@@ -102,7 +102,7 @@ export class SingletonBacklog implements Gate, InletOwner {
     const cell = this.#cell as ActorCell
     if (this.#stage === 'Ended' || message === undefined) return cell.tell(message)
     if (cell.dispatcher.tap?.tracer?.intercept(cell, message, cell, isLocal) === true) return
-    const carried = captureCarried(this.#system, cell, message)
+    const carried = captureTrace(this.#system, cell, message)
     if (this.#stage === 'Open') cell.enqueueObserved(carried, message, this)
     else if (this.#stage !== 'Sealed') this.#messages.push({ value: message, carried })
     else this.#dropAsDeadLetters([{ value: message, carried }])
@@ -116,7 +116,7 @@ export class SingletonBacklog implements Gate, InletOwner {
   }
 
   withholds(entry: RuntimeEntry): boolean {
-    if (this.#stage === 'Cut' && this.#takesStashAfterCutOff) {
+    if (this.#stage === 'Cut' && this.#takesStashOnUnstash) {
       const cell = this.#cell as ActorCell
       // The unstashed messages are older than the rest of the stash.
       const unstashed = [entry, ...takeGated(cell, this, false)]
@@ -145,13 +145,13 @@ export class SingletonBacklog implements Gate, InletOwner {
    * Removes the backlog from the mailbox, so that the instance can stop. Waits for the running handler, which may use
    * the stash.
    */
-  cutOffFromInstance(withStash: boolean): void {
+  detachFromMailbox(withStash: boolean): void {
     const cell = this.#cell as ActorCell
     const withholds = (): boolean => {
       if (this.#stage !== 'Open') return true
       this.#messages = takeGated(cell, this, false)
       // A pipelining actor may yet stash commands that are newer than its stash.
-      this.#takesStashAfterCutOff = withStash && !isPipelining(cell)
+      this.#takesStashOnUnstash = withStash && !isPipelining(cell)
       this.#stage = 'Cut'
       return true
     }
@@ -199,7 +199,7 @@ export class SingletonBacklog implements Gate, InletOwner {
     this.#pacedSender = new PacedSender(this.#system, {
       hasRoom: () => remoting.hasRoom(to.address, 'ordinary'),
       send: (each) =>
-        withCarried(this.#system, each?.carried, () =>
+        withTrace(this.#system, each?.carried, () =>
           remoting.post(to, backlogProtocol, {
             name,
             message: each ? { type: 'Backlog', value: each.value } : { type: 'BacklogEnd' },
@@ -232,7 +232,7 @@ export class SingletonBacklog implements Gate, InletOwner {
     this.warnOfLoss(messages.length)
     const recipient = new DeadRef(this.#system, proxyPath(this.#name))
     for (const { value, carried } of messages)
-      withCarried(this.#system, carried, () =>
+      withTrace(this.#system, carried, () =>
         this.#system.deadLetters.drop(value, recipient, 'ActorStopped'),
       )
   }

@@ -1,6 +1,6 @@
 import type { ActorRef, ActorSystem, Behavior, Extension } from '@troupe/actor'
-import { addShutdownStep, captureCarried, checkName, checkNames } from '@troupe/actor/spi'
-import { appSetups, startWithApp } from '../app-setups.ts'
+import { addShutdownStep, captureTrace, checkName, checkKnownOptions } from '@troupe/actor/spi'
+import { appSetups, startWhenAppReady } from '../app-setups.ts'
 import { Cluster } from '../cluster.ts'
 import { differingOptions } from '../differing-options.ts'
 import { clusterError, ClusterError } from '../errors.ts'
@@ -16,7 +16,7 @@ import {
 } from './messages.ts'
 import { SingletonLocation } from './singleton-location.ts'
 import { type ManagerCommand, singletonManagerActor } from './singleton-manager-actor.ts'
-import { ProxyNews, startProxy, WhenFlushed } from './singleton-proxy-actor.ts'
+import { LocationEnvelope, startProxy, FlushRequest } from './singleton-proxy-actor.ts'
 
 /** Options of {@link ClusterSingleton.init}. */
 export interface SingletonOptions<M> {
@@ -109,7 +109,7 @@ export class ClusterSingleton {
    * options differ.
    */
   init<M>(options: SingletonOptions<M>): ActorRef<M> {
-    checkNames(options, OPTIONS, ClusterError)
+    checkKnownOptions(options, OPTIONS, ClusterError)
     const known = this.#singletons.get(options.name)
     if (known !== undefined) {
       checkSameOptions(options.name, known.options, options)
@@ -130,7 +130,7 @@ export class ClusterSingleton {
         if (message.type === 'Relayed')
           return (proxy ?? new DeadRef(system, proxyPath(name))).tell(message.value as never)
         const isMoved = manager !== undefined && message.type === 'Backlog'
-        const carried = isMoved ? captureCarried(system, manager, message.value) : undefined
+        const carried = isMoved ? captureTrace(system, manager, message.value) : undefined
         manager?.tell({ type: 'FromBacklog', from, message, carried })
       })
     }
@@ -169,18 +169,18 @@ export class ClusterSingleton {
         : undefined
     this.#singletons.set(name, {
       options,
-      proxy: proxy as ActorRef<ProxyNews>,
+      proxy: proxy as ActorRef<LocationEnvelope>,
       manager,
       location,
     })
     if (manager !== undefined)
-      startWithApp(system, manager, () => this.#handOverAtExit(name, manager, stopTimeoutMs))
-    this.#flushAtExit(name, proxy as ActorRef<WhenFlushed>)
+      startWhenAppReady(system, manager, () => this.#handOverAtExit(name, manager, stopTimeoutMs))
+    this.#flushAtExit(name, proxy as ActorRef<FlushRequest>)
     return proxy as ActorRef<M>
   }
 
   /** Flushes the proxy's buffer at shutdown, after the app's actors, which can send until they stop. */
-  #flushAtExit(name: string, proxy: ActorRef<WhenFlushed>): void {
+  #flushAtExit(name: string, proxy: ActorRef<FlushRequest>): void {
     const task = `send the buffer of singleton ${name}`
     addShutdownStep(
       this.#cluster.system.coordinatedShutdown,
@@ -190,7 +190,7 @@ export class ClusterSingleton {
       async () => {
         // A timeout is ignored, because the proxy logs its unsent messages when it stops.
         await proxy
-          .ask<'Flushed'>((to) => new WhenFlushed(to), { timeoutMs: HAND_OVER_MS })
+          .ask<'Flushed'>((to) => new FlushRequest(to), { timeoutMs: HAND_OVER_MS })
           .catch(() => {})
       },
     )
@@ -223,7 +223,7 @@ export class ClusterSingleton {
   #dispatch(from: UniqueAddress, { name, message }: SingletonMessage): void {
     const known = this.#singletons.get(name)
     if (message.type === 'InstanceAt' || message.type === 'InstanceGone') {
-      known?.proxy.tell(new ProxyNews(from, message))
+      known?.proxy.tell(new LocationEnvelope(from, message))
     }
     if (message.type === 'HandOverDone') known?.location.onDeclined(from)
     if (known?.manager !== undefined) {
@@ -243,7 +243,7 @@ export class ClusterSingleton {
 
 interface Started {
   readonly options: Pick<SingletonOptions<never>, 'mayHost'>
-  readonly proxy: ActorRef<ProxyNews>
+  readonly proxy: ActorRef<LocationEnvelope>
   /** Undefined on a node that cannot host the singleton. */
   readonly manager: ActorRef<ManagerCommand> | undefined
   readonly location: SingletonLocation

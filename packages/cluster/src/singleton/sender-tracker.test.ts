@@ -20,7 +20,7 @@ it.each([
   ['a node that got the location never watches', 'told gone', ['a'], 5_000, true],
   ['a node that got the location is removed', 'told gone', [], 1_000, true],
 ])(
-  'SenderTracker.haveFinished is true once no more messages to a singleton are expected: %s (steps: %s; members: %j; at %i ms: %s)',
+  'SenderTracker.haveAllFinished is true once no more messages to a singleton are expected: %s (steps: %s; members: %j; at %i ms: %s)',
   (_, steps, members, now, expected) => {
     const senders = new SenderTracker(5_000)
     for (const step of steps.split(' ')) {
@@ -29,6 +29,6 @@ it.each([
       else if (step === 'watched') senders.onWatch('a')
       else if (step === 'unwatched') senders.onUnwatch('a')
     }
-    expect(senders.haveFinished(members, now)).toBe(expected)
+    expect(senders.haveAllFinished(members, now)).toBe(expected)
   },
 )

@@ -37,7 +37,7 @@ export class SenderTracker {
   }
 
   /** True once no further message is expected. */
-  haveFinished(members: readonly string[], now: number): boolean {
+  haveAllFinished(members: readonly string[], now: number): boolean {
     if (now >= this.#goneAnnouncedAt + this.#waitMs) return true
     for (const [node, state] of this.#stateByNode) {
       if (state === 'Watching') return false

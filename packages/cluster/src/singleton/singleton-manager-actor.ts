@@ -113,9 +113,9 @@ class SingletonManagerDriver<M> {
   /** Whether the stop is waiting for busy descendants, piped results, or messages stashed behind such a result. */
   #isStopPostponed = false
   /** When a stop no longer waits for `pipeToSelf` results, since an instance may pipe endlessly. */
-  #pipedResultsDeadline = 0
-  /** The upper limit of `#pipedResultsDeadline` for a stopping instance that still accepts messages. */
-  #pipedResultsDeadlineMax: number | undefined
+  #pipeDeadline = 0
+  /** The upper limit of `#pipeDeadline` for a stopping instance that still accepts messages. */
+  #pipeDeadlineMax: number | undefined
   /** Whether the instance has started a `pipeToSelf` or `context.ask` since its stop began. */
   #hasPipedSinceStop = false
   /** The backlog's `consumedCount` when the instance was told to stop. */
@@ -124,7 +124,7 @@ class SingletonManagerDriver<M> {
   #forcedStopCause: 'TimedOut' | 'Killed' | undefined
   #handOverWaiters: ActorRef<'HandedOver'>[] = []
   /** Resumes the node's shutdown, which is delayed while the backlog waits for the instance's cleanup. */
-  #releaseShutdown: (() => void) | undefined
+  #resumeShutdown: (() => void) | undefined
 
   constructor(context: ActorContext<Message>, cluster: Cluster, singleton: ManagedSingleton<M>) {
     const { removalMarginMs } = cluster
@@ -182,7 +182,7 @@ class SingletonManagerDriver<M> {
         break
       case 'CutShort':
         if (this.#manager.hasSuccessor)
-          this.#backlog.cutOffFromInstance(this.#singleton.stopMessage === undefined)
+          this.#backlog.detachFromMailbox(this.#singleton.stopMessage === undefined)
         break
       case 'StopTimedOut':
         this.#context.log.warn(
@@ -192,7 +192,7 @@ class SingletonManagerDriver<M> {
         this.#stopNow('TimedOut')
         break
       case 'DelayTimedOut':
-        this.#releaseShutdown?.()
+        this.#resumeShutdown?.()
         break
       case 'Isolated':
         this.#isolation.onTimeout()
@@ -213,7 +213,7 @@ class SingletonManagerDriver<M> {
     timers.cancel('stop')
     timers.cancel('retry stop')
     timers.cancel('cut')
-    if (this.#releaseShutdown !== undefined)
+    if (this.#resumeShutdown !== undefined)
       timers.startSingleTimer(
         'delay',
         { type: 'DelayTimedOut' },
@@ -228,7 +228,7 @@ class SingletonManagerDriver<M> {
     this.#announceGone()
     this.#instance = undefined
     this.#isStopping = this.#hasPipedSinceStop = false
-    this.#forcedStopCause = this.#pipedResultsDeadlineMax = undefined
+    this.#forcedStopCause = this.#pipeDeadlineMax = undefined
     this.#lease?.release()
     this.#perform(this.#manager.onInstanceStopped(this.#now()))
     this.#advanceHandOver()
@@ -236,7 +236,7 @@ class SingletonManagerDriver<M> {
 
   onPostStop(): void {
     this.#backlog.dropAll()
-    this.#releaseShutdown?.()
+    this.#resumeShutdown?.()
   }
 
   #onClusterEvent(event: ClusterEvent): void {
@@ -343,7 +343,7 @@ class SingletonManagerDriver<M> {
       stopped: () => this.#backlog.collectStash(),
       isAskedToStop: () => this.#isStopping,
       stashing: (message) => this.#backlog.gateForStash(message),
-      piping: () => this.#onInstancePipe(),
+      piping: () => this.#onPipeStarted(),
     })
     const ref = this.#context.spawn(behavior, `${this.#singleton.instanceName}-${epoch}`)
     this.#context.watch(ref)
@@ -376,16 +376,16 @@ class SingletonManagerDriver<M> {
    * Handles new piped work in a stopping instance, which then accepts no more messages, or it might never finish. If it
    * has handled a message since the stop began, the deadline for results is extended once.
    */
-  #onInstancePipe(): void {
+  #onPipeStarted(): void {
     if (!this.#isStopping) return
     const isFirst = !this.#hasPipedSinceStop
     this.#hasPipedSinceStop = true
-    if (this.#pipedResultsDeadlineMax === undefined) return
+    if (this.#pipeDeadlineMax === undefined) return
     if (isFirst) this.#context.self.tell({ type: 'RetryStop' })
     if (this.#backlog.consumedCount === this.#consumedAtStop) return
     const deadline = this.#now() + this.#singleton.stopTimeoutMs / 2
-    this.#pipedResultsDeadline = Math.min(deadline, this.#pipedResultsDeadlineMax)
-    this.#pipedResultsDeadlineMax = undefined
+    this.#pipeDeadline = Math.min(deadline, this.#pipeDeadlineMax)
+    this.#pipeDeadlineMax = undefined
   }
 
   // ---- the lease ----
@@ -439,7 +439,7 @@ class SingletonManagerDriver<M> {
     if (stopMessage !== undefined) this.#announceGone()
     this.#isStopping = true
     this.#consumedAtStop = this.#backlog.consumedCount
-    this.#pipedResultsDeadline = this.#now() + stopTimeoutMs / 2
+    this.#pipeDeadline = this.#now() + stopTimeoutMs / 2
     this.#context.timers.startTimerWithFixedDelay('retry stop', { type: 'RetryStop' }, STOP_POLL_MS)
     if (stopMessage === undefined) this.#stopAfterMailbox()
     else this.#instance.ref.tell(stopMessage)
@@ -453,12 +453,8 @@ class SingletonManagerDriver<M> {
     // An instance that only waits for earlier results, such as a long poll, goes on handling messages.
     const { pendingPipes } = cell.ensureExtras()
     const isWaiting = pendingPipes > 0 && !this.#hasPipedSinceStop
-    if (
-      isWaiting &&
-      !this.#backlog.senders.isGoneAnnounced &&
-      this.#now() < this.#pipedResultsDeadline
-    ) {
-      this.#pipedResultsDeadlineMax ??= this.#now() + this.#singleton.stopTimeoutMs * WORK_SHARE
+    if (isWaiting && !this.#backlog.senders.isGoneAnnounced && this.#now() < this.#pipeDeadline) {
+      this.#pipeDeadlineMax ??= this.#now() + this.#singleton.stopTimeoutMs * WORK_SHARE
       this.#isStopPostponed = true
       return
     }
@@ -469,7 +465,7 @@ class SingletonManagerDriver<M> {
       // refill a mailbox endlessly.
       const requeues = isFirst && mailboxSize(cell) > 0
       isFirst = false
-      const leftMs = this.#pipedResultsDeadline - this.#now()
+      const leftMs = this.#pipeDeadline - this.#now()
       const hasWork = cell.ensureExtras().pendingPipes > 0 || hasWorkingDescendant(cell, leftMs)
       const awaitsResults = hasWork && leftMs > 0
       if (requeues) stopAfterMailbox(cell, { withholds })
@@ -526,8 +522,8 @@ class SingletonManagerDriver<M> {
     if (this.#handOverWaiters.length === 0) return
     const backlog = this.#backlog.state(now)
     if (backlog === 'AwaitingStash')
-      this.#releaseShutdown ??= delayShutdown(this.#context.system.coordinatedShutdown)
-    else if (backlog === 'None') this.#releaseShutdown?.()
+      this.#resumeShutdown ??= delayShutdown(this.#context.system.coordinatedShutdown)
+    else if (backlog === 'None') this.#resumeShutdown?.()
     if (!this.#manager.isHandedOver) return
     for (const replyTo of this.#handOverWaiters) replyTo.tell('HandedOver')
     this.#handOverWaiters = []

@@ -353,7 +353,7 @@ export class SingletonManager {
           !isDownOrExiting(each) &&
           !this.#handedOverNodes.has(nodeKey(each.node)),
       )
-    const untilMs = this.#marginTracker.stoppedAt(node, now)
+    const untilMs = this.#marginTracker.marginEndsAt(node, now)
     if (!isInnocent) this.#removalMargins.set(key, { member, untilMs })
   }
 

@@ -1,5 +1,5 @@
 import { type ActorContext, type ActorRef, Behaviors } from '@troupe/actor'
-import { type ActorCell, captureCarried, type SystemCore, withCarried } from '@troupe/actor/spi'
+import { type ActorCell, captureTrace, type SystemCore, withTrace } from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
 import { FEATURES } from '../links/protocol.ts'
@@ -22,7 +22,7 @@ export interface ProxiedSingleton {
 }
 
 /** A location update for the proxy. It is a class so that no user message can be mistaken for it. */
-export class ProxyNews {
+export class LocationEnvelope {
   readonly from: UniqueAddress
   readonly message: LocationMessage
   constructor(from: UniqueAddress, message: LocationMessage) {
@@ -32,7 +32,7 @@ export class ProxyNews {
 }
 
 /** Sent at shutdown. The proxy replies once its buffer is sent, or no node can take it. */
-export class WhenFlushed {
+export class FlushRequest {
   readonly replyTo: ActorRef<'Flushed'>
   constructor(replyTo: ActorRef<'Flushed'>) {
     this.replyTo = replyTo
@@ -53,17 +53,18 @@ interface Buffered<M> {
 export function startProxy<M>(
   cluster: Cluster,
   singleton: ProxiedSingleton,
-): ActorRef<M | ProxyNews> {
-  type Message = M | ProxyNews | WhenFlushed | MembersChanged | Tick
+): ActorRef<M | LocationEnvelope> {
+  type Message = M | LocationEnvelope | FlushRequest | MembersChanged | Tick
   const behavior = Behaviors.setup<Message>((context) => {
     cluster.subscribe(context.messageAdapter<ClusterEvent>(() => new MembersChanged()))
     context.timers.startTimerWithFixedDelay('tick', new Tick(), TICK_MS)
     return Behaviors.receive(
       (message) => {
-        if (message instanceof ProxyNews) proxy.onLocationMessage(message.from, message.message)
+        if (message instanceof LocationEnvelope)
+          proxy.onLocationMessage(message.from, message.message)
         else if (message instanceof MembersChanged) proxy.onMembersChanged()
         else if (message instanceof Tick) proxy.tick()
-        else if (message instanceof WhenFlushed) proxy.replyWhenFlushed(message)
+        else if (message instanceof FlushRequest) proxy.replyWhenFlushed(message)
         else proxy.forwardOrBuffer(message)
         return Behaviors.same
       },
@@ -81,11 +82,11 @@ export function startProxy<M>(
   ) as ActorCell
   const proxy = new SingletonProxy<M>(cell, cluster, singleton)
   cell.dispatcher.attempts.forwardingActors.add(cell)
-  if (cell.system.switches.ordersReplies) {
+  if (cell.system.features.ordersReplies) {
     // The app's messages bypass the proxy's mailbox, where a later reply to the singleton would overtake them.
     const enqueue = cell.tell.bind(cell)
     cell.tell = (message) => {
-      const isOwn = message instanceof ProxyNews || message instanceof WhenFlushed
+      const isOwn = message instanceof LocationEnvelope || message instanceof FlushRequest
       if (isOwn || message === undefined || cell.isTerminated) enqueue(message)
       else proxy.forwardOrBuffer(message as M)
     }
@@ -103,7 +104,7 @@ class SingletonProxy<M> {
   /** Sends the buffer to the current instance. */
   #bufferSender: PacedSender<Buffered<M>> | undefined
   /** The seconds for which messages have been buffered while the expected host, if any, stayed the same. */
-  #unexplainedWaitTicks = 0
+  #stuckTicks = 0
   /** For how many seconds there has been neither an instance nor a leaving member. */
   #outageTicks = 0
   /** The time at which this stopping node gives up waiting for an instance, and relays its buffer. */
@@ -128,7 +129,7 @@ class SingletonProxy<M> {
       return
     }
     const { system, self } = this.#context
-    const buffered = { message, carried: captureCarried(system, self, message) }
+    const buffered = { message, carried: captureTrace(system, self, message) }
     if (flush === undefined) {
       this.#buffer.push(buffered)
       this.#dropOldest()
@@ -175,7 +176,7 @@ class SingletonProxy<M> {
     if (this.#buffer.length > 0) this.#flushedAt = this.#now()
     this.#bufferSender = new PacedSender(system, {
       hasRoom: () => remoting.hasRoom(address, 'ordinary') && remoting.hasRoom(address, 'large'),
-      send: (each) => withCarried(system, each.carried, () => send(each.message)),
+      send: (each) => withTrace(system, each.carried, () => send(each.message)),
     })
     for (const each of this.#buffer.splice(0)) this.#bufferSender.send(each)
   }
@@ -196,7 +197,7 @@ class SingletonProxy<M> {
     this.#location.onMembersChanged(state.members, (features & FEATURES.SingletonBacklog) !== 0)
     this.#forgetInstanceIfGone()
     if (this.#location.oldest?.uid === before?.uid) return
-    this.#unexplainedWaitTicks = 0
+    this.#stuckTicks = 0
     this.requestLocation()
   }
 
@@ -206,11 +207,11 @@ class SingletonProxy<M> {
     const isMoving = this.#cluster.state.members.some(({ status }) => LEAVING.includes(status))
     this.#outageTicks = this.#bufferSender !== undefined || isMoving ? 0 : this.#outageTicks + 1
     if (this.#outageTicks === OUTAGE_TICKS) this.#dropOldest()
-    this.#unexplainedWaitTicks = this.#isWaitUnexplained() ? this.#unexplainedWaitTicks + 1 : 0
-    if (this.#unexplainedWaitTicks === 0) return
+    this.#stuckTicks = this.#isBufferStuck() ? this.#stuckTicks + 1 : 0
+    if (this.#stuckTicks === 0) return
     const { oldest } = this.#location
     const waiting = this.#buffer.length
-    if (oldest === undefined && this.#unexplainedWaitTicks === OWNERLESS_TICKS) {
+    if (oldest === undefined && this.#stuckTicks === OWNERLESS_TICKS) {
       const { role } = this.#singleton
       this.#context.log.warn(
         { role, waiting },
@@ -219,7 +220,7 @@ class SingletonProxy<M> {
     }
     // A successor stays silent during the previous host's removal margin, so warn only after that.
     const ownerMs = this.#cluster.removalMarginMs + OWNERLESS_TICKS * TICK_MS
-    if (oldest !== undefined && this.#unexplainedWaitTicks === Math.ceil(ownerMs / TICK_MS)) {
+    if (oldest !== undefined && this.#stuckTicks === Math.ceil(ownerMs / TICK_MS)) {
       this.#context.log.warn(
         { node: oldest.address, waiting },
         'singleton not responding; its messages are buffered. Start it on every node that may run it',
@@ -228,7 +229,7 @@ class SingletonProxy<M> {
   }
 
   /** Whether messages are buffered without a normal cause, such as an unreachable host or this node still joining. */
-  #isWaitUnexplained(): boolean {
+  #isBufferStuck(): boolean {
     const { instance, oldest } = this.#location
     const { unreachable } = this.#cluster.state
     return (
@@ -262,7 +263,7 @@ class SingletonProxy<M> {
     for (const { message } of this.#buffer) this.#drop(message, 'SingletonUnavailable')
   }
 
-  replyWhenFlushed(request: WhenFlushed): void {
+  replyWhenFlushed(request: FlushRequest): void {
     if (!this.#isFlushing()) request.replyTo.tell('Flushed')
     else this.#context.timers.startSingleTimer('flush', request as never, FLUSH_POLL_MS)
   }

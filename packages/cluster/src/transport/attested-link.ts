@@ -8,7 +8,7 @@ export interface AttestedLink extends Link {
 }
 
 /** Whether the link's peer may claim `address`. Always true without certificates. */
-export function mayClaim(link: Link, address: string): boolean {
+export function mayClaimAddress(link: Link, address: string): boolean {
   if (!('isAttestedAs' in link)) return true
   return (link as AttestedLink).isAttestedAs(parseAddress(address).host)
 }

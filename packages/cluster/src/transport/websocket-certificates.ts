@@ -5,15 +5,15 @@ import type { TlsSettings } from '../security-settings.ts'
 
 /** Returns the options for both ends: TLS 1.3 or later, trusting only `ca`. */
 export function tlsOptions({ key, cert, ca }: TlsSettings): SecureContextOptions {
-  return { key, cert, ca: withIntermediatesTrusted(ca), minVersion: 'TLSv1.3' }
+  return { key, cert, ca: withTrustAnchors(ca), minVersion: 'TLSv1.3' }
 }
 
 /**
  * Adds trust settings to each intermediate whose issuer is not in `ca`, because OpenSSL otherwise ends a chain only at
  * a root. The option `allowPartialTrustChain` is not enough, because TLS servers ignore it.
  */
-function withIntermediatesTrusted(ca: string): string | string[] {
-  const anchors = intermediatesWithoutIssuer(ca)
+function withTrustAnchors(ca: string): string | string[] {
+  const anchors = orphanIntermediates(ca)
     // A TLS server does not check the expiry of an explicitly trusted intermediate.
     .filter(({ validTo }) => Date.parse(validTo) > Date.now())
     .map(({ raw }) =>
@@ -28,7 +28,7 @@ function withIntermediatesTrusted(ca: string): string | string[] {
   return anchors.length === 0 ? ca : [...anchors, ca]
 }
 
-function intermediatesWithoutIssuer(ca: string): X509Certificate[] {
+function orphanIntermediates(ca: string): X509Certificate[] {
   const blocks =
     String(ca).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
   const all = blocks.flatMap((block) => {
@@ -46,10 +46,10 @@ export function tlsClientOptions(host: string, tls: TlsSettings): ConnectionOpti
   return {
     ...tlsOptions(tls),
     // Without this option, OpenSSL does not check the validity period of an intermediate that ends the chain.
-    allowPartialTrustChain: intermediatesWithoutIssuer(tls.ca).length > 0,
+    allowPartialTrustChain: orphanIntermediates(tls.ca).length > 0,
     rejectUnauthorized: true,
     checkServerIdentity: (_, { raw }) =>
-      namesHost(new X509Certificate(raw), host)
+      certifiesHost(new X509Certificate(raw), host)
         ? undefined
         : new Error(`the certificate of the other node is not for ${host}`),
   }
@@ -59,7 +59,7 @@ export function tlsClientOptions(host: string, tls: TlsSettings): ConnectionOpti
  * Whether the certificate names `host` exactly. Wildcards are ignored, because they would let nodes impersonate each
  * other.
  */
-export function namesHost(certificate: X509Certificate, host: string): boolean {
+export function certifiesHost(certificate: X509Certificate, host: string): boolean {
   // To OpenSSL a leading dot means any subdomain.
   if (host.startsWith('.')) return false
   const options = { subject: 'never', wildcards: false } as const
@@ -75,7 +75,7 @@ export function certificateProblem({ cert }: TlsSettings, host?: string): string
   if (Date.parse(validTo) <= Date.now()) return `${subject} expired on ${validTo}; renew it`
   if (Date.parse(validFrom) > Date.now())
     return `${subject} is not valid before ${validFrom}; check the clock`
-  if (host !== undefined && !namesHost(new X509Certificate(cert), host))
+  if (host !== undefined && !certifiesHost(new X509Certificate(cert), host))
     return `${subject} does not name the advertised host ${host}; reissue it`
   if (keyUsage === undefined || USAGES.every((usage) => keyUsage.includes(usage))) return undefined
   return `${subject} needs both extended key usages, serverAuth and clientAuth; reissue it`
@@ -85,7 +85,7 @@ export function certificateProblem({ cert }: TlsSettings, host?: string): string
  * Adds the likely cause to a dial failure, because a server that rejects a client certificate just closes the
  * connection.
  */
-export function tlsFailure(reason: string, tls: TlsSettings): string {
+export function withTlsHint(reason: string, tls: TlsSettings): string {
   if (!/hang up|ECONNRESET|EPIPE|alert/.test(reason)) return reason
   const hint =
     "the other node may have rejected this node's certificate; see 'link refused' in its log"
@@ -93,7 +93,10 @@ export function tlsFailure(reason: string, tls: TlsSettings): string {
 }
 
 /** Why a client failed the TLS handshake; undefined if it only disconnected, as a TCP health check does. */
-export function tlsRefusal(error: Error, { authorizationError }: TLSSocket): string | undefined {
+export function tlsRefusalReason(
+  error: Error,
+  { authorizationError }: TLSSocket,
+): string | undefined {
   if (authorizationError)
     return `the peer's certificate was rejected: ${String(authorizationError)}`
   const { code } = error as NodeJS.ErrnoException

@@ -3,7 +3,7 @@ import type { Link, LinkHandlers } from '@troupe/actor'
 import { WebSocket } from 'ws'
 import type { AttestedLink } from './attested-link.ts'
 import type { BusyPoll } from './busy-poll.ts'
-import { namesHost } from './websocket-certificates.ts'
+import { certifiesHost } from './websocket-certificates.ts'
 
 /** A link over a WebSocket, with one binary message per frame. */
 export class WebSocketLink implements Link {
@@ -95,7 +95,7 @@ export class TlsLink extends WebSocketLink implements AttestedLink {
   }
 
   isAttestedAs(host: string): boolean {
-    return this.#certificate !== undefined && namesHost(this.#certificate, host)
+    return this.#certificate !== undefined && certifiesHost(this.#certificate, host)
   }
 }
 

@@ -10,7 +10,12 @@ import { formatAddress } from '../node-address.ts'
 import type { TlsSettings } from '../security-settings.ts'
 import { PendingConnections } from '../security/pending-connections.ts'
 import type { BusyPoll } from './busy-poll.ts'
-import { tlsOptions, tlsClientOptions, tlsFailure, tlsRefusal } from './websocket-certificates.ts'
+import {
+  tlsOptions,
+  tlsClientOptions,
+  withTlsHint,
+  tlsRefusalReason,
+} from './websocket-certificates.ts'
 import { reasonOf, TlsLink, WebSocketLink } from './websocket-link.ts'
 import {
   refusePlainHttp,
@@ -74,7 +79,7 @@ function dial(
     else {
       // `ws` passes these options to `tls.connect`, although its types do not declare them.
       const webSocket = requestWebSocket(`wss://${address}`, tlsClientOptions(host, tls) as object)
-      link.bindSocket(webSocket, (error) => tlsFailure(reasonOf(error), tls))
+      link.bindSocket(webSocket, (error) => withTlsHint(reasonOf(error), tls))
     }
   } catch (error) {
     // The address may not form a valid URL. Defer the failure until the caller has the link.
@@ -100,7 +105,7 @@ function listen(
       pending.remove(remoteAddressOf(socket))
       link.bindSocket(webSocket)
       onLink(link)
-      limitHandshake(link, webSocket, socket)
+      limitHandshakeBytes(link, webSocket, socket)
     }
     accepted.add(webSocket)
     webSocket.on('close', () => accepted.delete(webSocket))
@@ -124,7 +129,7 @@ function listen(
     }
   })
   server.on('tlsClientError', (error: Error, socket: TLSSocket) => {
-    const reason = tlsRefusal(error, socket)
+    const reason = tlsRefusalReason(error, socket)
     if (reason !== undefined) onRefused?.(remoteAddressOf(socket), reason)
   })
   return new Promise((resolve, reject) => {
@@ -218,7 +223,7 @@ function acceptedLink(socket: Socket, poll: BusyPoll | undefined): WebSocketLink
  * Keeps an unauthenticated peer from making the node buffer a full-size frame. `ws` has one fixed limit per
  * socket, so bytes are counted here until the link has survived the last frame of the handshake.
  */
-function limitHandshake(link: Link, webSocket: WebSocket, socket: Socket): void {
+function limitHandshakeBytes(link: Link, webSocket: WebSocket, socket: Socket): void {
   let frames = 0
   let bytes = 0
   let isAuthenticated = false

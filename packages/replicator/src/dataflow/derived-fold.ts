@@ -35,19 +35,17 @@ export class DerivedFold {
     if (added.length + removed.length === 0) return
     const before = this.#accumulator
     const content =
-      this.#purityChecksLeft-- > 0
-        ? serializeForComparison([this.#fold.initial, before])
-        : undefined
-    const left = this.#foldOut(removed, before)
+      this.#purityChecksLeft-- > 0 ? tryEncode([this.#fold.initial, before]) : undefined
+    const left = this.#removeElements(removed, before)
     const result =
       left === undefined
-        ? this.#foldIn(this.#source.elements, this.#fold.initial)
-        : this.#foldIn(added, left.result)
+        ? this.#addElements(this.#source.elements, this.#fold.initial)
+        : this.#addElements(added, left.result)
     if (left === undefined && this.#differsFromPureFold(result)) {
       this.#initialSnapshot = undefined
       this.#onError(new Error(COUNTED_TWICE))
     }
-    if (content !== undefined && content !== serializeForComparison([this.#fold.initial, before])) {
+    if (content !== undefined && content !== tryEncode([this.#fold.initial, before])) {
       this.#purityChecksLeft = 0
       this.#onError(new ImpureFold(IN_PLACE))
     }
@@ -63,20 +61,19 @@ export class DerivedFold {
   /** Whether a changed `initial` has made a recomputed `result` wrong. A pure fold never runs on the copy. */
   #differsFromPureFold(result: unknown): boolean {
     const original = this.#initialSnapshot
-    if (original === undefined || original.content === serializeForComparison(this.#fold.initial))
-      return false
+    if (original === undefined || original.content === tryEncode(this.#fold.initial)) return false
     try {
       let expected = structuredClone(original.copy)
       for (const { element, isLeftOut } of this.#source.elements)
         if (!isLeftOut) expected = this.#fold.add(expected, element)
-      return serializeForComparison(expected) !== serializeForComparison(result)
+      return tryEncode(expected) !== tryEncode(result)
     } catch {
       // The fold cannot run on a clone, which has no Buffer methods, for example.
       return true
     }
   }
 
-  #foldIn(elements: Iterable<SourceElement>, from: unknown): unknown {
+  #addElements(elements: Iterable<SourceElement>, from: unknown): unknown {
     let result = from
     for (const followed of elements) {
       try {
@@ -91,7 +88,7 @@ export class DerivedFold {
   }
 
   /** Undoes the removed elements. Returns undefined if the fold must be recomputed. */
-  #foldOut(
+  #removeElements(
     removed: readonly SourceElement[],
     from: unknown,
   ): { readonly result: unknown } | undefined {
@@ -129,7 +126,7 @@ function snapshotOf(value: unknown): Snapshot | undefined {
 }
 
 /** Returns undefined for a value that cannot be encoded. Storing the result reports that. */
-function serializeForComparison(value: unknown): string | undefined {
+function tryEncode(value: unknown): string | undefined {
   try {
     return elementKey(value)
   } catch {

@@ -44,7 +44,7 @@ export class ActorSubscriptions {
   }
 
   unsubscribe(subscriber: ActorRef<never>, topic: string): void {
-    if (isSharded(subscriber)) this.#claimForShardedActor(topic, subscriber)
+    if (isSharded(subscriber)) this.#claimTopicForEntity(topic, subscriber)
     this.#remove(subscriber, topic)
   }
 
@@ -63,7 +63,7 @@ export class ActorSubscriptions {
     const ofSubscriber = this.#subscriptions.get(identity)
     const restarts = internal(subscriber).restartCount ?? 0
     if (isSharded(subscriber))
-      this.#claimForShardedActor(topic, subscriber, () => this.#remove(subscriber, topic))
+      this.#claimTopicForEntity(topic, subscriber, () => this.#remove(subscriber, topic))
     const known = ofSubscriber?.get(topic)
     if (known?.restarts === restarts) return
     if (known !== undefined && this.#delayRedelivery(subscriber, topic, known, begin)) {
@@ -91,7 +91,7 @@ export class ActorSubscriptions {
     if (!isSharded(subscriber)) this.#context.unwatch(subscriber)
   }
 
-  #claimForShardedActor(topic: string, subscriber: ActorRef<never>, end?: () => void): void {
+  #claimTopicForEntity(topic: string, subscriber: ActorRef<never>, end?: () => void): void {
     ReceptionistCore.of(this.#context.system).claim(topic, subscriber, end)
   }
 

@@ -18,8 +18,8 @@ export function heapUsageOf(table: ReplicaTable): HeapUsage {
   let tombstoneBytes = 0
   let weights = 0
   let draw = 0
-  for (const { recordedChanges: weight } of table.entries) weights += weight
-  for (const { name, recordedChanges: weight, value, counterIncarnation: life } of table.entries) {
+  for (const { trackedUpTo: weight } of table.entries) weights += weight
+  for (const { name, trackedUpTo: weight, value, counterIncarnation: life } of table.entries) {
     const chance = Math.min(1, SAMPLED_KEYS * (1 / table.size + weight / weights))
     // Stepping by the golden ratio samples evenly, even if the keys were created in a repeating pattern.
     draw += draw < 1 - GOLDEN ? GOLDEN : GOLDEN - 1
@@ -42,11 +42,11 @@ export function tombstoneCountOf(value: Crdt | undefined): number {
 }
 
 /** Warns when replicated data takes a quarter of the heap, and again as it grows. */
-export class HeapWatch {
+export class HeapMonitor {
   readonly #env: Environment
   readonly #table: ReplicaTable
   readonly #limitBytes: number
-  #warnedBytes = 0
+  #bytesAtLastWarning = 0
   #changesAtLastCheck = 0
   #changeCount = 0
   #nextCheckAtKeys = KEYS_MIN
@@ -68,14 +68,14 @@ export class HeapWatch {
     this.#changesAtLastCheck = this.#changeCount
     const keys = this.#table.size
     const { bytes, tombstoneBytes, groups } = heapUsageOf(this.#table)
-    const warnsAt = Math.max(this.#limitBytes / 4, this.#warnedBytes * GROWTH)
+    const warnsAt = Math.max(this.#limitBytes / 4, this.#bytesAtLastWarning * GROWTH)
     this.#nextCheckAtKeys = Math.max(
       KEYS_MIN,
       keys * Math.max(GROWTH, Math.min(4, warnsAt / (2 * bytes))),
     )
-    if (bytes < this.#limitBytes / 5) this.#warnedBytes = 0
+    if (bytes < this.#limitBytes / 5) this.#bytesAtLastWarning = 0
     if (bytes < warnsAt) return
-    this.#warnedBytes = bytes
+    this.#bytesAtLastWarning = bytes
     const largest = Object.fromEntries([...groups].toSorted((a, b) => b[1] - a[1]).slice(0, 5))
     const cause = tombstoneBytes > bytes / 2 ? { tombstoneBytes, cause: TOMBSTONE_CAUSE } : {}
     this.#env.log.warn(

@@ -9,7 +9,7 @@ import type { StaleDeletions } from '../recovery/stale-deletions.ts'
 import type { Subscriptions } from '../subscriptions/subscriptions.ts'
 import type { ReplicaTable } from '../table/replica-table.ts'
 
-/** The components that `Replicator` shares with `ReceivedChanges`, `Startup` and `Shutdown`. */
+/** The components that `Replicator` shares with `ChangeReceiver`, `Startup` and `Shutdown`. */
 export interface Parts {
   readonly env: Environment
   readonly table: ReplicaTable

@@ -51,7 +51,7 @@ export class SendScheduler {
   }
 
   /** Sends before the end of the turn, which may be a whole event loop iteration away: a caller is waiting. */
-  sendNow(): void {
+  sendInMicrotask(): void {
     if (this.#isSendQueued) return
     this.#isSendQueued = true
     this.#env.runAsMicrotask(() => {
@@ -65,7 +65,7 @@ export class SendScheduler {
     const isMerging = this.#pendingWrites.isEmpty && this.#batching.shouldDelay(now)
     if (this.#dissemination.flush(now, isMerging)) this.flushLater()
     this.#pendingWrites.sendUnsentWrites(now)
-    this.#dissemination.flushAcknowledgements()
+    this.#dissemination.flushAcks()
   }
 
   /** Cancels the send timers permanently. */

@@ -28,7 +28,7 @@ export class Shutdown {
 
   registerTasks(shutdown: CoordinatedShutdown, isLoading: () => boolean): void {
     shutdown.addTask('before-cluster-shutdown', 'send the last changes', () =>
-      this.#awaitAcknowledgements().finally(() => this.#recordLaggingPeers()),
+      this.#awaitAcks().finally(() => this.#recordLaggingPeers()),
     )
     // Hand over in step 2 of this shutdown phase, because singletons, app actors and disposers can write in the earlier
     // steps.
@@ -40,7 +40,7 @@ export class Shutdown {
     )
   }
 
-  async #awaitAcknowledgements(): Promise<void> {
+  async #awaitAcks(): Promise<void> {
     const { members, dissemination } = this.#replicator.parts
     // Peers ignore a downed node, so waiting is pointless.
     if (this.#cluster.isShutDown || members.peers.length === 0) return
@@ -58,7 +58,7 @@ export class Shutdown {
   #recordLaggingPeers(): void {
     const { dissemination } = this.#replicator.parts
     const isLagging = (node: string): boolean => dissemination.peer(node)?.keysBehind !== 0
-    this.#laggingPeers = [...dissemination.nodeKeys].filter(isLagging)
+    this.#laggingPeers = [...dissemination.peerKeys].filter(isLagging)
   }
 
   /** Hands over housekeeping facts and counter rights. Runs after shard handoff, since entities use keys until then. */
@@ -87,12 +87,12 @@ export class Shutdown {
     const nodes = staying.map(nodeKey)
     const peerOf = (node: string): Peer | undefined => dissemination.peer(node)
     const lacksWrites = (node: string): boolean =>
-      Boolean(peerOf(node)?.keysBehind) || members.hasRefusedOwnStamp(node)
+      Boolean(peerOf(node)?.keysBehind) || members.wasOwnStampRefusedBy(node)
     const isSuperseded = (): boolean =>
       !members.otherVoters.some(lacksWrites) &&
       nodes.some((node) => peerOf(node)?.hasFinishedSync && peerOf(node)?.isNeighbour)
     if (isSuperseded()) housekeeping.allWritesAcknowledged()
-    else this.#replicator.when(isSuperseded, () => housekeeping.allWritesAcknowledged())
+    else this.#replicator.onceTrue(isSuperseded, () => housekeeping.allWritesAcknowledged())
     const heirs = staying.filter((node) => peerOf(nodeKey(node))?.awaitsFirstComparison === false)
     housekeeping.valuePruner.giveRightsTo(heirs, housekeeping.granters)
     housekeeping.handOver()

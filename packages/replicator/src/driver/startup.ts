@@ -13,9 +13,9 @@ type When = (isReached: () => boolean, resolve: () => void) => void
 export class Startup {
   /** Undefined without a durable store. */
   readonly recovery: Recovery | undefined
-  readonly #slotCopies: SlotCopyMerger | undefined
+  readonly #copyMerger: SlotCopyMerger | undefined
   readonly #parts: Parts
-  readonly #when: When
+  readonly #onceTrue: When
 
   constructor(parts: Parts, when: When) {
     const { env, table, members, dissemination, horizon, housekeeping, durable } = parts
@@ -23,10 +23,10 @@ export class Startup {
       durable && new Recovery(env, table, durable, dissemination, parts.staleDeletions)
     const slots = durable?.store.troupeSlots
     this.recovery = recovery
-    this.#slotCopies =
+    this.#copyMerger =
       slots && recovery && new SlotCopyMerger(env, slots, members, housekeeping, horizon, recovery)
     this.#parts = parts
-    this.#when = when
+    this.#onceTrue = when
   }
 
   /**
@@ -35,15 +35,16 @@ export class Startup {
    */
   async load(): Promise<void> {
     const { members, housekeeping, horizon } = this.#parts
-    const [recovery, others] = [this.recovery, this.#slotCopies]
+    const [recovery, others] = [this.recovery, this.#copyMerger]
     const before = await recovery?.load(others && (() => others.readSlotHeaders()))
     housekeeping.storeLoaded(before)
     if (recovery === undefined || (before === undefined && others === undefined)) return
-    if (before !== undefined) horizon.adoptStoreHorizon(before.aliveAt)
+    if (before !== undefined) horizon.raiseForStoredCopy(before.aliveAt)
     members.hasRecovered = false
     // A node whose clock is behind has refused its peers' data. If they depart meanwhile, it needs their copies.
-    const hasSynced = (): boolean => members.hasSyncedFromAll && !(others && members.wasClockBehind)
-    this.#when(hasSynced, () => void this.#recover(recovery, before))
+    const hasSynced = (): boolean =>
+      members.hasSyncedFromAll && !(others && members.isSyncBlockedByClock)
+    this.#onceTrue(hasSynced, () => void this.#recover(recovery, before))
   }
 
   /** Restores or discards the remaining stored records, once the peers' data has arrived. */
@@ -51,10 +52,10 @@ export class Startup {
     const { env, table, members, housekeeping, durable, horizon, startupQueue, subscriptions } =
       this.#parts
     // The other copies come first, because they show whether this node's own is outdated.
-    const hasMerged = this.#slotCopies && (await this.#slotCopies.mergeAtStart(before))
-    const outlivedMs = before && housekeeping.rejoinWithStoredCopy(before)
+    const hasMerged = this.#copyMerger && (await this.#copyMerger.mergeAtStart(before))
+    const outlivedMs = before && housekeeping.accountForDowntime(before)
     const forgottenBefore = Math.floor(horizon.forgottenBefore(env.wallMs()))
-    const outcome = await recovery.resolveDeferredRecords({ forgottenBefore, outlivedMs })
+    const outcome = await recovery.resolveDeferred({ forgottenBefore, outlivedMs })
     await recovery.futureRecords.restoreOrDiscard((record) => this.#mayDiscard(record))
     // Store the merged data before the header says that this copy replaces theirs.
     if (hasMerged) await durable?.drain()
@@ -63,7 +64,7 @@ export class Startup {
     members.hasRecovered = true
     subscriptions.endPreviews((name) => table.find(name) !== undefined)
     housekeeping.recoveryFinished(before, outcome?.isTakenBack !== false)
-    if (housekeeping.rightsInheritance.hasPredecessorEnded) void this.#inheritPredecessorRights()
+    if (housekeeping.rightsInheritance.hasPredecessorStopped) void this.#inheritRights()
     this.#watchDepartures(recovery)
     startupQueue.runReadyCalls()
     env.requestFlush()
@@ -83,7 +84,7 @@ export class Startup {
     const { members, housekeeping, durable } = this.#parts
     if (durable?.isDurable(key) !== true) return true
     const isOutlived =
-      this.#slotCopies?.hasSyncedWithRunningCluster === true ||
+      this.#copyMerger?.hasSyncedUpToDatePeer === true ||
       housekeeping.msSinceDeparture(writer) !== undefined
     return isOutlived && !members.isClockBehind
   }
@@ -91,10 +92,10 @@ export class Startup {
   /** Merges the copies of departed members whenever they may have formed a quorum without this node. */
   #watchDepartures(recovery: Recovery): void {
     const { housekeeping, durable } = this.#parts
-    const others = this.#slotCopies
+    const others = this.#copyMerger
     if (others === undefined) return
     const merge = async (): Promise<void> => {
-      if (await others.mergeDeparted()) {
+      if (await others.mergeDepartedCopies()) {
         await recovery.futureRecords.restoreOrDiscard((record) => this.#mayDiscard(record))
         await durable?.drain()
         housekeeping.announceRestoredCopies()
@@ -104,7 +105,7 @@ export class Startup {
     others.whenQuorumDeparted(() => void merge())
   }
 
-  async #inheritPredecessorRights(): Promise<void> {
+  async #inheritRights(): Promise<void> {
     const { housekeeping, durable } = this.#parts
     await durable?.drain()
     housekeeping.rightsInheritance.isHeaderReplaced = durable?.lastError === undefined
@@ -112,17 +113,17 @@ export class Startup {
   }
 
   /** Declares that the store's previous process has been terminated. A launcher calls this before the node joins. */
-  predecessorIsGone(): void {
+  markPredecessorGone(): void {
     this.#parts.housekeeping.rightsInheritance.isPredecessorGone = true
   }
 
   memberDeparted(uid: string): void {
-    this.#slotCopies?.memberDeparted(uid)
+    this.#copyMerger?.memberDeparted(uid)
   }
 
   stop(): void {
     this.recovery?.stop()
-    this.#slotCopies?.stop()
+    this.#copyMerger?.stop()
   }
 }
 

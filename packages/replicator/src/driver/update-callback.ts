@@ -6,12 +6,12 @@ import type { AnyKey } from '../key.ts'
 import { isRuntimeKey } from '../settings.ts'
 
 /** Runs the app's callback of one update, and diagnoses its mistakes. */
-export class UpdateCallback {
+export class UpdateMisuseDetector {
   readonly #env: Environment
-  readonly #ignoredResultsAtStart = ignoredResults
+  readonly #ignoredCountAtStart = ignoredResults
   #argument: object | undefined
   #returned: unknown
-  #hasCreatedValue = false
+  #hasCreatedCrdt = false
 
   constructor(env: Environment) {
     this.#env = env
@@ -23,19 +23,19 @@ export class UpdateCallback {
     // Count nested updates and derived reads, so that the CRDTs they create are not blamed on the callback.
     const calls = counters.updates + counters.derivedReads
     this.#returned = modify((this.#argument = value))
-    this.#hasCreatedValue =
+    this.#hasCreatedCrdt =
       createdValues !== created && calls === counters.updates + counters.derivedReads
   }
 
   /** Warns of a callback that tried to replace its argument. Throws ASYNC_UPDATE if it returned a promise. */
   reportMistakes({ name }: AnyKey, hasChanged: boolean): void {
     if (!hasChanged && this.#argument !== undefined) noteResult(this.#returned, this.#argument)
-    if (ignoredResults !== this.#ignoredResultsAtStart)
+    if (ignoredResults !== this.#ignoredCountAtStart)
       this.#env.callbackLog?.warn(
         { key: name },
         "update's callback returned another CRDT, which is ignored. In data.update and in a map's update, copy its items into the callback's argument, as with add or put",
       )
-    else if (!hasChanged && this.#hasCreatedValue && !isRuntimeKey(name))
+    else if (!hasChanged && this.#hasCreatedCrdt && !isRuntimeKey(name))
       this.#env.suspicionLog?.warn(
         { key: name },
         "update's callback created a CRDT and did not change its argument. Assigning to the parameter stores nothing: call its methods",

@@ -48,10 +48,10 @@ export class DurableKeys {
   #inDoubtWrite: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
   #buildHeaderNotes: Notes | undefined
   /** Whether the current header is stored or being written. */
-  #hasHeader = false
+  #isHeaderCurrent = false
   /** Whether this node's store, or any node slot, has ever been written. */
   #wasEverWritten = false
-  readonly #onWriteEnded: (() => void)[] = []
+  readonly #writeWaiters: (() => void)[] = []
   #isWriting = false
   #isTimerRunning = false
   /** True during the delay after a failed write. */
@@ -75,7 +75,7 @@ export class DurableKeys {
     this.#writeTimeout = timerTask(() => {
       this.#reportFailure(new Error(`the store has not responded for ${STORE_TIMEOUT_MS} ms`))
       this.#failWaitingCallers(() => true)
-      for (const resolve of this.#onWriteEnded.splice(0)) resolve()
+      for (const resolve of this.#writeWaiters.splice(0)) resolve()
     })
   }
 
@@ -112,7 +112,7 @@ export class DurableKeys {
   }
 
   /** Adds a restored record's store `ids` and size to its key's bookkeeping. */
-  recordRestored(ids: readonly number[], record: DurableRecord): void {
+  trackLoadedRecord(ids: readonly number[], record: DurableRecord): void {
     const kept = this.#storedKeyOf(record.name)
     kept.ids.push(...ids)
     if (record.type === 'Deletion') return
@@ -167,7 +167,7 @@ export class DurableKeys {
    */
   updateHeader(notes: Notes | undefined): void {
     this.#buildHeaderNotes = notes
-    this.#hasHeader = false
+    this.#isHeaderCurrent = false
     if (this.#needsHeader) this.#writeSoon()
   }
 
@@ -229,7 +229,7 @@ export class DurableKeys {
     // Wait for up to two writes, because the header and removals may queue behind a running one.
     for (let writes = 0; writes < 2 && this.lastError === undefined; writes++) {
       this.#write()
-      if (this.#isWriting) await new Promise<void>((resolve) => this.#onWriteEnded.push(resolve))
+      if (this.#isWriting) await new Promise<void>((resolve) => this.#writeWaiters.push(resolve))
     }
   }
 
@@ -271,11 +271,11 @@ export class DurableKeys {
     this.#env.timers.start(this.#writeTimeout, STORE_TIMEOUT_MS)
     const changes = new Map<number, Uint8Array | undefined>()
     const replica = this.#env.self.uid
-    if (!this.#hasHeader) {
+    if (!this.#isHeaderCurrent) {
       const notes = this.#buildHeaderNotes?.(pages.length === this.#dirty.size)
       changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#upToDateAt, ...notes }))
     }
-    this.#hasHeader = true
+    this.#isHeaderCurrent = true
     this.#wasEverWritten = true
     for (const id of this.#obsoleteRecordIds) changes.set(id, undefined)
     for (let id = this.#inDoubtWrite?.lastId ?? 0; id > this.#lastRecordId; id--)
@@ -295,7 +295,7 @@ export class DurableKeys {
   }
 
   get #hasPendingChanges(): boolean {
-    const isHeaderOld = !this.#hasHeader && this.#needsHeader
+    const isHeaderOld = !this.#isHeaderCurrent && this.#needsHeader
     return isHeaderOld || this.#dirty.size + this.#obsoleteRecordIds.size > 0
   }
 
@@ -354,7 +354,7 @@ export class DurableKeys {
     }
     const valueType = entry.type?.typeName ?? ''
     for (let from = isWhole ? 0 : kept.upTo; from < page.upTo;) {
-      const { state, layout, upTo } = this.#table.changesOf(entry, from)
+      const { state, layout, upTo } = this.#table.encodeDelta(entry, from)
       add({ type: 'State', isWhole, name, valueType, state, layout })
       page.bytes += state.length + (layout?.length ?? 0)
       from = upTo
@@ -396,7 +396,7 @@ export class DurableKeys {
   #writeFailed(pages: readonly KeyWrite[], error: unknown): void {
     this.#writeEnded()
     this.#reportFailure(error)
-    this.#hasHeader = false
+    this.#isHeaderCurrent = false
     for (const { entry, isWhole } of pages)
       if (isWhole) this.#storedKeyOf(entry.name).isOutdated = true
     const tried = new Set(pages.map(({ entry }) => entry))
@@ -422,7 +422,7 @@ export class DurableKeys {
   #writeEnded(): void {
     this.#isWriting = false
     this.#env.timers.cancel(this.#writeTimeout)
-    for (const resolve of this.#onWriteEnded.splice(0)) resolve()
+    for (const resolve of this.#writeWaiters.splice(0)) resolve()
   }
 
   #failWaitingCallers(isMeant: (entry: Entry) => boolean): void {

@@ -62,7 +62,7 @@ export class AntiEntropy {
   }
 
   dataRequestReceived(node: string, { of, ids }: MessageOf<'Wanted'>): void {
-    this.#queueRepair(node, { of, ids: decodeIds(ids) })
+    this.#queueRepair(node, { of, ids: wordsToDigests(ids) })
   }
 
   rootReceived(node: string, digest: Digest): void {
@@ -127,7 +127,7 @@ export class AntiEntropy {
   }
 }
 
-function decodeIds(words: readonly number[]): readonly Digest[] {
+function wordsToDigests(words: readonly number[]): readonly Digest[] {
   const ids: Digest[] = []
   for (let i = 0; i + 1 < words.length; i += 2) {
     ids.push({ high: words[i] ?? 0, low: words[i + 1] ?? 0 })

@@ -36,7 +36,7 @@ function twins(count: number): readonly [ReplicaTable, ReplicaTable] {
 function copyAll(from: ReplicaTable, to: ReplicaTable): void {
   for (const entry of from.entries) {
     for (let upTo = 0; upTo < entry.changes;) {
-      const changes = from.changesOf(entry, upTo)
+      const changes = from.encodeDelta(entry, upTo)
       to.merge(entry.name, entry.type?.typeName ?? '', changes.state, 0)
       upTo = changes.upTo
     }

@@ -77,7 +77,7 @@ export class DigestComparison {
       differing.push((prefixes[Math.floor(index / PARTS)] ?? 0) * PARTS + (index % PARTS))
     }
     this.#queueRequests({ of, bits: bits + PART_BITS, isSecond: false }, differing)
-    return differing.length === 0 ? tombstoneOnlyDifference(asked) : []
+    return differing.length === 0 ? tombstoneDifference(asked) : []
   }
 
   #compareItems(
@@ -97,7 +97,7 @@ export class DigestComparison {
     }
     for (const { id } of theirs.values()) ids.push(id)
     this.#queueRequests(asked, prefixes.slice(ranges))
-    if (ids.length === 0) return tombstoneOnlyDifference(asked)
+    if (ids.length === 0) return tombstoneDifference(asked)
     if (isSecond) return this.#confirmedDifferences(of, ids, itemsById(items))
     this.#queueRequests(
       { of, bits: WORD_BITS, isSecond: true },
@@ -137,7 +137,7 @@ export class DigestComparison {
  * Handles a reply in which all entries match. If those are all entries of a key whose digest differs, the difference
  * must be in its remembered removals, so it reports that.
  */
-function tombstoneOnlyDifference({ of, bits }: RangeRequest): readonly Difference[] {
+function tombstoneDifference({ of, bits }: RangeRequest): readonly Difference[] {
   return of !== '' && bits === 0 ? [{ of, ids: [] }] : []
 }
 

@@ -53,7 +53,7 @@ it('Dissemination logs an error for a key that is too large to send, and still s
   const dissemination = disseminationOf(
     {
       find: entryOf,
-      changesOf: ({ name }: Entry) => ({ state: states.get(name), upTo: 1 }),
+      encodeDelta: ({ name }: Entry) => ({ state: states.get(name), upTo: 1 }),
     },
     {
       post: (_to, message) => void sent.push('name' in message ? message.name : message.type),

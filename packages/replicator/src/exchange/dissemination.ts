@@ -4,7 +4,7 @@ import { type Environment, reportNotEncodable } from '../environment.ts'
 import { MESSAGE_BYTES_LIMIT } from '../settings.ts'
 import type { Changes, Entry, ReplicaTable } from '../table/replica-table.ts'
 import {
-  CommonSettings,
+  SettingsComparer,
   type SettingsReport,
   type DifferentSetting,
 } from '../wire/common-settings.ts'
@@ -22,12 +22,12 @@ import type { TombstoneHorizon } from './tombstone-horizon.ts'
 export class Dissemination {
   readonly #table: ReplicaTable
   readonly #tombstoneHorizon: TombstoneHorizon
-  readonly #commonSettings: CommonSettings
+  readonly #settingsComparer: SettingsComparer
   readonly #env: Environment
   /** Called right before `Complete` is sent to a node. */
   readonly #onPeerSynced: (node: UniqueAddress) => void
   readonly #peers = new Map<string, Peer>()
-  #acks = new Map<string, { readonly to: UniqueAddress; readonly numbers: number[] }>()
+  #unsentAcks = new Map<string, { readonly to: UniqueAddress; readonly numbers: number[] }>()
 
   constructor(
     env: Environment,
@@ -39,7 +39,7 @@ export class Dissemination {
     this.#env = env
     this.#table = table
     this.#tombstoneHorizon = removals
-    this.#commonSettings = new CommonSettings(env.settings)
+    this.#settingsComparer = new SettingsComparer(env.settings)
   }
 
   // ---- nodes ----
@@ -96,7 +96,7 @@ export class Dissemination {
   forward(entry: Entry, from: number, source: string | undefined): void {
     const { name, changes } = entry
     for (const [node, peer] of this.#peers) {
-      if (node === source) peer.changesReceived(name, from, changes)
+      if (node === source) peer.skipEcho(name, from, changes)
       else if (peer.isNeighbour) peer.queueChanges(name, from, changes)
     }
     markQueued(entry, from)
@@ -140,7 +140,7 @@ export class Dissemination {
     renew()
     const { name, changes } = entry
     if (changes === from) return
-    entry.recordedChanges += changes - from
+    entry.trackedUpTo += changes - from
     this.#peers.get(node)?.requeueChanges(name, from, changes)
     for (const peer of this.#peers.values()) peer.extendBacklog(name, changes)
     markQueued(entry, from)
@@ -149,7 +149,7 @@ export class Dissemination {
   /** Returns the cluster-wide settings that differ on `node`. */
   differentSettings(node: string, report: SettingsReport): readonly DifferentSetting[] {
     const peer = this.#peers.get(node)
-    return peer === undefined ? [] : this.#commonSettings.differences(report, peer.isNeighbour)
+    return peer === undefined ? [] : this.#settingsComparer.differences(report, peer.isNeighbour)
   }
 
   /** Drops the key from every peer's backlog. */
@@ -162,7 +162,7 @@ export class Dissemination {
     return this.#peers.get(node)?.hasAcknowledged(name, upTo) ?? false
   }
 
-  get nodeKeys(): Iterable<string> {
+  get peerKeys(): Iterable<string> {
     return this.#peers.keys()
   }
 
@@ -211,14 +211,14 @@ export class Dissemination {
       if (peer.hasKeysToSend) peer.flushStarted(now)
       for (const name of peer.keysToSend) {
         if (!peer.hasWindowSpace) break
-        this.#sendDue(peer, name, encoded, now)
+        this.#sendKeyBacklog(peer, name, encoded, now)
       }
       peer.flushFinished()
-      if (peer.isSyncCompleteDue && peer.hasWindowSpace) {
+      if (peer.shouldSendSyncComplete && peer.hasWindowSpace) {
         const forgottenBefore = Math.floor(
           this.#tombstoneHorizon.forgottenBefore(this.#env.wallMs()),
         )
-        const report = this.#commonSettings.reportFor(peer.isNeighbour)
+        const report = this.#settingsComparer.reportFor(peer.isNeighbour)
         this.#onPeerSynced(peer.node)
         const number = peer.syncCompleteSent(now)
         this.#env.post(peer.node, { type: 'Complete', number, forgottenBefore, ...report })
@@ -227,7 +227,7 @@ export class Dissemination {
     return isAnyResting
   }
 
-  #sendDue(peer: Peer, name: string, encoded: Map<string, Encoded>, now: number): void {
+  #sendKeyBacklog(peer: Peer, name: string, encoded: Map<string, Encoded>, now: number): void {
     const entry = this.#table.find(name)
     if (entry === undefined) {
       peer.dropBacklog(name)
@@ -275,7 +275,7 @@ export class Dissemination {
 
   #encode(entry: Entry, from: number): Encoded | undefined {
     try {
-      const changes = this.#table.changesOf(entry, from)
+      const changes = this.#table.encodeDelta(entry, from)
       const { length } = changes.state
       if (length > MESSAGE_BYTES_LIMIT) throw new RangeError(oversizedDeltaText(length))
       return { from, upTo: changes.upTo, state: changes.state, layout: changes.layout }
@@ -322,18 +322,18 @@ export class Dissemination {
     return count
   }
 
-  /** Queues an acknowledgement of message `number`, for `flushAcknowledgements` to send. */
-  acknowledge(to: UniqueAddress, number: number): void {
+  /** Queues an acknowledgement of message `number`, for `flushAcks` to send. */
+  queueAck(to: UniqueAddress, number: number): void {
     const key = to.uid
-    const acks = this.#acks.get(key)
-    if (acks === undefined) this.#acks.set(key, { to, numbers: [number] })
+    const acks = this.#unsentAcks.get(key)
+    if (acks === undefined) this.#unsentAcks.set(key, { to, numbers: [number] })
     else acks.numbers.push(number)
   }
 
-  flushAcknowledgements(): void {
-    if (this.#acks.size === 0) return
-    const acks = this.#acks
-    this.#acks = new Map()
+  flushAcks(): void {
+    if (this.#unsentAcks.size === 0) return
+    const acks = this.#unsentAcks
+    this.#unsentAcks = new Map()
     for (const { to, numbers } of acks.values()) this.#env.post(to, { type: 'Ack', numbers })
   }
 
@@ -382,7 +382,7 @@ const A_LITTLE = 1_000
  */
 export class DeltaAssembler {
   readonly #bytesMax: number
-  readonly #byNode = new Map<
+  readonly #piecesByNode = new Map<
     string,
     { readonly number: number; parts: Uint8Array[]; bytes: number }
   >()
@@ -393,10 +393,10 @@ export class DeltaAssembler {
   }
 
   addPiece(node: string, number: number, state: Uint8Array): void {
-    let whole = this.#byNode.get(node)
+    let whole = this.#piecesByNode.get(node)
     if (whole?.number !== number) {
       whole = { number, parts: [], bytes: 0 }
-      this.#byNode.set(node, whole)
+      this.#piecesByNode.set(node, whole)
     }
     whole.bytes += state.length
     if (whole.bytes <= this.#bytesMax) whole.parts.push(state)
@@ -405,8 +405,8 @@ export class DeltaAssembler {
   /** Returns the reassembled state, or undefined unless exactly `count` pieces preceded `last`. */
   assemble(node: string, number: number, count: number, last: Uint8Array): Uint8Array | undefined {
     if (count === 0) return last
-    const whole = this.#byNode.get(node)
-    this.#byNode.delete(node)
+    const whole = this.#piecesByNode.get(node)
+    this.#piecesByNode.delete(node)
     if (whole?.number !== number || whole.parts.length !== count) return undefined
     const state = new Uint8Array(whole.bytes + last.length)
     let end = 0
@@ -418,6 +418,6 @@ export class DeltaAssembler {
   }
 
   nodeRemoved(node: string): void {
-    this.#byNode.delete(node)
+    this.#piecesByNode.delete(node)
   }
 }

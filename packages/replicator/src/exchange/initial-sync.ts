@@ -27,7 +27,7 @@ export class InitialSync {
 
   /** Whether the initial sync is still receiving data, which makes comparing digests pointless. */
   get isReceiving(): boolean {
-    return !this.#members.isSynced && this.#env.now() - this.#table.mergedAt < PATIENCE_MS
+    return !this.#members.isSynced && this.#env.now() - this.#table.lastMergeAt < PATIENCE_MS
   }
 
   /**
@@ -43,8 +43,7 @@ export class InitialSync {
   /** Requests data from the members that have not sent theirs: from one at first, then from all the rest. */
   requestMissingData(): void {
     const { awaitedPeers: awaited } = this.#members
-    if (this.#hasFullStateOfOnePeer)
-      for (const node of awaited) this.#antiEntropy.startRound(node, true)
+    if (this.#hasFullState) for (const node of awaited) this.#antiEntropy.startRound(node, true)
     else {
       const place = awaited.indexOf(this.#sourceNode ?? '')
       const isWaiting = this.isReceiving || this.#env.now() - this.#requestedAt < PATIENCE_MS
@@ -55,11 +54,11 @@ export class InitialSync {
   /** Repeats the sync request to `node`, which ignored requests until it learned of this member. */
   peerBecameReady(node: string): void {
     if (!this.#members.awaitedPeers.includes(node)) return
-    if (this.#hasFullStateOfOnePeer) this.#antiEntropy.startRound(node, true)
+    if (this.#hasFullState) this.#antiEntropy.startRound(node, true)
     else if (node === (this.#sourceNode ?? node)) this.#requestFullState(node)
   }
 
-  get #hasFullStateOfOnePeer(): boolean {
+  get #hasFullState(): boolean {
     return this.#members.hasSyncedFromAny && this.#table.size > 0
   }
 

@@ -131,7 +131,7 @@ describe('MemberView.isClockBehind', () => {
     view.futureStampReceived(nodeKey(b), 0)
     expect(view.isClockBehind).toBe(false)
     view.futureStampReceived(nodeKey(c), 1_000)
-    expect([view.isClockBehind, view.wasClockBehind]).toEqual([true, false])
+    expect([view.isClockBehind, view.isSyncBlockedByClock]).toEqual([true, false])
 
     for (const other of [b, c]) {
       expect(view.nextPeerToResync(2_000)).toBe(nodeKey(other))
@@ -168,7 +168,7 @@ describe('a majority read after two of five members are removed', () => {
       for (const node of [b, c, d, e]) view.syncFinishedFrom(nodeKey(node))
       view.update([...three, member(e, status)], [], 1_000)
       view.update(three, [], 2_000)
-      expect([11_999, 12_000].map((now) => view.repliesWantedAfterEviction(now))).toEqual(wanted)
+      expect([11_999, 12_000].map((now) => view.postEvictionQuorum(now))).toEqual(wanted)
     },
   )
 })

@@ -41,9 +41,9 @@ export class MemberView {
    * Whether restarting members count for majorities. False with an arbiter, which evicts a crashed node before it
    * restarts.
    */
-  readonly #countsRestartingVoters: boolean
+  readonly #countsRestarting: boolean
   /** The majority size before the latest evictions, and the time until which reads still use it. */
-  #majorityBeforeEviction = { majority: 0, until: -Infinity }
+  #preEvictionMajority = { majority: 0, until: -Infinity }
   /** The members whose data is still awaited. Undefined until this node is a member. */
   #awaitedPeers: Set<string> | undefined
 
@@ -52,7 +52,7 @@ export class MemberView {
     areNeighbours: (a: Member, b: Member) => boolean = () => true,
     hasArbiter: boolean = false,
   ) {
-    this.#countsRestartingVoters = !hasArbiter
+    this.#countsRestarting = !hasArbiter
     this.#self = nodeKey(self)
     this.#areNeighbours = areNeighbours
   }
@@ -63,10 +63,10 @@ export class MemberView {
     unreachable: readonly Member[],
     now: number,
   ): readonly MemberViewChange[] {
-    if (this.#countsRestartingVoters) this.#restartingVoters.update(members, now)
+    if (this.#countsRestarting) this.#restartingVoters.update(members, now)
     const before = this.#members
     this.#members = new Map(members.map((member) => [nodeKey(member.node), member]))
-    if (!this.#countsRestartingVoters) this.#noteEvictions(before, now)
+    if (!this.#countsRestarting) this.#retainMajority(before, now)
     this.#unreachable = new Set(unreachable.map(({ node }) => nodeKey(node)))
     const changes: MemberViewChange[] = []
     for (const [key, { uid }] of this.#replicatingPeers) {
@@ -85,7 +85,7 @@ export class MemberView {
       const isNeighbour = own === undefined || this.#areNeighbours(own, member)
       changes.push({ type: 'Joined', node: member.node, isNeighbour })
     }
-    if (this.#awaitedPeers === undefined && this.isMember) {
+    if (this.#awaitedPeers === undefined && this.isSelfVoter) {
       const isAwaited = (key: string): boolean =>
         !this.#syncedFrom.has(key) && this.#members.get(key)?.status !== 'WeaklyUp'
       this.#awaitedPeers = new Set([...this.#replicatingPeers.keys()].filter(isAwaited))
@@ -94,17 +94,17 @@ export class MemberView {
     return changes
   }
 
-  #noteEvictions(before: ReadonlyMap<string, Member>, now: number): void {
+  #retainMajority(before: ReadonlyMap<string, Member>, now: number): void {
     const voters = [...before].filter(([, member]) => isVoting(member))
     const isEvicted = ([key, { status }]: [string, Member]): boolean =>
       status !== 'Leaving' && (this.#members.get(key)?.status ?? 'Down') === 'Down'
     if (!voters.some(isEvicted)) return
     const majority = Math.max(Math.floor(voters.length / 2) + 1, this.#formerMajority(now))
-    this.#majorityBeforeEviction = { majority, until: now + REPAIR_MS }
+    this.#preEvictionMajority = { majority, until: now + REPAIR_MS }
   }
 
   #formerMajority(now: number): number {
-    return now < this.#majorityBeforeEviction.until ? this.#majorityBeforeEviction.majority : 0
+    return now < this.#preEvictionMajority.until ? this.#preEvictionMajority.majority : 0
   }
 
   /** Whether to accept messages from `node`: any member that is not Down, even a joining one. */
@@ -141,7 +141,7 @@ export class MemberView {
   }
 
   /** Whether `node` has ever refused one of this node's timestamps, and so may lack a write that is no longer queued. */
-  hasRefusedOwnStamp(node: string): boolean {
+  wasOwnStampRefusedBy(node: string): boolean {
     return this.#stampRefusedAtByPeer.has(node)
   }
 
@@ -175,7 +175,7 @@ export class MemberView {
   }
 
   /** Whether a clock that is behind has kept this node from ever finishing its initial sync. */
-  get wasClockBehind(): boolean {
+  get isSyncBlockedByClock(): boolean {
     return this.#isClockBehind && !this.#hasEverSynced
   }
 
@@ -226,7 +226,7 @@ export class MemberView {
   }
 
   /** Whether this node counts for majorities. */
-  get isMember(): boolean {
+  get isSelfVoter(): boolean {
     return isVoter(this.#members.get(this.#self))
   }
 
@@ -236,12 +236,12 @@ export class MemberView {
 
   /** Whether this node has the lowest address of the voting members, and so runs `enforceOnce` callbacks. */
   get hasLowestAddress(): boolean {
-    return this.isMember && this.otherVoters.every((other) => compareText(this.#self, other) < 0)
+    return this.isSelfVoter && this.otherVoters.every((other) => compareText(this.#self, other) < 0)
   }
 
   /** How many replicas count for majorities, this one included; 0 until this node is a member itself. */
   get voterCount(): number {
-    return this.isMember ? this.otherVoters.length + 1 : 0
+    return this.isSelfVoter ? this.otherVoters.length + 1 : 0
   }
 
   /** The other nodes that count for majorities, by node key. */
@@ -264,8 +264,8 @@ export class MemberView {
     now: number,
   ): { readonly others: readonly string[]; readonly needed: number } {
     const isWrite = consistency.type.startsWith('Write')
-    const others = isWrite ? this.otherVoters : this.#shuffledReachableFirst(below)
-    const { isMember } = this
+    const others = isWrite ? this.otherVoters : this.#peersInReadOrder(below)
+    const { isSelfVoter: isMember } = this
     const hasOwnAnswer = consistency.type === 'WriteTo' || (isMember && (isWrite || this.isSynced))
     const kept = 'minCap' in consistency ? this.#restartingVoters.addressesAt(now) : []
     const replicas = { others: others.length, isMember, hasOwnAnswer, kept: kept.length }
@@ -279,13 +279,13 @@ export class MemberView {
    * If three of five members have a write and two of those are evicted, a majority of the remaining three may lack it.
    * So reads keep the former quorum size until anti-entropy has spread the write.
    */
-  repliesWantedAfterEviction(now: number): number {
+  postEvictionQuorum(now: number): number {
     const majority = this.#formerMajority(now)
     if (majority === 0) return 0
-    return Math.min(majority - Number(this.isMember && this.isSynced), this.otherVoters.length)
+    return Math.min(majority - Number(this.isSelfVoter && this.isSynced), this.otherVoters.length)
   }
 
-  #shuffledReachableFirst(below: (bound: number) => number): readonly string[] {
+  #peersInReadOrder(below: (bound: number) => number): readonly string[] {
     const others = [...this.otherVoters]
     for (let left = others.length; left > 1; left--) {
       const [drawn = ''] = others.splice(below(left), 1)

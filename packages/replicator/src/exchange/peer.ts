@@ -69,7 +69,7 @@ export class Peer {
   #initialSyncKeysLeft = 0
   /** Keys queued for the initial sync, in reverse order. Creating all their `KeyBacklog`s at once would be slow. */
   #initialSyncQueue: string[] = []
-  #changesOf: (name: string) => number | undefined = () => undefined
+  #changeNumberOf: (name: string) => number | undefined = () => undefined
   /** When due changes were last flushed to the peer. */
   #lastFlushAt = -Infinity
   #mayDelaySend = false
@@ -145,7 +145,7 @@ export class Peer {
   }
 
   /** Records that these changes came from the peer, to avoid sending them back. */
-  changesReceived(name: string, from: number, until: number): void {
+  skipEcho(name: string, from: number, until: number): void {
     const lag = this.#backlogs.get(name)
     if (lag === undefined) return
     lag.until = until
@@ -187,7 +187,7 @@ export class Peer {
   /** Queues these keys in full, for a new peer without data. */
   queueAllKeys(names: readonly string[], changesOf: (name: string) => number | undefined): void {
     this.#initialSyncQueue = names.toReversed()
-    this.#changesOf = changesOf
+    this.#changeNumberOf = changesOf
   }
 
   /** Drops the backlog of a key that was refused by the peer, dropped locally, or cannot be encoded. */
@@ -257,7 +257,7 @@ export class Peer {
   get keysToSend(): Iterable<string> {
     while (this.#initialSyncQueue.length > 0 && this.#keysToSend.size < MESSAGES_MAX) {
       const name = this.#initialSyncQueue.pop() as string
-      const changes = this.#changesOf(name)
+      const changes = this.#changeNumberOf(name)
       if (changes !== undefined) this.requeueChanges(name, 0, changes, true)
     }
     return this.#keysToSend
@@ -281,7 +281,7 @@ export class Peer {
   }
 
   /** Whether the peer has acknowledged all initial data, so `Complete` is due. */
-  get isSyncCompleteDue(): boolean {
+  get shouldSendSyncComplete(): boolean {
     return (
       this.#syncStatus === 'Waiting' &&
       this.#initialSyncKeysLeft + this.#initialSyncQueue.length === 0
@@ -324,7 +324,7 @@ export class Peer {
     if (lag !== undefined && sent.upTo > lag.from) {
       if (sent.from <= lag.from) lag.from = sent.upTo
       else lag.ahead = [...lag.ahead, sent]
-      if (lag.ahead.length > 0) this.#advanceOverAckedRanges(lag)
+      if (lag.ahead.length > 0) this.#skipAckedRanges(lag)
       if (lag.next < lag.from) lag.next = lag.from
       if (lag.from >= lag.initial) this.#initialSyncKeyDone(lag)
       if (lag.from >= lag.until) this.#removeBacklog(sent.name, lag)
@@ -397,7 +397,7 @@ export class Peer {
   }
 
   /** Advances `lag.from` over the contiguous ranges in `lag.ahead`. */
-  #advanceOverAckedRanges(lag: KeyBacklog): void {
+  #skipAckedRanges(lag: KeyBacklog): void {
     for (
       let range = nextContiguousRange(lag);
       range !== undefined;

@@ -12,10 +12,10 @@ it('TombstoneHorizon.forgottenBefore is 0 until the tombstone retention period h
 
 it('TombstoneHorizon.forgottenBefore returns the latest tombstone cutoff inherited from a loaded store or from other nodes', () => {
   const memory = new TombstoneHorizon(DAY, 10 * DAY)
-  memory.adoptStoreHorizon(3 * DAY)
+  memory.raiseForStoredCopy(3 * DAY)
   expect(memory.forgottenBefore(10.5 * DAY)).toBe(2 * DAY)
-  memory.adoptHorizon(5 * DAY)
-  memory.adoptHorizon(4 * DAY)
+  memory.raiseTo(5 * DAY)
+  memory.raiseTo(4 * DAY)
 
   expect(memory.forgottenBefore(10.5 * DAY)).toBe(5 * DAY)
 })

@@ -7,7 +7,7 @@
 export class TombstoneHorizon {
   readonly tombstoneMs: number
   #clusterStartedAt: number
-  #adoptedHorizon = 0
+  #minHorizon = 0
 
   constructor(tombstoneMs: number, startedAt: number) {
     this.tombstoneMs = tombstoneMs
@@ -16,8 +16,8 @@ export class TombstoneHorizon {
 
   /** Returns the time before which tombstones may have been dropped. */
   forgottenBefore(now: number): number {
-    if (now - this.#clusterStartedAt < this.tombstoneMs) return this.#adoptedHorizon
-    return Math.max(this.#adoptedHorizon, now - this.tombstoneMs)
+    if (now - this.#clusterStartedAt < this.tombstoneMs) return this.#minHorizon
+    return Math.max(this.#minHorizon, now - this.tombstoneMs)
   }
 
   /**
@@ -36,13 +36,13 @@ export class TombstoneHorizon {
   }
 
   /** Records that merged data may lack tombstones older than `forgottenBefore`. */
-  adoptHorizon(forgottenBefore: number): void {
-    this.#adoptedHorizon = Math.max(this.#adoptedHorizon, forgottenBefore)
+  raiseTo(forgottenBefore: number): void {
+    this.#minHorizon = Math.max(this.#minHorizon, forgottenBefore)
   }
 
   /** Records that a loaded store may lack tombstones from more than `tombstoneMs` before `aliveAt`. */
-  adoptStoreHorizon(aliveAt: number): void {
-    this.adoptHorizon(Math.max(0, aliveAt - this.tombstoneMs))
+  raiseForStoredCopy(aliveAt: number): void {
+    this.raiseTo(Math.max(0, aliveAt - this.tombstoneMs))
   }
 }
 

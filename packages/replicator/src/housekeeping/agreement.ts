@@ -42,13 +42,13 @@ export class Agreement<Step extends string> {
     | { readonly round: number; readonly batch: Batch; readonly awaited: Set<string> }
     | undefined
   #hasProgressed = false
-  readonly #namesFromInterruptedRounds = new Set<string>()
+  readonly #leftoverNames = new Set<string>()
   readonly #namesInProgress = new Set<string>()
   /**
    * Whether the cleanup of deleted keys may have been interrupted, so that some member still refuses to reuse their
    * names.
    */
-  #mayHaveInterruptedRound = true
+  #mayHaveLeftovers = true
 
   /**
    * `nextRound` supplies request ids, which must be unique across agreements. `pace` sets when a batch takes its next
@@ -69,15 +69,13 @@ export class Agreement<Step extends string> {
     this.#hasProgressed = false
     this.#peers = others
     this.#readyBatches.push(...this.#pausedBatches.splice(0))
-    const proposed = [
-      ...splitIntoPages(this.#admitNames([this.#namesFromInterruptedRounds, names]), String),
-    ]
-    this.#namesFromInterruptedRounds.clear()
+    const proposed = [...splitIntoPages(this.#takeNewNames([this.#leftoverNames, names]), String)]
+    this.#leftoverNames.clear()
     // An interrupted cleanup can leave members that still refuse to reuse a deleted key's name. They report such names
     // only in their reply to `Ask`, so send it even with nothing to propose.
-    if (this.#mayHaveInterruptedRound && proposed.length === 0 && this.#steps[0] === 'Ask')
+    if (this.#mayHaveLeftovers && proposed.length === 0 && this.#steps[0] === 'Ask')
       proposed.push([])
-    this.#mayHaveInterruptedRound = false
+    this.#mayHaveLeftovers = false
     for (const page of proposed) this.#readyBatches.push({ index: 0, names: page })
   }
 
@@ -96,9 +94,8 @@ export class Agreement<Step extends string> {
   replyReceived(node: string, { round, refused, leftOver }: StepReply): void {
     if (this.#outstandingRequest?.round !== round) return
     const { batch, awaited } = this.#outstandingRequest
-    this.#mayHaveInterruptedRound ||= leftOver.length > 0
-    for (const name of leftOver)
-      if (!this.#namesInProgress.has(name)) this.#namesFromInterruptedRounds.add(name)
+    this.#mayHaveLeftovers ||= leftOver.length > 0
+    for (const name of leftOver) if (!this.#namesInProgress.has(name)) this.#leftoverNames.add(name)
     for (const name of refused) this.#namesInProgress.delete(name)
     if (refused.length > 0)
       batch.names = batch.names.filter((name) => this.#namesInProgress.has(name))
@@ -119,11 +116,11 @@ export class Agreement<Step extends string> {
     this.#readyBatches = []
     this.#pausedBatches = []
     this.#namesInProgress.clear()
-    this.#namesFromInterruptedRounds.clear()
-    this.#mayHaveInterruptedRound = true
+    this.#leftoverNames.clear()
+    this.#mayHaveLeftovers = true
   }
 
-  *#admitNames(lists: readonly Iterable<string>[]): Generator<string> {
+  *#takeNewNames(lists: readonly Iterable<string>[]): Generator<string> {
     for (const names of lists) {
       for (const name of names) {
         if (this.#namesInProgress.size >= IN_PROGRESS_MAX) return

@@ -12,7 +12,7 @@ type AfterMs = Readonly<Record<string, number>>
  */
 export class Expiry {
   readonly #idleTimeouts: KeyPatterns<number>
-  readonly #find: (name: string) => Entry | undefined
+  readonly #findEntry: (name: string) => Entry | undefined
   /** Each key's last use. Kept by name, because the time can arrive before the key. */
   readonly #lastUsedAt = new Map<string, number>()
   readonly #shortestTimeoutMs: number
@@ -22,7 +22,7 @@ export class Expiry {
 
   constructor(afterMs: AfterMs, find: (name: string) => Entry | undefined) {
     this.#idleTimeouts = new KeyPatterns(Object.entries(afterMs))
-    this.#find = find
+    this.#findEntry = find
     this.#shortestTimeoutMs = Math.min(...Object.values(afterMs))
     this.isEnabled = Object.keys(afterMs).length > 0
   }
@@ -61,7 +61,7 @@ export class Expiry {
     for (let left = Math.max(SWEEP_KEYS, this.#lastUsedAt.size / 10); left > 0; left--) {
       const { done, value: name } = this.#sweepCursor.next()
       if (done) return (this.#sweepCursor = undefined)
-      if (this.#find(name)?.isDeleted ?? this.#hasIdledTooLong(name, now))
+      if (this.#findEntry(name)?.isDeleted ?? this.#hasIdledTooLong(name, now))
         this.#lastUsedAt.delete(name)
     }
   }
@@ -94,7 +94,10 @@ export class Expiry {
 }
 
 /** Returns a lookup of each key's shortest expiry under the current setting and those in `facts`. */
-export function shortestExpiry(current: AfterMs, facts: readonly Fact[]): (name: string) => number {
+export function shortestExpiryLookup(
+  current: AfterMs,
+  facts: readonly Fact[],
+): (name: string) => number {
   const recent = facts.flatMap((fact) => (fact.kind === 'Expires' ? [fact.afterMs] : []))
   const all = [current, ...recent].map((afterMs) => new Expiry(afterMs, () => undefined))
   // A stored Infinity comes back from JSON as null.

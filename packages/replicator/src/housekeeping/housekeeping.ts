@@ -8,7 +8,7 @@ import type { MemberView, MemberViewChange } from '../exchange/member-view.ts'
 import type { TombstoneHorizon } from '../exchange/tombstone-horizon.ts'
 import { tombstoneMarginMsOf } from '../settings.ts'
 import type { Entry, ReplicaTable } from '../table/replica-table.ts'
-import { CommonSettings } from '../wire/common-settings.ts'
+import { SettingsComparer } from '../wire/common-settings.ts'
 import { encodeFact, type Fact, decodeFact, splitIntoPages } from '../wire/facts.ts'
 import type { HousekeepingStep, MessageOf } from '../wire/protocol.ts'
 import { Agreement, type StepReply } from './agreement.ts'
@@ -19,10 +19,10 @@ import { isSafeToRestore, Pruning, replicasByType, unprunedReplicasIn, RIGHTS } 
 import { RightsGranters } from './rights-granters.ts'
 import { RightsInheritance } from './rights-inheritance.ts'
 import { StoreHeaderBuilder } from './store-header-builder.ts'
-import { SETTLE_MS, Takeover } from './takeover.ts'
+import { SETTLE_MS, TakeoverGate } from './takeover.ts'
 import { UnusedReplicaIds } from './unused-replica-ids.ts'
 import { ValuePruner } from './value-pruner.ts'
-import { type JudgedStep, verdictOn } from './verdict.ts'
+import { type JudgedStep, voteOnStep } from './verdict.ts'
 
 export interface LeaderStatus {
   /** Whether this node is the cluster's leader. */
@@ -63,7 +63,7 @@ export class Housekeeping {
   readonly #durable: DurableKeys | undefined
   readonly #pruning: Pruning
   readonly #history = new ClusterHistory()
-  readonly #takeover = new Takeover()
+  readonly #takeoverGate = new TakeoverGate()
   readonly #headerBuilder = new StoreHeaderBuilder()
   readonly #tombstoneAgreement: Agreement<HousekeepingStep>
   readonly #expiryAgreement: Agreement<HousekeepingStep>
@@ -75,10 +75,10 @@ export class Housekeeping {
    * differ, it tracked other keys, so its times are incomplete.
    */
   readonly #expirySettingHash: string
-  readonly #handedOverNodes = new Set<string>()
+  readonly #gracefulLeavers = new Set<string>()
   readonly #membersOnOldRelease = new Set<string>()
   /** The uids of the processes that count as outlived once recovery has merged and stored their copies. */
-  readonly #departedDuringRecovery = new Set<string>()
+  readonly #deferredDepartures = new Set<string>()
   #isLeaving = false
   #isClosing = false
   /** Whether the header carries the keys' access times, as that of the cluster's last member does at shutdown. */
@@ -86,7 +86,7 @@ export class Housekeeping {
   /** The members that have received all data of this node. */
   readonly #syncedPeers = new Map<string, UniqueAddress>()
   /** The synced members that have yet to be told for which bounded counters this node now grants rights. */
-  readonly #peersAwaitingGrantList = new Set<string>()
+  readonly #peersToNotifyOfGrants = new Set<string>()
   #lastRoundNumber = 0
   #scannedAt = -Infinity
   #tickedAt: number
@@ -109,7 +109,7 @@ export class Housekeeping {
     this.#tickedAt = env.now()
     this.factSender = new FactSender(env)
     this.#expiry = new Expiry(settings.expireAfterMs, (name) => table.find(name))
-    this.#expirySettingHash = String(new CommonSettings(settings).reportFor(true).expiry)
+    this.#expirySettingHash = String(new SettingsComparer(settings).reportFor(true).expiry)
     this.#pruning = new Pruning(settings.pruneAfterMs, () =>
       counters.countRefusal('TooManyDeparted'),
     )
@@ -161,7 +161,7 @@ export class Housekeeping {
   // ---- bounded counter grants ----
 
   grantsChanged(): void {
-    for (const node of this.#syncedPeers.keys()) this.#peersAwaitingGrantList.add(node)
+    for (const node of this.#syncedPeers.keys()) this.#peersToNotifyOfGrants.add(node)
     this.#env.requestFlush()
   }
 
@@ -170,17 +170,17 @@ export class Housekeeping {
    * so that announcements do not pile up.
    */
   announceGrants(): void {
-    if (this.#peersAwaitingGrantList.size === 0 || this.#isLeaving) return
-    for (const node of this.#peersAwaitingGrantList) {
+    if (this.#peersToNotifyOfGrants.size === 0 || this.#isLeaving) return
+    for (const node of this.#peersToNotifyOfGrants) {
       if (this.factSender.isSendingTo(node)) continue
-      this.#peersAwaitingGrantList.delete(node)
+      this.#peersToNotifyOfGrants.delete(node)
       const to = this.#syncedPeers.get(node)
       if (to !== undefined) this.factSender.send(to, [this.#grantsFact(this.#env.now())])
     }
   }
 
   #grantsFact(at: number): Fact {
-    return { kind: 'Grants', names: this.granters.locallyGrantedCounters, at }
+    return { kind: 'Grants', names: this.granters.localCounters, at }
   }
 
   // ---- sharing and storing facts ----
@@ -190,7 +190,7 @@ export class Housekeeping {
     if (change.type === 'Joined') {
       this.#pruning.memberJoined(change.node.uid)
       this.#history.memberJoined(change.node.uid)
-      this.#headerBuilder.survivingMembers.add(change.node.uid)
+      this.#headerBuilder.mayOutliveSelf.add(change.node.uid)
       this.#headerBuilder.peers.add(change.node.uid)
     } else {
       const { node, uid: name } = change
@@ -199,22 +199,21 @@ export class Housekeeping {
       this.factSender.nodeRemoved(node)
       this.#syncedPeers.delete(node)
       this.granters.countersByPeer.delete(name)
-      if (!this.#handedOverNodes.delete(node)) {
+      if (!this.#gracefulLeavers.delete(node)) {
         this.#expiry.markAllUsed(at)
-        if (this.#durable !== undefined) this.#pruning.holdUntilCopyReturns(name, at)
+        if (this.#durable !== undefined) this.#pruning.deferUntilCopyRestored(name, at)
       }
       if (this.#membersOnOldRelease.delete(name))
         this.#applyFact({ kind: 'OutlivedEarlierRelease', at })
       // If this node is itself downed or exiting, it cannot know whether it will outlive the removed member.
-      const { isMember, status } = this.#members
+      const { isSelfVoter: isMember, status } = this.#members
       if (isMember || status === 'Joining' || status === 'WeaklyUp') {
-        this.#headerBuilder.survivingMembers.delete(name)
+        this.#headerBuilder.mayOutliveSelf.delete(name)
         if (!isMember || (status === 'Up' && !this.#isLeaving))
           this.#headerBuilder.peers.delete(name)
         if (isMember) this.#headerBuilder.lastRemovedMember = name
-        if (this.#hasSharedStore && !this.#members.hasRecovered)
-          this.#departedDuringRecovery.add(name)
-        else if (this.#hasSharedStore || this.#takeover.clusterRunningSince <= at)
+        if (this.#hasSharedStore && !this.#members.hasRecovered) this.#deferredDepartures.add(name)
+        else if (this.#hasSharedStore || this.#takeoverGate.clusterRunningSince <= at)
           this.#applyFact({ kind: 'Outlived', name, at })
       }
     }
@@ -247,10 +246,10 @@ export class Housekeeping {
       for (const fact of this.#history.facts())
         if (fact.kind === 'Forgotten') this.#pruning.trackRemnant(fact.name, Infinity)
     }
-    if (!this.#env.supportsSpentIds(node)) this.#unusedIds.markAsStoringAnyKey(node.uid)
+    if (!this.#env.supportsSpentIds(node)) this.#unusedIds.markStorageUnknown(node.uid)
     if (this.#syncedPeers.has(nodeKey(node))) return
     this.#syncedPeers.set(nodeKey(node), node)
-    if (this.#members.isSynced) this.#takeover.recordClusterStart(now)
+    if (this.#members.isSynced) this.#takeoverGate.recordClusterStart(now)
     const facts = [
       ...this.#uptimeFacts(now),
       ...this.#historyFacts(now),
@@ -259,11 +258,7 @@ export class Housekeeping {
     facts.push(...this.#unusedIds.facts(now))
     for (const { name, changedAt } of this.#table.deleted)
       facts.push({ kind: 'Deleted', name, at: changedAt })
-    this.factSender.send(node, [
-      ...facts,
-      this.#grantsFact(now),
-      ...this.#restoredCopyAnnouncement(now),
-    ])
+    this.factSender.send(node, [...facts, this.#grantsFact(now), ...this.#restoredCopyFacts(now)])
   }
 
   /** Sends this leaving node's pruning state and key access times to all members. */
@@ -285,7 +280,7 @@ export class Housekeeping {
     const now = this.#env.now()
     for (const age of ages) this.#applyFact(decodeFact(age, now), from)
     if (ages.some(({ kind }) => kind === 'Copy')) this.inheritRights()
-    if (ages.some(({ kind }) => kind !== 'Used')) this.#applyConfirmedCopies()
+    if (ages.some(({ kind }) => kind !== 'Used')) this.#trackConfirmedCopies()
     this.#env.post(from, { type: 'AgesTaken', number })
   }
 
@@ -317,9 +312,9 @@ export class Housekeeping {
   }
 
   /** Returns `msSinceDeparture` for this node's previous process. Call it after the initial sync. */
-  rejoinWithStoredCopy(header: Header): number | undefined {
+  accountForDowntime(header: Header): number | undefined {
     const outlivedMs = this.msSinceDeparture(writerOf(header))
-    this.#assumeAllKeysUsed(header, outlivedMs)
+    this.#postponeExpiryIfUnsure(header, outlivedMs)
     return outlivedMs
   }
 
@@ -327,7 +322,7 @@ export class Housekeeping {
    * Treats every key as used when a copy's process left the cluster, unless its access times are in the copy, or with
    * the members that outlived it.
    */
-  #assumeAllKeysUsed({ ages = [], unsent }: Header, outlivedMs: number | undefined): void {
+  #postponeExpiryIfUnsure({ ages = [], unsent }: Header, outlivedMs: number | undefined): void {
     const hasUses = ages.some(
       ({ kind, name }) => kind === 'HandedOver' && name === this.#expirySettingHash,
     )
@@ -339,13 +334,13 @@ export class Housekeeping {
    * Records that the copy in another node slot is merged. Unless a member owns that slot, the copy counts as restored,
    * so that the counts and rights in it are taken over.
    */
-  copyMerged(header: Header, outlivedMs: number | undefined): void {
+  adoptMergedHeader(header: Header, outlivedMs: number | undefined): void {
     this.#applyStoredFacts(header)
     if (this.isMember(header.replica)) return
-    this.#assumeAllKeysUsed(header, outlivedMs)
+    this.#postponeExpiryIfUnsure(header, outlivedMs)
     for (const age of header.ages ?? [])
       if (age.kind === 'Copy') this.#applyFact(decodeFact(age, this.#env.now()))
-    this.#departedDuringRecovery.add(writerOf(header))
+    this.#deferredDepartures.add(writerOf(header))
   }
 
   /**
@@ -365,18 +360,18 @@ export class Housekeeping {
   /** Tells the peers which copies this node has restored or merged. */
   announceRestoredCopies(): void {
     const at = this.#env.now()
-    for (const name of this.#departedDuringRecovery) this.#applyFact({ kind: 'Outlived', name, at })
-    this.#departedDuringRecovery.clear()
-    const facts = [...this.#history.facts(), ...this.#restoredCopyAnnouncement(at)]
+    for (const name of this.#deferredDepartures) this.#applyFact({ kind: 'Outlived', name, at })
+    this.#deferredDepartures.clear()
+    const facts = [...this.#history.facts(), ...this.#restoredCopyFacts(at)]
     for (const to of this.#syncedPeers.values()) this.factSender.send(to, facts)
-    this.#applyConfirmedCopies()
+    this.#trackConfirmedCopies()
   }
 
   /** Takes over the previous process's counter rights in `entries` (default: all keys), if that is safe. */
   inheritRights(entries?: readonly Entry[]): void {
     if (!this.#isClusterYoung || this.#isLeaving) return
-    const { inheritablePredecessor: predecessor } = this.rightsInheritance
-    if (predecessor !== undefined && this.#members.peers.every(this.#hasAckedAnnouncement))
+    const { replicaToInheritFrom: predecessor } = this.rightsInheritance
+    if (predecessor !== undefined && this.#members.peers.every(this.#hasAckedCopyFacts))
       this.valuePruner.inheritRights(predecessor, entries)
   }
 
@@ -384,27 +379,27 @@ export class Housekeeping {
    * Whether `node` has acknowledged this node's announcement of which durable store it has loaded. False for a node of
    * an earlier release: it receives no announcement, and does not report the cluster's uptime, which `#isClusterYoung` needs.
    */
-  readonly #hasAckedAnnouncement = (node: UniqueAddress): boolean =>
+  readonly #hasAckedCopyFacts = (node: UniqueAddress): boolean =>
     this.#env.supportsFacts(node) &&
     this.#syncedPeers.has(nodeKey(node)) &&
     !this.factSender.isSendingTo(nodeKey(node))
 
   get #isClusterYoung(): boolean {
-    return this.#takeover.isClusterYoung(this.#env.now(), this.#env.settings.pruneAfterMs)
+    return this.#takeoverGate.isClusterYoung(this.#env.now(), this.#env.settings.pruneAfterMs)
   }
 
-  #restoredCopyAnnouncement(at: number): readonly Fact[] {
+  #restoredCopyFacts(at: number): readonly Fact[] {
     const { predecessorCopy: own } = this.rightsInheritance
     if (own === undefined || !this.#isClusterYoung) return []
     return [{ kind: 'Copy', copy: { ...own, successor: this.#env.self.uid }, at }]
   }
 
-  #applyConfirmedCopies(): void {
+  #trackConfirmedCopies(): void {
     const confirmed = this.#history.takeConfirmedCopies(this.isMember)
     for (const { departed, active, survivors } of confirmed) {
       for (const id of survivors)
         if (!this.isMember(id) && !confirmed.some(({ writer }) => writer === id))
-          this.#pruning.holdUntilCopyReturns(id, this.#env.now())
+          this.#pruning.deferUntilCopyRestored(id, this.#env.now())
       for (const id of departed) if (!this.isMember(id)) this.#pruning.replicaDeparted(id)
       for (const remnant of active) this.#pruning.trackRemnant(remnant, Infinity)
     }
@@ -425,7 +420,7 @@ export class Housekeeping {
   #updateStoreHeader(): void {
     this.#durable?.updateHeader((hasAllChanges) => {
       const now = this.#env.now()
-      this.#headerBuilder.isClosed = (this.#isClosing && hasAllChanges) || undefined
+      this.#headerBuilder.isCleanShutdown = (this.#isClosing && hasAllChanges) || undefined
       const { departed, active } = this.#pruning.unprunedReplicas
       const unpruned = {
         departed: [...this.#members.peers.map(({ uid }) => uid), ...departed],
@@ -439,7 +434,7 @@ export class Housekeeping {
           (fact) => fact.kind !== 'Used' || this.#durable?.isDurable(fact.name),
         ),
       ]
-      return this.#headerBuilder.buildNotes(
+      return this.#headerBuilder.buildMetadata(
         this.#env.self.uid,
         unpruned,
         facts,
@@ -470,16 +465,16 @@ export class Housekeeping {
       case 'Retired':
         return this.#pruning.replicaRetired(fact.replica, fact.heir, this.isMember)
       case 'Running':
-        this.#takeover.recordClusterStart(fact.at)
+        this.#takeoverGate.recordClusterStart(fact.at)
         return this.#tombstoneHorizon.adoptClusterStart(this.#env.wallMs() - ageMs)
       case 'Deleted':
         return this.#table.backdateDeletion(fact.name, fact.at)
       case 'HandedOver':
         if (from === undefined || fact.name !== this.#expirySettingHash) return
-        this.#handedOverNodes.add(nodeKey(from))
-        return void this.#headerBuilder.survivingMembers.delete(from.uid)
+        this.#gracefulLeavers.add(nodeKey(from))
+        return void this.#headerBuilder.mayOutliveSelf.delete(from.uid)
       case 'Copy':
-        this.#pruning.copyReturned(fact.copy.writer, this.#env.now())
+        this.#pruning.copyRestored(fact.copy.writer, this.#env.now())
         if (from === undefined || fact.copy.successor !== from.uid) this.#history.recordFact(fact)
         else if (this.#isClusterYoung) this.rightsInheritance.peerRestoredCopy(fact.copy)
         return
@@ -501,8 +496,8 @@ export class Housekeeping {
    * so each is also reported as departed (`Outlived`). The peer ignores that for the members that it knows.
    */
   *#uptimeFacts(now: number): Generator<Fact> {
-    if (this.#takeover.clusterRunningSince === Infinity) return
-    yield { kind: 'Running', at: this.#takeover.clusterRunningSince }
+    if (this.#takeoverGate.clusterRunningSince === Infinity) return
+    yield { kind: 'Running', at: this.#takeoverGate.clusterRunningSince }
     for (const { uid } of this.#members.peers) yield { kind: 'Outlived', name: uid, at: now }
   }
 
@@ -531,16 +526,16 @@ export class Housekeeping {
     this.#tickedAt = now
     this.#expiry.sweep(now)
     if (!this.#members.isSynced || this.#isLeaving) return
-    this.#takeover.recordClusterStart(now)
-    this.#checkUnconfirmedCopies(now)
-    if (leads && isQuiet) this.#takeover.recordLeadership(now)
+    this.#takeoverGate.recordClusterStart(now)
+    this.#handleOverdueCopies(now)
+    if (leads && isQuiet) this.#takeoverGate.recordLeadership(now)
     else this.#stopLeading()
     const hasPruned = this.#prune(now)
     if (!leads || !isQuiet) return
     const others = this.#members.peers.map(nodeKey)
     this.#tombstoneAgreement.tick(others, this.#collectableTombstones(now))
     this.#expiryAgreement.tick(others, this.#expiry.idleKeys(now))
-    this.#pruningAgreement.tick(others, hasPruned ? this.#forgettableReplicas(now) : [])
+    this.#pruningAgreement.tick(others, hasPruned ? this.#forgettableRemnants(now) : [])
     this.#unusedIdAgreement.tick(others, hasPruned ? this.#droppableIds(now) : [])
     this.#sendAgreementSteps()
   }
@@ -550,11 +545,10 @@ export class Housekeeping {
    * bounded counter rights are withheld. After `tombstoneMs` no newer store can return, so their departed replicas are
    * then pruned from all other types.
    */
-  #checkUnconfirmedCopies(now: number): void {
+  #handleOverdueCopies(now: number): void {
     const { pruneAfterMs, tombstoneMs } = this.#env.settings
     const overdue = unprunedReplicasIn(this.#history.takeOverdueCopies(now - pruneAfterMs))
-    const outlivedBefore =
-      now - this.#restorableStoreAgeMs - tombstoneMarginMsOf(this.#env.settings)
+    const outlivedBefore = now - this.#restorableAgeMaxMs - tombstoneMarginMsOf(this.#env.settings)
     const lapsed = this.#history.forgetBefore(now - tombstoneMs, outlivedBefore)
     if (overdue.size + lapsed.length === 0) return
     const active = this.valuePruner.activeReplicas()
@@ -575,18 +569,18 @@ export class Housekeeping {
     if (!pruning.hasWork || now - this.#scannedAt < pruneAfterMs / SCANS) return false
     this.#scannedAt = now
     if (pruning.applyScanResult(this.valuePruner.activeReplicas(), now)) this.#updateStoreHeader()
-    if (!this.#takeover.isDue(now, pruneAfterMs)) return false
+    if (!this.#takeoverGate.isDue(now, pruneAfterMs)) return false
     const round = ++this.#lastRoundNumber
-    this.#takeover.startRollCall(round, this.#syncedPeers.keys())
+    this.#takeoverGate.startRollCall(round, this.#syncedPeers.keys())
     for (const to of this.#syncedPeers.values())
       this.#env.post(to, { type: 'Step', round, step: 'Idle', names: [] })
-    if (this.#takeover.rollCallReplyReceived(nodeKey(this.#env.self), round))
+    if (this.#takeoverGate.rollCallReplyReceived(nodeKey(this.#env.self), round))
       this.#takeOverDeparted()
     return true
   }
 
   /** Returns the pairs of CRDT type and departed replica that the leader can propose to forget. */
-  #forgettableReplicas(now: number): readonly string[] {
+  #forgettableRemnants(now: number): readonly string[] {
     if (!this.#members.peers.every((node) => this.#env.supportsFacts(node))) return []
     // Wait while a store written by an earlier release could return. It would restore the replica ids, without the
     // facts needed to prune them again.
@@ -596,7 +590,7 @@ export class Housekeeping {
   }
 
   #droppableIds(now: number): Iterable<string> {
-    return this.#allSupportUnusedIds
+    return this.#canAllDropIds
       ? this.#unusedIds.droppableIds(replicasByType(this.#pruning.unprunedReplicas.active), now)
       : []
   }
@@ -605,17 +599,17 @@ export class Housekeeping {
    * Whether all members have the protocol feature `SpentIds`. Only then may the leader drop replica ids from single
    * keys, and prune counters in the compact format.
    */
-  get #allSupportUnusedIds(): boolean {
+  get #canAllDropIds(): boolean {
     return this.#members.peers.every((node) => this.#env.supportsSpentIds(node))
   }
 
   #takeOverDeparted(): void {
     const heirs = new Map(
-      [...this.#pruning.heirByRetiredReplica].filter(([, heir]) => this.isMember(heir)),
+      [...this.#pruning.heirByRetiredId].filter(([, heir]) => this.isMember(heir)),
     )
     const departed = replicasByType(this.#pruning.remnants)
     // The next tick continues an unfinished takeover, after a new roll call.
-    if (!this.valuePruner.takeOverDeparted(departed, heirs, this.#allSupportUnusedIds))
+    if (!this.valuePruner.takeOverDeparted(departed, heirs, this.#canAllDropIds))
       this.#scannedAt = -Infinity
   }
 
@@ -629,7 +623,7 @@ export class Housekeeping {
   }
 
   #stopLeading(): void {
-    this.#takeover.stop()
+    this.#takeoverGate.stop()
     for (const agreement of this.#agreements) agreement.stop()
   }
 
@@ -662,15 +656,15 @@ export class Housekeeping {
       // This node vetoed the expiry in its last phase, when the other members have already dropped the keys. So send
       // the keys to them again.
       const entries = refused.flatMap((name) => this.#table.find(name) ?? [])
-      for (const { counterIncarnation: life } of entries) life?.expiryVetoed()
-      for (const node of this.#dissemination.nodeKeys)
+      for (const { counterIncarnation: life } of entries) life?.markCountsValid()
+      for (const node of this.#dissemination.peerKeys)
         this.#dissemination.queueFullState(node, entries)
       this.#env.requestFlush()
     }
   }
 
   stepReplyReceived(node: string, taken: StepReply): void {
-    if (this.#takeover.rollCallReplyReceived(node, taken.round)) this.#takeOverDeparted()
+    if (this.#takeoverGate.rollCallReplyReceived(node, taken.round)) this.#takeOverDeparted()
     for (const agreement of this.#agreements) agreement.replyReceived(node, taken)
     this.#sendAgreementSteps()
   }
@@ -708,11 +702,11 @@ export class Housekeeping {
       step === 'Inactive'
         ? this.#isForgettable(name, now - this.#unreferencedMinMs)
         : entry !== undefined && this.#expiry.isIdle(entry, now)
-    const verdict = verdictOn(step, entry, isIdle, this.#members.isSynced)
+    const verdict = voteOnStep(step, entry, isIdle, this.#members.isSynced)
     // Expiry has two phases, `Idle` and `Expire`. A local write between them keeps the key, and reaches the peers
     // before this node's veto does. So declare a counter's counts valid now, or the peers could discard them as
     // outdated.
-    if (step === 'Idle' && isIdle) entry?.counterIncarnation?.expiryVetoed()
+    if (step === 'Idle' && isIdle) entry?.counterIncarnation?.markCountsValid()
     if (verdict === 'Expire') {
       this.#table.expire(entry as Entry)
       this.#expiry.forget(name)
@@ -735,11 +729,11 @@ export class Housekeeping {
    * lasts until older stores, which could still need the id, can no longer be restored.
    */
   get #unreferencedMinMs(): number {
-    return this.#durable === undefined ? SETTLE_MS : this.#restorableStoreAgeMs
+    return this.#durable === undefined ? SETTLE_MS : this.#restorableAgeMaxMs
   }
 
   /** The age of the oldest store that can still be restored. */
-  get #restorableStoreAgeMs(): number {
+  get #restorableAgeMaxMs(): number {
     const wallMs = this.#env.wallMs()
     return Math.max(
       this.#env.settings.tombstoneMs,

@@ -66,13 +66,13 @@ it('Pruning keeps the ids in resettable counters from shortly before the takeove
     [NESTED, COUNTER].map((remnant) => pruning.mayBeCountedTwice(remnant, since))
   for (const remnant of [NESTED, COUNTER]) pruning.trackRemnant(remnant, 0)
   pruning.replicaDeparted('leader')
-  pruning.holdUntilCopyReturns('leader', 50)
+  pruning.deferUntilCopyRestored('leader', 50)
   expect(kept(49)).toEqual([false, false])
 
   pruning.addElapsedTime(150)
   expect(kept(49)).toEqual([true, false])
   expect(kept(50)).toEqual([false, false])
 
-  pruning.copyReturned('leader', 200)
+  pruning.copyRestored('leader', 200)
   expect(kept(49)).toEqual([false, false])
 })

@@ -23,7 +23,7 @@ export class Pruning {
    */
   readonly #unreferencedSince = new Map<string, number>()
   /** The member that called `data.retire` for each replica, kept until the replica's rights are transferred. */
-  readonly heirByRetiredReplica: Map<string, string> = new Map()
+  readonly heirByRetiredId: Map<string, string> = new Map()
 
   /** `dropped` is called whenever a departed replica's record is evicted to stay within `RECORDS_MAX`. */
   constructor(pruneAfterMs: number, dropped: () => void) {
@@ -46,8 +46,7 @@ export class Pruning {
   replicaRetired(replica: string, heir: string, isMember: (replica: string) => boolean): void {
     if (isMember(replica)) return
     this.replicaDeparted(replica)
-    if (!isMember(this.heirByRetiredReplica.get(replica) ?? ''))
-      this.heirByRetiredReplica.set(replica, heir)
+    if (!isMember(this.heirByRetiredId.get(replica) ?? '')) this.heirByRetiredId.set(replica, heir)
   }
 
   /** Clears a new member's departure, which a peer may have listed before this node saw the join. */
@@ -92,8 +91,8 @@ export class Pruning {
       hasChanged ||= isActive !== (at === Infinity)
     }
     const holders = unprunedReplicasIn([this.unprunedReplicas], RIGHTS)
-    for (const replica of this.heirByRetiredReplica.keys())
-      if (!holders.has(replica)) this.heirByRetiredReplica.delete(replica)
+    for (const replica of this.heirByRetiredId.keys())
+      if (!holders.has(replica)) this.heirByRetiredId.delete(replica)
     return hasChanged
   }
 
@@ -109,13 +108,13 @@ export class Pruning {
    * that write repeats the counts that the replica had taken over. They count once only while the members still know
    * whose they were. So those ids stay until the copy has returned, or is too old.
    */
-  holdUntilCopyReturns(replica: string, now: number): void {
-    if (this.remnants.some(involvesResettableCounter))
+  deferUntilCopyRestored(replica: string, now: number): void {
+    if (this.remnants.some(hasResettableCounter))
       this.trackRemnant(JSON.stringify([UNSENT, replica]), now)
   }
 
-  /** Ends the wait of `holdUntilCopyReturns`. The earliest time wins on all members, so it uses one in the distant past. */
-  copyReturned(replica: string, now: number): void {
+  /** Ends the wait of `deferUntilCopyRestored`. The earliest time wins on all members, so it uses one in the distant past. */
+  copyRestored(replica: string, now: number): void {
     const remnant = JSON.stringify([UNSENT, replica])
     if (this.#unreferencedSince.has(remnant)) this.trackRemnant(remnant, now - LONG_AGO_MS)
   }
@@ -125,7 +124,7 @@ export class Pruning {
    * copy's replica is near, those counts are folded into its own, which its later write replaces.
    */
   mayBeCountedTwice(remnant: string, at: number): boolean {
-    if (!involvesResettableCounter(remnant)) return false
+    if (!hasResettableCounter(remnant)) return false
     for (const [each, inactiveAt] of this.#unreferencedSince) {
       if (inactiveAt <= at || !each.startsWith(`["${UNSENT}"`)) continue
       if (
@@ -165,7 +164,7 @@ export class Pruning {
 
   *facts(now: number): Generator<Fact> {
     for (const [name, ms] of this.#msSinceDeparture) yield { kind: 'Departed', name, at: now - ms }
-    for (const [replica, heir] of this.heirByRetiredReplica)
+    for (const [replica, heir] of this.heirByRetiredId)
       yield { kind: 'Retired', replica, heir, at: now }
     for (const [name, at] of this.#unreferencedSince)
       yield { kind: at === Infinity ? 'Active' : 'Inactive', name, at }
@@ -204,7 +203,7 @@ export function isSafeToRestore(fact: Fact): boolean {
 }
 
 /** Whether the remnant's type is, or contains, a `ResettableCounter`. */
-function involvesResettableCounter(remnant: string): boolean {
+function hasResettableCounter(remnant: string): boolean {
   const [type] = parseTypeAndReplica(remnant)
   return type.includes(ResettableCounter.typeName) || type.includes(PNCounterMap.typeName)
 }
@@ -216,7 +215,7 @@ function parseTypeAndReplica(remnant: string): readonly [type: string, replica: 
 /** The only CRDT type in which taking over a departed replica's share from stale data is unsafe. */
 export const RIGHTS: string = BoundedCounter.typeName
 /**
- * The type of the remnants that `holdUntilCopyReturns` creates. No value has it, so earlier releases store, forward and forget
+ * The type of the remnants that `deferUntilCopyRestored` creates. No value has it, so earlier releases store, forward and forget
  * them like any other.
  */
 const UNSENT = 'troupe/unsent'

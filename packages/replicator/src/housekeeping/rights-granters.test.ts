@@ -30,9 +30,9 @@ it('RightsGranters announces by name up to 100 bounded counters for which this n
   const granters = new RightsGranters()
 
   expect(names.filter((name) => granters.changeGranterCount(name, 1))).toHaveLength(101)
-  expect(granters.locallyGrantedCounters).toBe(true)
+  expect(granters.localCounters).toBe(true)
   expect(names.slice(1).filter((name) => granters.changeGranterCount(name, -1))).toHaveLength(100)
-  expect(granters.locallyGrantedCounters).toEqual(['k0'])
+  expect(granters.localCounters).toEqual(['k0'])
 })
 
 it('RightsGranters.recordGrantCall records a bounded counter once however often it is called, and records at most 101 counters', () => {
@@ -40,5 +40,5 @@ it('RightsGranters.recordGrantCall records a bounded counter once however often 
   for (const name of names) for (const _ of [1, 2]) granters.recordGrantCall(name)
   granters.changeGranterCount('k0', -1)
 
-  expect(granters.locallyGrantedCounters).toEqual(names.slice(1, 101))
+  expect(granters.localCounters).toEqual(names.slice(1, 101))
 })

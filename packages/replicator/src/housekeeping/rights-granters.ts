@@ -11,11 +11,11 @@ export class RightsGranters {
   /** The number of active local granters, such as `grantOnDemand` calls, by key. */
   readonly #localGranterCounts = new Map<string, number>()
 
-  get locallyGrantedCounters(): Granted {
+  get localCounters(): Granted {
     return this.#localGranterCounts.size > NAMES_MAX || [...this.#localGranterCounts.keys()]
   }
 
-  /** Counts the start or end of a `grantOnDemand`. Returns whether `locallyGrantedCounters` changed. */
+  /** Counts the start or end of a `grantOnDemand`. Returns whether `localCounters` changed. */
   changeGranterCount(name: string, change: 1 | -1): boolean {
     const before = this.#localGranterCounts.size
     const count = (this.#localGranterCounts.get(name) ?? 0) + change
@@ -29,7 +29,7 @@ export class RightsGranters {
 
   /**
    * Records that the application called `grant()` on this counter directly. From then on this node counts as one of its
-   * granters, unless it has over `NAMES_MAX` counters. Returns whether `locallyGrantedCounters` changed.
+   * granters, unless it has over `NAMES_MAX` counters. Returns whether `localCounters` changed.
    */
   recordGrantCall(name: string): boolean {
     return (

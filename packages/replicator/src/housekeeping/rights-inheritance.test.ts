@@ -33,7 +33,7 @@ it.each([
   (peers, others, inherits) => {
     const announced = Object.entries<string>(others).map(([writer, ids]) => copyOf(writer, ids))
 
-    expect(successionOf(copyOf('a', peers), ...announced).inheritablePredecessor).toBe(
+    expect(successionOf(copyOf('a', peers), ...announced).replicaToInheritFrom).toBe(
       inherits ? 'a' : undefined,
     )
   },
@@ -54,14 +54,12 @@ it.each<[string, Partial<RightsInheritance>, string | undefined]>([
 ])(
   'RightsInheritance reclaims bounded counter rights only once the old process has surely ended and its header is overwritten (%s, %j: %s)',
   (_, state, expected) => {
-    expect(Object.assign(successionOf(copyOf('a', '')), state).inheritablePredecessor).toBe(
-      expected,
-    )
+    expect(Object.assign(successionOf(copyOf('a', '')), state).replicaToInheritFrom).toBe(expected)
   },
 )
 
 it("RightsInheritance does not let a restarted node reclaim its bounded counter rights if a peer has begun to prune the node's old process", () => {
   const peer = { ...copyOf('b', 'a'), departed: [] }
 
-  expect(successionOf(copyOf('a', 'b'), peer).inheritablePredecessor).toBeUndefined()
+  expect(successionOf(copyOf('a', 'b'), peer).replicaToInheritFrom).toBeUndefined()
 })

@@ -28,7 +28,7 @@ export class RightsInheritance {
     this.#copiesRestoredByPeers.set(copy.writer, copy)
   }
 
-  get hasPredecessorEnded(): boolean {
+  get hasPredecessorStopped(): boolean {
     return (
       this.predecessorCopy?.peers !== undefined &&
       (this.predecessorCopy.isClosed ?? this.isPredecessorGone)
@@ -36,8 +36,8 @@ export class RightsInheritance {
   }
 
   /** The uid of the store's previous process, if its counter rights are safe to take over. */
-  get inheritablePredecessor(): string | undefined {
-    if (this.predecessorCopy === undefined || !this.hasPredecessorEnded || !this.isHeaderReplaced)
+  get replicaToInheritFrom(): string | undefined {
+    if (this.predecessorCopy === undefined || !this.hasPredecessorStopped || !this.isHeaderReplaced)
       return
     const { writer, departed: known, hasOutlived } = this.predecessorCopy
     if (this.#copiesRestoredByPeers.has(writer)) return undefined

@@ -8,7 +8,7 @@ function noted(copy: StoreHeaderBuilder): unknown[] {
     writer,
     unsent,
     ages = [],
-  } = copy.buildNotes('new', { departed: [], active: [] }, [], 0, 0)
+  } = copy.buildMetadata('new', { departed: [], active: [] }, [], 0, 0)
   const facts = ages.map((age) => decodeFact(age, 0))
   return [writer, unsent, facts.flatMap((fact) => (fact.kind === 'Copy' ? fact.copy.writer : []))]
 }

@@ -5,9 +5,9 @@ import { encodeFact, type Fact, decodeFact } from '../wire/facts.ts'
 /** Builds the metadata in this node's store header, from which the next process decides whether the data is current. */
 export class StoreHeaderBuilder {
   /** The members that may outlive this process. */
-  readonly survivingMembers: Set<string> = new Set()
+  readonly mayOutliveSelf: Set<string> = new Set()
   readonly peers: Set<string> = new Set()
-  isClosed: true | undefined
+  isCleanShutdown: true | undefined
   /** The uid of the member most recently removed while this node remained a member. */
   lastRemovedMember: string = ''
   /**
@@ -50,7 +50,7 @@ export class StoreHeaderBuilder {
    * Builds the store header's metadata. Truncates the replica lists so that they fit in one message. `unpruned`
    * includes current members.
    */
-  buildNotes(
+  buildMetadata(
     writer: string,
     unpruned: Unpruned,
     facts: Fact[],
@@ -61,11 +61,11 @@ export class StoreHeaderBuilder {
     const active = unpruned.active.slice(-5_000)
     const copy = {
       writer,
-      survivors: [...this.survivingMembers],
+      survivors: [...this.mayOutliveSelf],
       departed,
       active,
       peers: [...this.peers],
-      isClosed: this.isClosed,
+      isClosed: this.isCleanShutdown,
       hasOutlived: unpruned.departed.includes(this.lastRemovedMember) || undefined,
     }
     const own = encodeFact({ kind: 'Copy', copy, at: now }, now)

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { Takeover } from './takeover.ts'
+import { TakeoverGate } from './takeover.ts'
 
 it.each([
   { runningSince: 0, leadingSince: 80_000, isDue: true },
@@ -8,9 +8,9 @@ it.each([
   { runningSince: 40_001, leadingSince: 40_001, isDue: false },
   { runningSince: 0, leadingSince: Infinity, isDue: false },
 ])(
-  'Takeover.isDue is true only after the cluster has run for pruneAfterMs and this node has been leader for 20 s: %j',
+  'TakeoverGate.isDue is true only after the cluster has run for pruneAfterMs and this node has been leader for 20 s: %j',
   ({ runningSince, leadingSince, isDue }) => {
-    const takeover = new Takeover()
+    const takeover = new TakeoverGate()
     for (const at of [runningSince, 100_000]) takeover.recordClusterStart(at)
     for (const at of [leadingSince, 100_000]) takeover.recordLeadership(at)
 
@@ -19,7 +19,7 @@ it.each([
 )
 
 it("Takeover.replied returns true only once, when the last member replies to the leader's current roll call", () => {
-  const takeover = new Takeover()
+  const takeover = new TakeoverGate()
   takeover.startRollCall(2, ['b', 'c'])
   const replies = [
     ['b', 2],
@@ -35,7 +35,7 @@ it("Takeover.replied returns true only once, when the last member replies to the
 })
 
 it("Takeover.stop ignores later replies to the leader's roll call, and makes isDue false again", () => {
-  const takeover = new Takeover()
+  const takeover = new TakeoverGate()
   takeover.recordClusterStart(0)
   takeover.recordLeadership(0)
   takeover.startRollCall(1, ['b'])

@@ -2,7 +2,7 @@
  * Decides when the leader may take over departed replicas' counts and rights. A second takeover would duplicate the
  * rights, so it waits in case an earlier leader's takeover is still in flight, or on a starting node's disk.
  */
-export class Takeover {
+export class TakeoverGate {
   /** The time since which the cluster has run continuously; Infinity until this node has synced with it. */
   clusterRunningSince: number = Infinity
   /** Since when this node has been leader with all members unchanged and reachable. */

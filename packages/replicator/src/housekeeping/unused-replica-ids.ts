@@ -24,9 +24,9 @@ export class UnusedReplicaIds {
   /** A fingerprint of the `durable.keys` setting. */
   readonly #durableSettingHash: string
   /** The members with a different `durable.keys` setting, or on an earlier release. They may store any key. */
-  readonly #membersStoringAnyKey = new Set<string>()
-  /** When a member of `#membersStoringAnyKey` last departed. */
-  #storingMemberLeftAt = -Infinity
+  readonly #unknownStorageMembers = new Set<string>()
+  /** When a member of `#unknownStorageMembers` last departed. */
+  #unknownStorageLeftAt = -Infinity
   #wasCopiedByApp = false
 
   constructor(settings: ReplicatorSettings, table: ReplicaTable, durable: DurableKeys | undefined) {
@@ -40,15 +40,15 @@ export class UnusedReplicaIds {
   *facts(now: number): Generator<Fact> {
     yield { kind: 'Ids', name: this.#durableSettingHash, at: now }
     if (this.#wasCopiedByApp) yield { kind: 'Ids', name: 'merged', at: now }
-    if (this.#mayStoredCopyReturn(now))
-      yield { kind: 'Ids', name: 'other left', at: this.#storingMemberLeftAt }
+    if (this.#mayCopyBeRestored(now))
+      yield { kind: 'Ids', name: 'other left', at: this.#unknownStorageLeftAt }
   }
 
   factReceived(name: string, at: number, from: string): void {
     if (name.startsWith('stores ') && name !== this.#durableSettingHash)
-      this.markAsStoringAnyKey(from)
+      this.markStorageUnknown(from)
     if (name === 'merged') this.#wasCopiedByApp = true
-    if (name === 'other left') this.#storingMemberLeftAt = Math.max(this.#storingMemberLeftAt, at)
+    if (name === 'other left') this.#unknownStorageLeftAt = Math.max(this.#unknownStorageLeftAt, at)
   }
 
   /**
@@ -60,21 +60,21 @@ export class UnusedReplicaIds {
   }
 
   /** Records that `member` may store any key. */
-  markAsStoringAnyKey(member: string): void {
-    this.#membersStoringAnyKey.add(member)
+  markStorageUnknown(member: string): void {
+    this.#unknownStorageMembers.add(member)
   }
 
   memberDeparted(member: string, at: number): void {
-    if (this.#membersStoringAnyKey.delete(member)) this.#storingMemberLeftAt = at
+    if (this.#unknownStorageMembers.delete(member)) this.#unknownStorageLeftAt = at
   }
 
-  #mayStoredCopyReturn(now: number): boolean {
-    return now - this.#storingMemberLeftAt < this.#tombstoneMs
+  #mayCopyBeRestored(now: number): boolean {
+    return now - this.#unknownStorageLeftAt < this.#tombstoneMs
   }
 
   /** Yields an encoded pair of replica id and key wherever a `departed` id can be dropped. */
   *droppableIds(departed: ActiveReplicas, now: number): Generator<string> {
-    if (this.#wasCopiedByApp || this.#mayStoredCopyReturn(now)) return
+    if (this.#wasCopiedByApp || this.#mayCopyBeRestored(now)) return
     for (const { name, value } of this.#table.entries) {
       const replicas = value && departed.get(value.typeName)
       if (replicas === undefined || this.#durable?.isStored(name) === true) continue
@@ -88,7 +88,7 @@ export class UnusedReplicaIds {
    * `name` encodes both.
    */
   isDroppable(name: string, now: number): boolean {
-    if (this.#wasCopiedByApp || this.#mayStoredCopyReturn(now)) return false
+    if (this.#wasCopiedByApp || this.#mayCopyBeRestored(now)) return false
     const [id, key] = parseIdAndKey(name)
     const active = this.#table.find(key)?.value?.activeReplicas?.() ?? []
     return !active.includes(id) && this.#durable?.isStored(key) !== true

@@ -65,11 +65,11 @@ export class ValuePruner {
       if (value?.prune === undefined || replicas === undefined) continue
       for (const gone of value.activeReplicas?.() ?? replicas) {
         if (!replicas.has(gone)) continue
-        const [heir, before, changes] = [heirs.get(gone), rightsIn(entry), entry.changes]
+        const [heir, before, changes] = [heirs.get(gone), localRightsIn(entry), entry.changes]
         this.#write(entry, () =>
           isCompact ? takeOver(value, gone, uid, left) : value.prune?.(gone, uid),
         )
-        if (heir !== undefined) this.#transferRights(entry, heir, rightsIn(entry) - before)
+        if (heir !== undefined) this.#transferRights(entry, heir, localRightsIn(entry) - before)
         if (!hasRights) left -= entry.changes - changes
       }
     }
@@ -90,13 +90,13 @@ export class ValuePruner {
    */
   giveRightsTo(heirs: readonly UniqueAddress[], granters: RightsGranters): void {
     for (const entry of this.#table.entries) {
-      if (rightsIn(entry) === 0) continue
+      if (localRightsIn(entry) === 0) continue
       // A transfer of rights that is restored late from a store can duplicate them. Nodes of earlier releases cannot
       // undo that (see `returnDuplicatedRights`), so they get no rights of a durable counter.
       const isDurable = this.#durable?.isDurable(entry.name) === true
       const safe = heirs.filter((node) => !isDurable || this.#env.supportsFacts(node))
       const heir = granters.heirOf(entry.name, safe)
-      if (heir !== undefined) this.#transferRights(entry, heir.uid, rightsIn(entry))
+      if (heir !== undefined) this.#transferRights(entry, heir.uid, localRightsIn(entry))
     }
   }
 
@@ -112,7 +112,7 @@ export class ValuePruner {
   ): void {
     for (const [giver, amount] of (entry.value as BoundedCounter).overdrafts())
       if (!isMember(giver))
-        this.#transferRights(entry, giver, Math.min(amount, rightsIn(entry) - before))
+        this.#transferRights(entry, giver, Math.min(amount, localRightsIn(entry) - before))
   }
 
   #transferRights(entry: Entry, to: string, amount: number): void {
@@ -144,7 +144,7 @@ export class ValuePruner {
 }
 
 /** Returns this node's rights in a bounded counter, otherwise 0. */
-export function rightsIn(entry: Entry | undefined): number {
+export function localRightsIn(entry: Entry | undefined): number {
   return entry?.value instanceof BoundedCounter ? entry.value.rights : 0
 }
 

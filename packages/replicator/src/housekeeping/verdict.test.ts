@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { verdictOn } from './verdict.ts'
+import { voteOnStep } from './verdict.ts'
 
 const KEYS = [
   { key: undefined, isIdle: false },
@@ -18,9 +18,9 @@ it.each([
   ['Expire', true, ['Agree', 'Refuse', 'Refuse', 'Expire']],
   ['Expire', false, ['Refuse', 'Refuse', 'Refuse', 'Refuse']],
 ] as const)(
-  "verdictOn returns a member's vote on the leader's cleanup step %s for absent, deleted, used and idle keys (initial sync done: %s)",
+  "voteOnStep returns a member's vote on the leader's cleanup step %s for absent, deleted, used and idle keys (initial sync done: %s)",
   (step, isComplete, expected) => {
-    expect(KEYS.map(({ key, isIdle }) => verdictOn(step, key, isIdle, isComplete))).toEqual(
+    expect(KEYS.map(({ key, isIdle }) => voteOnStep(step, key, isIdle, isComplete))).toEqual(
       expected,
     )
   },
@@ -31,8 +31,8 @@ it.each([
   [false, true, 'Refuse'],
   [true, false, 'Refuse'],
 ])(
-  'verdictOn confirms a departed replica as inactive only if it is idle and this node has synced (idle: %s, synced: %s, vote: %s)',
+  'voteOnStep confirms a departed replica as inactive only if it is idle and this node has synced (idle: %s, synced: %s, vote: %s)',
   (isIdle, isComplete, expected) => {
-    expect(verdictOn('Inactive', undefined, isIdle, isComplete)).toBe(expected)
+    expect(voteOnStep('Inactive', undefined, isIdle, isComplete)).toBe(expected)
   },
 )

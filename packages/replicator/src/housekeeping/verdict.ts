@@ -1,6 +1,6 @@
 import type { HousekeepingStep } from '../wire/protocol.ts'
 
-/** The garbage collection steps that a member accepts or refuses through `verdictOn`. */
+/** The garbage collection steps that a member accepts or refuses through `voteOnStep`. */
 export type JudgedStep = Exclude<HousekeepingStep, 'Forget' | 'Forgotten' | 'Spent' | 'Drop'>
 
 /**
@@ -8,7 +8,7 @@ export type JudgedStep = Exclude<HousekeepingStep, 'Forget' | 'Forgotten' | 'Spe
  * key, or forget a departed replica. `isIdle` means that the key or replica has been unused long enough. `isComplete`
  * means that the initial sync has finished.
  */
-export function verdictOn(
+export function voteOnStep(
   step: JudgedStep,
   key: { readonly isDeleted: boolean } | undefined,
   isIdle: boolean,

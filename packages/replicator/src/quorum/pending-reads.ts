@@ -13,7 +13,7 @@ import {
 } from '../table/replica-table.ts'
 import type { MessageOf } from '../wire/protocol.ts'
 import { type Outcome, PendingQuorum } from './quorum.ts'
-import { RoundTrips } from './round-trips.ts'
+import { ReadLatencies } from './read-latencies.ts'
 
 /** Merges the state of another node into this replica (read repair). */
 type Merge = (name: string, part: MessageOf<'ReadPart'>) => MergeOutcome
@@ -41,7 +41,7 @@ export class PendingReads {
   readonly #members: MemberView
   readonly #merge: Merge
   readonly #requests = new Map<number, ReadRequest>()
-  readonly #roundTrips = new RoundTrips()
+  readonly #latencies = new ReadLatencies()
   #lastRequestId = 0
 
   constructor(env: Environment, table: ReplicaTable, members: MemberView, merge: Merge) {
@@ -58,17 +58,17 @@ export class PendingReads {
     const now = this.#env.now()
     // Evicted members may have held a confirmed write, so shortly after an eviction, aim for the former, larger
     // majority. Settle for the current one after a fifth of the timeout, in case another node has failed.
-    const wanted = plan.isMajority ? this.#members.repliesWantedAfterEviction(now) : 0
+    const wanted = plan.isMajority ? this.#members.postEvictionQuorum(now) : 0
     const mustWait = (replies: number): boolean =>
       this.#env.isCutOff() || (replies < wanted && this.#env.now() < now + timeoutMs / 5)
-    const hedgeAfterMs = this.#roundTrips.hedgeAfterMs(others, needed)
+    const hedgeAfterMs = this.#latencies.hedgeAfterMs(others, needed)
     const hedges = needed < others.length && hedgeAfterMs < timeoutMs / 5
     const askAnother = (slow: string): void => {
-      this.#roundTrips.avoidSlowPeer(slow, this.#env.now())
+      this.#latencies.avoidSlowPeer(slow, this.#env.now())
       quorum.contactAnotherPeer()
     }
     const quorum = new PendingQuorum(this.#env.timers, {
-      others: hedges ? this.#roundTrips.sortAvoidedLast(others, now) : others,
+      others: hedges ? this.#latencies.sortAvoidedLast(others, now) : others,
       needed,
       // Contact as few peers as possible, since each may send the whole value.
       atOnce: Math.max(needed, wanted),
@@ -87,7 +87,7 @@ export class PendingReads {
       },
       done: (outcome) => {
         for (const id of ids) {
-          this.#recordRoundTrip(this.#requests.get(id) as ReadRequest, 'silent')
+          this.#recordRoundTrip(this.#requests.get(id) as ReadRequest, 'recordNoReply')
           this.#requests.delete(id)
         }
         plan.done(outcome)
@@ -104,7 +104,7 @@ export class PendingReads {
   ): void {
     const request = this.#requests.get(id)
     if (request === undefined) return
-    this.#recordRoundTrip(request, 'replied')
+    this.#recordRoundTrip(request, 'recordReply')
     const { read, digest } = request
     if (answer === 'Deleted' && !isRevoked?.(read.name))
       this.#table.delete(read.name, this.#env.now())
@@ -115,7 +115,7 @@ export class PendingReads {
   partReceived(node: string, message: MessageOf<'ReadPart'>): void {
     const request = this.#requests.get(message.id)
     if (request === undefined) return
-    this.#recordRoundTrip(request, 'replied')
+    this.#recordRoundTrip(request, 'recordReply')
     const { read, parts } = request
     const outcome = this.#merge(read.name, message)
     if (isRefusal(outcome)) {
@@ -127,16 +127,16 @@ export class PendingReads {
     if (parts.size === request.total) countReply(read, node)
   }
 
-  #recordRoundTrip(request: ReadRequest, outcome: 'replied' | 'silent'): void {
+  #recordRoundTrip(request: ReadRequest, method: 'recordReply' | 'recordNoReply'): void {
     if (request.silence === undefined) return
     const { node, since, hedge } = request.silence
     request.silence = undefined
     if (hedge !== undefined) this.#env.timers.cancel(hedge)
-    this.#roundTrips[outcome](node, this.#env.now() - since)
+    this.#latencies[method](node, this.#env.now() - since)
   }
 
   nodeRemoved(node: string): void {
-    this.#roundTrips.nodeRemoved(node)
+    this.#latencies.nodeRemoved(node)
     const reads = new Set([...this.#requests.values()].map(({ read }) => read))
     for (const { quorum } of reads) quorum.refusalReceived(node)
   }
@@ -157,7 +157,7 @@ function countReply({ quorum, same, digest }: Pending, node: string): void {
  * Replies to other nodes' reads. Parts after the first wait for room, since a full link would drop them. Beyond
  * `WAIT_MS` or `WAITING_MAX` they are sent anyway, and the link counts any drops.
  */
-export class ReadReplies {
+export class ReadResponder {
   readonly #env: Environment
   readonly #table: ReplicaTable
   readonly #unfinishedReplies = new Set<Reply>()
@@ -196,7 +196,7 @@ export class ReadReplies {
     const { to, id, entry, until } = reply
     const valueType = entry.type?.typeName ?? ''
     while (reply.part === 0 || this.#env.hasRoom(to) || this.#env.now() >= until) {
-      const { state, layout, upTo } = this.#table.changesOf(entry, reply.upTo)
+      const { state, layout, upTo } = this.#table.encodeDelta(entry, reply.upTo)
       const part = reply.part++
       const parts = upTo < entry.changes ? 0 : part + 1
       reply.upTo = upTo

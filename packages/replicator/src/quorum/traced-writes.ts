@@ -27,7 +27,7 @@ export class TracedWrites {
       this.#writes.delete(this.#writes.values().next().value as Watched)
     for (const node of write.waiting)
       if (this.#dissemination.hasAcknowledged(node, write.name, write.upTo))
-        this.#reportAcknowledgement(write, node)
+        this.#reportAck(write, node)
   }
 
   /** Reports the writes that this acknowledgement covers. */
@@ -37,11 +37,11 @@ export class TracedWrites {
       if ((sent.name ?? name) !== name || !write.waiting.has(node)) continue
       const isIncluded = sent.name === name && sent.from <= from && sent.upTo >= upTo
       if (isIncluded || this.#dissemination.hasAcknowledged(node, name, upTo))
-        this.#reportAcknowledgement(write, node)
+        this.#reportAck(write, node)
     }
   }
 
-  #reportAcknowledgement(write: Watched, node: string): void {
+  #reportAck(write: Watched, node: string): void {
     write.waiting.delete(node)
     if (write.waiting.size === 0) this.#writes.delete(write)
     write.listener.acknowledged(node.slice(0, node.lastIndexOf('#')))

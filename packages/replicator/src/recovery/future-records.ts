@@ -18,7 +18,7 @@ export interface FutureRecord {
  * Holds the stored records from the future. Either their writer's clock was ahead, or this node's is behind, and the
  * records cannot show which. They may be the only copy of confirmed writes, so by default they wait for the clock.
  */
-export class FutureRecords {
+export class FutureDatedRecords {
   readonly #env: Environment
   readonly #pacer: Pacer
   #records: FutureRecord[] = []

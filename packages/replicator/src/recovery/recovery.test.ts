@@ -38,7 +38,7 @@ function comingBack(aliveAt: number, names: readonly string[], now: () => number
   const disk = new Map([[HEADER_ID, encodeHeader({ replica: 'earlier', aliveAt })]])
   for (const [i, name] of names.entries()) {
     const from = earlier.find('prices')?.changes ?? 0
-    const { state } = earlier.changesOf(put(earlier, name), from)
+    const { state } = earlier.encodeDelta(put(earlier, name), from)
     const record = { type: 'State', isWhole: true, name: 'prices', valueType: 'LWWMap', state }
     disk.set(i + 1, encodeRecord({ ...record, type: 'State' }))
   }
@@ -85,7 +85,7 @@ it("Recovery merges a key's old stored records while the store is rewriting that
   await keys.drain()
   keys.scheduleSnapshot('prices')
   keys.flush()
-  await recovery.resolveDeferredRecords(NO_ABSENCE)
+  await recovery.resolveDeferred(NO_ABSENCE)
   keys.flush()
   await keys.drain()
 
@@ -101,7 +101,7 @@ it("a counter's stored count survives a crash if it is incremented both before a
   const { disk, table, keys, recovery } = comingBack(9 * DAY, [], () => now)
   const earlier = tableOf('earlier')
   add(earlier, 1_000)
-  const stored = { ...earlier.changesOf(earlier.find('hits')!, 0), valueType: 'GCounter' }
+  const stored = { ...earlier.encodeDelta(earlier.find('hits')!, 0), valueType: 'GCounter' }
   disk.set(1, encodeRecord({ type: 'State', isWhole: true, name: 'hits', ...stored }))
   await recovery.load()
   for (const by of [1, 2]) add(table, by)
@@ -139,7 +139,7 @@ it('Recovery yields to the event loop repeatedly while it loads and restores a l
   }
 
   expect(await turnsOf(recovery.load())).toBeGreaterThanOrEqual(10)
-  expect(await turnsOf(recovery.resolveDeferredRecords(NO_ABSENCE))).toBeGreaterThanOrEqual(10)
+  expect(await turnsOf(recovery.resolveDeferred(NO_ABSENCE))).toBeGreaterThanOrEqual(10)
   expect(table.find('prices')?.value?.toJSON()).toMatchObject({ 'fruit-0': 1, 'fruit-99': 1 })
 })
 

@@ -13,7 +13,7 @@ import { ReplicatorError } from '../errors.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
 import { tombstoneMarginMsOf } from '../settings.ts'
 import { Entry, isRefusal, ReplicaTable } from '../table/replica-table.ts'
-import { FutureRecords } from './future-records.ts'
+import { FutureDatedRecords } from './future-records.ts'
 import { Pacer } from './pacer.ts'
 import { type Absence, RestoreRules } from './restore-rules.ts'
 import type { StaleDeletions } from './stale-deletions.ts'
@@ -45,7 +45,7 @@ export interface RecoveryReport {
  * Records with timestamps from the future wait in `futureRecords`.
  */
 export class Recovery {
-  readonly futureRecords: FutureRecords
+  readonly futureRecords: FutureDatedRecords
   readonly #env: Environment
   readonly #table: ReplicaTable
   readonly #durableKeys: DurableKeys
@@ -67,7 +67,7 @@ export class Recovery {
   #possiblyExpired = new Map<string, DeferredRecord[]>()
   #deferredRecords: Iterable<DeferredRecord> = []
   #scratchTable: ReplicaTable | undefined
-  /** Caches the results of `storedEntry`. */
+  /** Caches the results of `peekStoredEntry`. */
   readonly #decodedEntries = new WeakMap<DeferredRecord[], Entry | undefined>()
   readonly #pacer: Pacer
   #hasLoadFailed = false
@@ -86,7 +86,7 @@ export class Recovery {
     this.#dissemination = dissemination
     this.#restoreRules = new RestoreRules(env.settings, table, undefined)
     this.#pacer = new Pacer(env)
-    this.futureRecords = new FutureRecords(env, this.#pacer)
+    this.futureRecords = new FutureDatedRecords(env, this.#pacer)
   }
 
   /**
@@ -157,7 +157,7 @@ export class Recovery {
   }
 
   /** Decodes the stored value of a possibly expired key, without restoring the key. */
-  storedEntry(name: string): Entry | undefined {
+  peekStoredEntry(name: string): Entry | undefined {
     const records = this.#possiblyExpired.get(name)
     if (records === undefined || this.#isStoreStale) return undefined
     if (this.#decodedEntries.has(records)) return this.#decodedEntries.get(records)
@@ -203,7 +203,7 @@ export class Recovery {
 
   /**
    * Rechecks the store's age on membership changes until the initial sync ends. If joining took so long that peers may
-   * have dropped tombstones, takes all durable keys out of the table until `resolveDeferredRecords` runs.
+   * have dropped tombstones, takes all durable keys out of the table until `resolveDeferred` runs.
    */
   recheckStoreAge(): void {
     if (this.#isStoreStale || this.#downtimeMs <= this.#storeAgeMaxMs) return
@@ -214,7 +214,7 @@ export class Recovery {
         const old = new Entry(entry.name, entry.type, entry.value)
         old.counterIncarnation = entry.counterIncarnation
         if (entry.counterIncarnation)
-          this.#table.incarnationsSetAside.set(entry.name, entry.counterIncarnation)
+          this.#table.deferredIncarnations.set(entry.name, entry.counterIncarnation)
         this.#table.expire(entry)
         this.#dissemination.dropFromBacklogs(entry.name)
         return { entry: old, ids: this.#durableKeys.untrackKey(entry.name) }
@@ -226,7 +226,7 @@ export class Recovery {
    * Restores or discards the stored records that `load` did not apply, after the initial sync. Returns a report only if
    * the node was down for about `tombstoneMs` or longer.
    */
-  async resolveDeferredRecords(absence: Absence): Promise<RecoveryReport | undefined> {
+  async resolveDeferred(absence: Absence): Promise<RecoveryReport | undefined> {
     const awayMs = this.#downtimeMs
     const isTakenBack = absence.forgottenBefore <= this.#storeUpToDateAt
     const names = new Set<string>()
@@ -248,7 +248,7 @@ export class Recovery {
     })
     for (const name of restored) this.#durableKeys.scheduleSnapshot(name)
     this.#deferredRecords = []
-    this.#table.incarnationsSetAside.clear()
+    this.#table.deferredIncarnations.clear()
     return this.#isStoreStale
       ? { awayMs, isTakenBack, keys: names.size, lost: [...lost] }
       : undefined
@@ -334,7 +334,7 @@ export class Recovery {
 
   #restore(ids: readonly number[], record: DurableRecord): void {
     const wallMs = this.#merge(record)
-    if (wallMs === undefined) return this.#durableKeys.recordRestored(ids, record)
+    if (wallMs === undefined) return this.#durableKeys.trackLoadedRecord(ids, record)
     const replace = (): void => this.#durableKeys.replaceWithSnapshot(ids, record.name)
     this.futureRecords.add({
       key: record.name,
@@ -380,7 +380,7 @@ function* encodeDeferredRecords(
   for (const { ids, entry } of taken) {
     const { name, type } = entry
     for (let from = 0; from < entry.changes;) {
-      const { state, layout, upTo } = table.changesOf(entry, from)
+      const { state, layout, upTo } = table.encodeDelta(entry, from)
       const valueType = type?.typeName ?? ''
       yield {
         ids: from === 0 ? ids : [],

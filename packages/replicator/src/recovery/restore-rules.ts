@@ -1,5 +1,5 @@
 import type { DurableRecord, Header } from '../durable/durable-record.ts'
-import { shortestExpiry } from '../housekeeping/expiry.ts'
+import { shortestExpiryLookup } from '../housekeeping/expiry.ts'
 import { type ReplicatorSettings, tombstoneMarginMsOf } from '../settings.ts'
 import type { ReplicaTable } from '../table/replica-table.ts'
 import { decodeFact } from '../wire/facts.ts'
@@ -19,7 +19,7 @@ export class RestoreRules {
   readonly #unsentKeys: ReadonlySet<string> | undefined
   readonly #expiryMsOf: (name: string) => number
   /** Returns a key's `expireAfterMs`: the current setting or that of the copy's process, whichever is shorter. */
-  readonly #recentExpiryMsOf: (name: string) => number
+  readonly #writerExpiryMsOf: (name: string) => number
 
   constructor(settings: ReplicatorSettings, table: ReplicaTable, header: Header | undefined) {
     const facts = header?.ages?.map((age) => decodeFact(age, 0)) ?? []
@@ -27,8 +27,8 @@ export class RestoreRules {
     this.#table = table
     this.#tombstoneMarginMs = tombstoneMarginMsOf(settings)
     this.#unsentKeys = header?.unsent && new Set(header.unsent)
-    this.#expiryMsOf = shortestExpiry(settings.expireAfterMs, facts)
-    this.#recentExpiryMsOf = shortestExpiry(settings.expireAfterMs, ofWriter)
+    this.#expiryMsOf = shortestExpiryLookup(settings.expireAfterMs, facts)
+    this.#writerExpiryMsOf = shortestExpiryLookup(settings.expireAfterMs, ofWriter)
   }
 
   mayExpire(name: string): boolean {
@@ -49,6 +49,6 @@ export class RestoreRules {
     // and have had time to expire it. Peers expire nothing for one period after a crash, so a key that they lack before
     // then was never replicated, and is kept.
     if (this.#unsentKeys?.has(name) === false) return true
-    return outlivedMs >= this.#recentExpiryMsOf(name) && !this.#table.find(name)
+    return outlivedMs >= this.#writerExpiryMsOf(name) && !this.#table.find(name)
   }
 }

@@ -26,7 +26,7 @@ export class SlotCopyMerger {
   readonly #recovery: Recovery
   readonly #pacer: Pacer
   /** The uids of the processes that had finished their recovery before this node requested their data. */
-  #recoveredUids: ReadonlySet<string> = new Set()
+  #upToDateReplicas: ReadonlySet<string> = new Set()
   /** When each recently departed member was removed, by uid. */
   readonly #departureTimes = new Map<string, number>()
   /** Whether more members have departed recently than remain, so that they alone may have confirmed a write. */
@@ -55,15 +55,17 @@ export class SlotCopyMerger {
     const copies = [...(await this.#slots.headers()).values()].flatMap(
       (each) => tryDecodeHeader(each) ?? [],
     )
-    this.#recoveredUids = new Set(copies.filter(hasRecovered).map(({ replica }) => replica))
+    this.#upToDateReplicas = new Set(
+      copies.filter(hadWriterRecovered).map(({ replica }) => replica),
+    )
     return copies.length === 0 ? undefined : Math.max(...copies.map(({ aliveAt }) => aliveAt))
   }
 
   /** Whether this node has the data of a member that had every confirmed write. */
-  get hasSyncedWithRunningCluster(): boolean {
+  get hasSyncedUpToDatePeer(): boolean {
     const members = this.#members
     const isSource = (node: UniqueAddress): boolean =>
-      this.#recoveredUids.has(node.uid) &&
+      this.#upToDateReplicas.has(node.uid) &&
       members.hasSyncedFrom(nodeKey(node)) &&
       !members.hasRefusedDataOf(nodeKey(node))
     return members.hasRecovered || members.peers.some(isSource)
@@ -81,16 +83,16 @@ export class SlotCopyMerger {
   mergeAtStart(own: Header | undefined): Promise<boolean> {
     this.#mayLackWrites = false
     // A member that departed during the sync may have handed its last writes to a peer that had synced already.
-    const isRunning = this.hasSyncedWithRunningCluster
+    const isRunning = this.hasSyncedUpToDatePeer
     const wasSent = (copy: ListedCopy): boolean =>
       this.#hasSyncedFrom(copy.replica)
-        ? this.#recoveredUids.has(copy.replica)
+        ? this.#upToDateReplicas.has(copy.replica)
         : isHandedOver(copy) && !this.#departureTimes.has(copy.replica)
     return this.#merge(own, (copy) => isRunning && wasSent(copy))
   }
 
   /** Merges the copies of departed members. The remaining members send their own data. */
-  mergeDeparted(): Promise<boolean> {
+  mergeDepartedCopies(): Promise<boolean> {
     this.#mayLackWrites = false
     return this.#merge(
       undefined,
@@ -103,12 +105,12 @@ export class SlotCopyMerger {
     for (const [each, at] of this.#departureTimes)
       if (now - at > this.#env.settings.pruneAfterMs) this.#departureTimes.delete(each)
     this.#departureTimes.set(uid, now)
-    const { isMember, voterCount: count } = this.#members
+    const { isSelfVoter: isMember, voterCount: count } = this.#members
     this.#mayLackWrites ||= isMember && this.#departureTimes.size > count
     if (this.#onQuorumDeparted !== undefined) this.whenQuorumDeparted(this.#onQuorumDeparted)
   }
 
-  /** Calls `merge` once, when `mergeDeparted` is due. */
+  /** Calls `merge` once, when `mergeDepartedCopies` is due. */
   whenQuorumDeparted(merge: () => void): void {
     this.#onQuorumDeparted = this.#mayLackWrites ? undefined : merge
     if (this.#mayLackWrites) merge()
@@ -157,11 +159,11 @@ export class SlotCopyMerger {
     )
     const wallMs = this.#env.wallMs()
     // A running member's date says nothing about its tombstones. It reports those in its sync.
-    if (!hasRecovered(header) || !this.#housekeeping.isMember(header.replica))
-      this.#tombstoneHorizon.adoptStoreHorizon(Math.min(header.aliveAt, wallMs))
+    if (!hadWriterRecovered(header) || !this.#housekeeping.isMember(header.replica))
+      this.#tombstoneHorizon.raiseForStoredCopy(Math.min(header.aliveAt, wallMs))
     const forgottenBefore = this.#tombstoneHorizon.forgottenBefore(wallMs)
     await this.#recovery.mergeSlotCopy(slot, header, records, { forgottenBefore, outlivedMs })
-    this.#housekeeping.copyMerged(header, outlivedMs)
+    this.#housekeeping.adoptMergedHeader(header, outlivedMs)
   }
 
   /** Retries until the store is back, because a copy that is left out may hold the only confirmed write. */
@@ -183,13 +185,13 @@ function tryDecodeHeader(bytes: Uint8Array): Header | undefined {
 }
 
 /** Whether the copy's process had finished its recovery. Until then, it writes no `notedAt`. */
-function hasRecovered({ notedAt }: Header): boolean {
+function hadWriterRecovered({ notedAt }: Header): boolean {
   return notedAt !== undefined
 }
 
 /** Whether the copy's process left gracefully, and the remaining members had acknowledged all its writes. */
 function isHandedOver(header: Header): boolean {
-  return hasRecovered(header) && header.unsent?.length === 0
+  return hadWriterRecovered(header) && header.unsent?.length === 0
 }
 
 const COPY_DAMAGED =

@@ -45,7 +45,7 @@ export class StaleDeletions {
     this.#revokedNames.delete(name)
     const entry = this.#table.find(name)
     if (entry?.isDeleted !== false || !this.#revoke(name, deletedAt)) return true
-    for (const node of this.#dissemination.nodeKeys)
+    for (const node of this.#dissemination.peerKeys)
       this.#dissemination.queueFullState(node, [entry])
     return false
   }

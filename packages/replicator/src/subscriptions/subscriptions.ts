@@ -21,7 +21,7 @@ export class Subscriptions {
   /** True while a listener is called with the stored value of a key that is not restored yet. */
   isPreviewing = false
   /** The functions that subscribe again after `unsubscribeAll`, for listeners that run no code of the app. */
-  readonly resubscribeAfterEnd: Set<() => void> = new Set()
+  readonly resubscribers: Set<() => void> = new Set()
   readonly #byName = new Map<string, Set<Listener>>()
   readonly #byPrefix = new Map<string, Set<Listener>>()
   /** How many prefixes of each length are in use. */
@@ -56,11 +56,11 @@ export class Subscriptions {
     }
   }
 
-  /** Notifies the listeners of pending changes, and then ends all subscriptions but `resubscribeAfterEnd`. New ones remain possible. */
+  /** Notifies the listeners of pending changes, and then ends all subscriptions but `resubscribers`. New ones remain possible. */
   unsubscribeAll(): void {
     this.flush()
     for (const all of [this.#byName, this.#byPrefix, this.#prefixCountByLength]) all.clear()
-    for (const subscribe of this.resubscribeAfterEnd) subscribe()
+    for (const subscribe of this.resubscribers) subscribe()
   }
 
   /** Yields each subscription's name or prefix. */

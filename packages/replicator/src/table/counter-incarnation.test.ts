@@ -23,7 +23,7 @@ function processes(type: Type, skews: Record<string, number> = {}) {
       write,
       add: (amount: number) => write((counter) => counter.increment(amount)),
       restore: (changes: Changes) => merge(changes, true),
-      state: (from = 0) => table.changesOf(entry(), from),
+      state: (from = 0) => table.encodeDelta(entry(), from),
       expire: () => table.expire(entry()),
       value: () => (entry().value as Crdt).toJSON(),
     }
@@ -114,7 +114,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
 
     it('keeps the pre-expiry count of a member that refused to expire the key', () => {
       const { b, c } = afterExpiry(type)
-      c.entry().counterIncarnation?.expiryVetoed()
+      c.entry().counterIncarnation?.markCountsValid()
       b.add(6)
 
       expect(exchange(b, c)).toEqual([13, 13])

@@ -58,7 +58,7 @@ export class CounterIncarnation {
    * of this process's first write to that copy, or 0. New writes reuse it, because a later time would signal that the
    * key was recreated, and the merge would discard the copy's counts.
    */
-  readonly #firstWriteBeforeSetAside: number
+  readonly #earlierFirstWriteAt: number
 
   static of(
     value: Crdt,
@@ -73,7 +73,7 @@ export class CounterIncarnation {
   private constructor(counter: Counter, replica: Replica, aside?: CounterIncarnation) {
     this.#counter = counter
     this.#replica = replica
-    this.#firstWriteBeforeSetAside = (aside && aside.#metadata.marks.get(replica.id)) ?? 0
+    this.#earlierFirstWriteAt = (aside && aside.#metadata.marks.get(replica.id)) ?? 0
   }
 
   /** Records the time of this process's first write to the counter. Called after every local change. */
@@ -88,7 +88,7 @@ export class CounterIncarnation {
     const mark = Math.max(this.#replica.stamp().wallMs, Math.max(floor, ...marks.values()) + 1)
     marks.set(
       this.#replica.id,
-      this.#firstWriteBeforeSetAside > floor ? this.#firstWriteBeforeSetAside : mark,
+      this.#earlierFirstWriteAt > floor ? this.#earlierFirstWriteAt : mark,
     )
     this.#metadataChanged()
   }
@@ -102,7 +102,7 @@ export class CounterIncarnation {
    * Declares the current counts valid, so that a merge no longer suspects them of coming from an outdated copy on disk.
    * Called when this node has vetoed the key's expiry, or still may.
    */
-  expiryVetoed(): void {
+  markCountsValid(): void {
     this.#metadata.storedUpTo = 0
   }
 
@@ -153,8 +153,8 @@ export class CounterIncarnation {
       incarnationCutoffOf(theirs, ours, this.#replica.id),
     )
     const [oldHere, oldThere] = [
-      writersOfEndedIncarnation(ours, theirs, floor),
-      writersOfEndedIncarnation(theirs, ours, floor),
+      obsoleteWriters(ours, theirs, floor),
+      obsoleteWriters(theirs, ours, floor),
     ]
     // Build the predicate that selects the counts to discard: those of the processes in `old`. A process that never
     // wrote has no entry in `marks`, so it is judged by `taker`, the process that took over its rights.
@@ -190,11 +190,7 @@ function incarnationCutoffOf(older: Incarnation, newer: Incarnation, self?: stri
 }
 
 /** Returns the processes in `life` whose totals predate the key's expiry or deletion. */
-function writersOfEndedIncarnation(
-  life: Incarnation,
-  other: Incarnation,
-  floor: number,
-): Set<string> {
+function obsoleteWriters(life: Incarnation, other: Incarnation, floor: number): Set<string> {
   const ended = new Set<string>()
   for (const [id, mark] of life.marks)
     if (mark < floor || isMarkSuperseded(life, mark, other.marks.get(id) ?? 0)) ended.add(id)

@@ -28,7 +28,7 @@ function copy(from: ReplicaTable, to: ReplicaTable, key: AnyKey): number {
   const entry = from.find(key.name) as Entry
   let messages = 0
   for (let upTo = 0; upTo < entry.changes; messages++) {
-    const changes = from.changesOf(entry, upTo)
+    const changes = from.encodeDelta(entry, upTo)
     upTo = changes.upTo
     to.merge(key.name, key.type.typeName, changes.state, 0)
   }
@@ -87,7 +87,7 @@ describe('ReplicaTable, merging remote changes', () => {
     copy(b, a, Prices)
 
     expect(a.tree.root).toEqual(b.tree.root)
-    expect(b.merge('prices', 'LWWMap', a.changesOf(a.find('prices') as Entry, 0).state, 0)).toBe(
+    expect(b.merge('prices', 'LWWMap', a.encodeDelta(a.find('prices') as Entry, 0).state, 0)).toBe(
       'Same',
     )
   })
@@ -131,7 +131,7 @@ describe('ReplicaTable, merging remote changes', () => {
     copy(now, ahead, Prices)
     put(ahead, 'apple', 3)
 
-    const { state } = ahead.changesOf(ahead.find('prices') as Entry, 0)
+    const { state } = ahead.encodeDelta(ahead.find('prices') as Entry, 0)
     expect(table.merge('prices', 'LWWMap', state, 0)).toBe('StampTooFarAhead')
     expect(table.find('prices')?.value?.toJSON()).toEqual({ pear: 1 })
   })
@@ -145,7 +145,7 @@ describe('a deleted key in a ReplicaTable', () => {
     a.delete('prices', 0)
 
     expect(a.update(Prices, () => undefined, 0)).toBe(false)
-    const { state } = b.changesOf(b.find('prices') as Entry, 0)
+    const { state } = b.encodeDelta(b.find('prices') as Entry, 0)
     expect(a.merge('prices', 'LWWMap', state, 0)).toBe('Deleted')
     expect(a.find('prices')?.value).toBeUndefined()
     expect(a.delete('prices', 0)).toBeUndefined()
@@ -195,20 +195,20 @@ it('ReplicaTable.collect drops only the tombstones that are older than the cutof
   table.update(Prices, (map: LWWMap<string, number>) => map.remove('apple'), 0)
   table.update(Views, (counter: GCounter) => counter.increment(), 0)
 
-  expect(table.collectTombstones(1_000_000)).toBe(0)
-  expect(table.collectTombstones(1_000_001)).toBe(1)
+  expect(table.purgeTombstones(1_000_000)).toBe(0)
+  expect(table.purgeTombstones(1_000_001)).toBe(1)
   expect(table.find('prices')?.value).toMatchObject({ tombstones: 0 })
 })
 
-it('ReplicaTable.changesOf reports the latest change number as upTo even if the requested changes were garbage collected', () => {
+it('ReplicaTable.encodeDelta reports the latest change number as upTo even if the requested changes were garbage collected', () => {
   const { table } = tableOf('A')
   put(table, 'apple', 3)
   const from = table.find('prices')?.changes ?? 0
   table.update(Prices, (map: LWWMap<string, number>) => map.remove('apple'), 0)
-  table.collectTombstones(1_000_001)
+  table.purgeTombstones(1_000_001)
   const entry = table.find('prices') as Entry
 
-  expect(table.changesOf(entry, from).upTo).toBe(entry.changes)
+  expect(table.encodeDelta(entry, from).upTo).toBe(entry.changes)
 })
 
 it('ReplicaTable merges a state written by a standalone GCounter', () => {

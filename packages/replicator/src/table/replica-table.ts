@@ -12,7 +12,7 @@ import { ByteReader, LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
 import { findCrdtType } from '@troupe/cluster/spi'
 import { ReplicatorError } from '../errors.ts'
 import type { AnyKey } from '../key.ts'
-import { AuditBudget } from './audit-budget.ts'
+import { EncodingCheckLimiter } from './encoding-check-limiter.ts'
 import { CounterIncarnation } from './counter-incarnation.ts'
 
 /** One key's local replica, or the tombstone of a deleted key. */
@@ -26,13 +26,13 @@ export class Entry implements Hashed {
   queuedUpTo = 0
   /** The monotonic time of the last local or merged change. */
   changedAt = 0
-  /** When `AuditBudget` last allowed this key's once-per-second check for lossy encoding. */
+  /** When `EncodingCheckLimiter` last allowed this key's once-per-second check for lossy encoding. */
   auditedAt: number | undefined
   /**
    * `changes` as last recorded by the replicator, so that scans need not touch the value. If `changes` is higher, the
    * application has changed the value outside an update.
    */
-  recordedChanges = 0
+  trackedUpTo = 0
   hashHigh = 0
   hashLow = 0
   /** Whether `expireAfterMs` applies to this key. */
@@ -126,7 +126,7 @@ export interface TableSettings {
  */
 export class ReplicaTable {
   readonly #entries = new Map<string, Entry>()
-  readonly #tree = new KeyTree(this.#entries)
+  readonly #tree = new KeyDigestTree(this.#entries)
   readonly #entriesToRehash = new Set<Entry>()
   readonly #deleted = new Set<Entry>()
   /** Names of deleted keys that this node may not use again yet. */
@@ -134,13 +134,13 @@ export class ReplicaTable {
   readonly #types = new Map<string, CrdtType<Crdt>>()
   readonly #replica: Replica & { eventsUsed: number }
   readonly #onChange: (entry: Entry, since: number) => void
-  readonly #bytesMax: number
+  readonly #messageBytesMax: number
   readonly #keysMax: number
   readonly #writer = new LayoutWriter(4_096)
   /** The monotonic time when a merge last changed a value. */
-  mergedAt: number = -Infinity
-  readonly #audit: ValueAudit | undefined
-  readonly #auditBudget = new AuditBudget()
+  lastMergeAt: number = -Infinity
+  readonly #encodingCheck: ValueAudit | undefined
+  readonly #checkLimiter = new EncodingCheckLimiter()
   /** The entry whose update callback is running. */
   #updatingEntry: Entry | undefined
   #updatingAt = 0
@@ -155,9 +155,9 @@ export class ReplicaTable {
    */
   onCopiedByApp: () => void = () => {}
   /** Called when a write or merge finds that the value was changed outside an update. */
-  onOutsideChange: (entry: Entry) => void = () => {}
+  onUntrackedChange: (entry: Entry) => void = () => {}
   /** The metadata of counters that `Recovery` has taken out of the table until the initial sync ends, by key. */
-  readonly incarnationsSetAside: Map<string, CounterIncarnation> = new Map()
+  readonly deferredIncarnations: Map<string, CounterIncarnation> = new Map()
 
   /** `onChange` is called after each change, with the entry's previous change number. */
   constructor(
@@ -166,14 +166,14 @@ export class ReplicaTable {
     onChange: (entry: Entry, since: number) => void,
     audit?: ValueAudit,
   ) {
-    this.#audit = audit
+    this.#encodingCheck = audit
     this.#replica = {
       id: replica.id,
       eventsUsed: 0,
       valueBytesMax: settings.valueBytesMax,
       written: (value) => {
         const entry = this.#updatingEntry
-        if (entry !== undefined && this.#auditBudget.admits(entry, this.#updatingAt))
+        if (entry !== undefined && this.#checkLimiter.tryAcquire(entry, this.#updatingAt))
           audit?.check('replicated', entry.name, value)
       },
       merging: () => this.#updatingEntry && this.onCopiedByApp(),
@@ -187,7 +187,7 @@ export class ReplicaTable {
         return false
       },
     }
-    this.#bytesMax = settings.messageBytesMax
+    this.#messageBytesMax = settings.messageBytesMax
     this.#keysMax = settings.keysMax
     this.#onChange = onChange
     for (const type of settings.types) this.#types.set(type.typeName, type)
@@ -232,7 +232,7 @@ export class ReplicaTable {
   /** Builds the large digest trees before the node serves. Otherwise its first comparison would, in one long turn. */
   buildDigestTrees(): void {
     void this.tree.size
-    for (const { recordedChanges: weight, value } of this.#entries.values())
+    for (const { trackedUpTo: weight, value } of this.#entries.values())
       if (weight > LARGE_WEIGHT) void value?.entryDigests?.size
   }
 
@@ -376,7 +376,7 @@ export class ReplicaTable {
     }
     const hasChanged = entry.changes > from
     if (hasChanged) {
-      this.mergedAt = now
+      this.lastMergeAt = now
       if (isNew) this.#add(entry)
       this.#recordChange(entry, from, now)
     }
@@ -404,7 +404,7 @@ export class ReplicaTable {
   }
 
   /** Encodes the changes after `from`, oldest first, up to about `bytesMax`. `upTo` is the last one included. */
-  changesOf(entry: Entry, from: number, bytesMax: number = this.#bytesMax): Changes {
+  encodeDelta(entry: Entry, from: number, bytesMax: number = this.#messageBytesMax): Changes {
     const { value } = entry
     if (value === undefined) return { state: NO_BYTES, upTo: entry.changes }
     const writer = this.#writer
@@ -414,10 +414,10 @@ export class ReplicaTable {
     if (layout.length > LAYOUT_BYTES_MAX) {
       // The layout is too large. Retry with fewer entries, unless the state is far beyond `bytesMax`, which indicates a
       // single large entry.
-      if (writer.length < 2 * bytesMax) return this.changesOf(entry, from, writer.length >> 2)
+      if (writer.length < 2 * bytesMax) return this.encodeDelta(entry, from, writer.length >> 2)
       const lost =
         'order, undefined properties and the class of Buffers are dropped; split the value'
-      this.#audit?.report('replicated', entry.name, lost)
+      this.#encodingCheck?.report('replicated', entry.name, lost)
       layout = NO_BYTES
     }
     // If `writeChanges` made no progress, skip to the end, or callers would loop forever.
@@ -429,7 +429,7 @@ export class ReplicaTable {
   }
 
   /** Encodes a key's state for measuring. Unlike `encodeState`, it does not trigger `onCopiedByApp`. */
-  encodeState(name: string): Uint8Array {
+  encodeForMeasuring(name: string): Uint8Array {
     this.#writer.reset()
     this.#entries.get(name)?.value?.writeState(this.#writer)
     return this.#writer.finish()
@@ -448,12 +448,12 @@ export class ReplicaTable {
 
   /** Schedules rehashing after a value has dropped a replica id, without reporting a change. */
   replicaIdDropped(entry: Entry): void {
-    entry.recordedChanges = entry.changes
+    entry.trackedUpTo = entry.changes
     this.#entriesToRehash.add(entry)
   }
 
   /** Drops tombstones older than the wall-clock time `beforeMs`, and returns their number. */
-  collectTombstones(beforeMs: number): number {
+  purgeTombstones(beforeMs: number): number {
     let collected = 0
     for (const { value } of this.#entries.values()) {
       collected += value?.forgetTombstones?.(beforeMs) ?? 0
@@ -465,12 +465,12 @@ export class ReplicaTable {
     const value = type.create(this.#replica)
     value.compareRemovalsSince?.(this.#digestCutoffMs)
     const entry = new Entry(name, type, value)
-    entry.recordedChanges = entry.changes
+    entry.trackedUpTo = entry.changes
     if (this.isDurable(name))
       entry.counterIncarnation = CounterIncarnation.of(
         value,
         this.#replica,
-        this.incarnationsSetAside.get(name),
+        this.deferredIncarnations.get(name),
       )
     return entry
   }
@@ -492,16 +492,16 @@ export class ReplicaTable {
   }
 
   #recordChange(entry: Entry, since: number, now: number): void {
-    if (since > entry.recordedChanges && this.#updatingEntry === undefined)
-      this.onOutsideChange(entry)
+    if (since > entry.trackedUpTo && this.#updatingEntry === undefined)
+      this.onUntrackedChange(entry)
     entry.changedAt = now
-    entry.recordedChanges = entry.changes
+    entry.trackedUpTo = entry.changes
     this.#entriesToRehash.add(entry)
     this.#onChange(entry, since)
   }
 }
 
-class KeyTree extends DigestTree<Entry> {
+class KeyDigestTree extends DigestTree<Entry> {
   readonly #entries: ReadonlyMap<string, Entry>
 
   constructor(entries: ReadonlyMap<string, Entry>) {

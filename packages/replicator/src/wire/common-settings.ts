@@ -29,7 +29,7 @@ interface Settings {
  * Compares the settings that must match on all nodes. `areNeighbours` is a function, so two nodes compare only its
  * result for each other.
  */
-export class CommonSettings {
+export class SettingsComparer {
   readonly #settings: Settings
   readonly #expiryHash: number
 

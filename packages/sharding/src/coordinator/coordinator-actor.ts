@@ -99,7 +99,7 @@ class CoordinatorDriver {
   /** Set while this node is the coordinator coordinator. */
   #coordinator: Coordinator | undefined
   #isShutDown = false
-  #vacantTicks = 0
+  #leaderlessTicks = 0
   /** Until when the resignation waits for running handoffs. Set once this node is leaving. */
   #handOffsDeadline: number | undefined
   /** The pending `Resign` request's reply address. */
@@ -205,7 +205,7 @@ class CoordinatorDriver {
       this.#execute(this.#coordinator?.onNodeReplaced(event.member.node, now))
     }
     this.#updateHosts()
-    if (this.#coordinator !== undefined) this.#acceptEarlyRegistrations()
+    if (this.#coordinator !== undefined) this.#acceptEarlyRegions()
     const isOldest = oldestHost(cluster.state, coordinatorRole)?.uid === cluster.self.uid
     this.#performElection(this.#election.onMembersChanged(isOldest))
   }
@@ -237,7 +237,7 @@ class CoordinatorDriver {
           this.#becomeCoordinator(effect.stored)
           break
         case 'Redirect':
-          this.#redirectEarlyRegistrations()
+          this.#redirectEarlyRegions()
           break
         default:
           effect satisfies never
@@ -281,10 +281,10 @@ class CoordinatorDriver {
       const stoppedAt = hasStopped ? now : this.#removedNodes.stoppedAt(node, now)
       this.#execute(coordinator.onNodeRemoved(node, stoppedAt, now))
     }
-    this.#acceptEarlyRegistrations()
+    this.#acceptEarlyRegions()
     if (predecessor !== undefined) this.#confirmTakeOver(predecessor)
     // Regions cannot infer from membership alone that this node now coordinates.
-    for (const { node } of this.#env.cluster.state.members) this.#sendCoordinatorAddress(node)
+    for (const { node } of this.#env.cluster.state.members) this.#announceCoordinator(node)
   }
 
   #confirmTakeOver(predecessor: UniqueAddress): void {
@@ -293,7 +293,7 @@ class CoordinatorDriver {
   }
 
   /** Tells the region on `to` which node coordinates, if that is known. */
-  #sendCoordinatorAddress(to: UniqueAddress): void {
+  #announceCoordinator(to: UniqueAddress): void {
     const { links, cluster } = this.#env
     const { coordinatorClaim, term } = this.#election
     const known = this.#coordinator === undefined ? coordinatorClaim : { node: cluster.self, term }
@@ -458,7 +458,7 @@ class CoordinatorDriver {
     if (message.type === 'TookOver') {
       if (!this.#isResigning || !this.#election.onSuccessorTookOver(from, message.term)) return
       this.#successor = undefined
-      this.#redirectEarlyRegistrations()
+      this.#redirectEarlyRegions()
       this.#endResignation()
       return
     }
@@ -466,7 +466,7 @@ class CoordinatorDriver {
     else if (this.#coordinator?.isRegistered(from) === true)
       this.#onRegionRequest(this.#coordinator, from, message)
     // This node is not the coordinator, or the region is unregistered, so prompt it to register.
-    else this.#sendCoordinatorAddress(from)
+    else this.#announceCoordinator(from)
   }
 
   /** Handles a registration, or defers it if this node is not yet coordinating or has not seen the sender join. */
@@ -474,7 +474,7 @@ class CoordinatorDriver {
     const { from, message } = registered
     if (this.#coordinator === undefined) {
       this.#deferRegistration(registered)
-      this.#redirectEarlyRegistrations()
+      this.#redirectEarlyRegions()
       if (this.#election.stage === 'Loading') this.#env.links.sendToRegion(from, { type: 'NotYet' })
     } else if (!isMember(this.#env.cluster.state, from)) this.#deferRegistration(registered)
     else if (message.term > this.#election.term) this.#stepDown(message.term)
@@ -496,16 +496,16 @@ class CoordinatorDriver {
       this.#earlyRegistrations.set(nodeKey(registered.from), registered)
   }
 
-  #acceptEarlyRegistrations(): void {
+  #acceptEarlyRegions(): void {
     const { state } = this.#env.cluster
     const due = [...this.#earlyRegistrations.values()].filter(({ from }) => isMember(state, from))
     for (const { from } of due) this.#earlyRegistrations.delete(nodeKey(from))
     for (const registered of due) this.#onRegister(registered)
   }
 
-  #redirectEarlyRegistrations(): void {
+  #redirectEarlyRegions(): void {
     if (this.#election.coordinatorClaim === undefined) return
-    for (const { from } of this.#earlyRegistrations.values()) this.#sendCoordinatorAddress(from)
+    for (const { from } of this.#earlyRegistrations.values()) this.#announceCoordinator(from)
     this.#earlyRegistrations.clear()
   }
 
@@ -528,8 +528,8 @@ class CoordinatorDriver {
       this.#status.isUnresponsive() && state.unreachable.length === 0 && !this.#isResigning
     const candidates = isVacant ? reachableByAge(state, coordinatorRole) : []
     const rank = candidates.findIndex(({ uid }) => uid === self.uid)
-    this.#vacantTicks = rank < 0 ? 0 : this.#vacantTicks + 1
-    if (rank < 0 || this.#vacantTicks < VOLUNTEER_TICKS + Math.log2(rank + 1)) return
+    this.#leaderlessTicks = rank < 0 ? 0 : this.#leaderlessTicks + 1
+    if (rank < 0 || this.#leaderlessTicks < VOLUNTEER_TICKS + Math.log2(rank + 1)) return
     this.#performElection(this.#election.onMembersChanged(true))
   }
 
@@ -542,7 +542,7 @@ class CoordinatorDriver {
     const oldest = oldestHost(cluster.state, coordinatorRole)
     if (oldest === undefined || coordinator.isRegistered(oldest)) return
     for (const { node } of cluster.state.members)
-      if (!coordinator.isRegistered(node)) this.#sendCoordinatorAddress(node)
+      if (!coordinator.isRegistered(node)) this.#announceCoordinator(node)
   }
 
   #now(): number {

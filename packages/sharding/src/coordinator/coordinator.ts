@@ -64,7 +64,7 @@ export class Coordinator {
   readonly #isNewCluster: boolean
   #isAllocating = false
   /** The number of remaining cold-start rebalance rounds, which do not wait for `rebalanceMs`. */
-  #eagerRounds = 0
+  #eagerRebalancesLeft = 0
   /** When each region was first seen on standby, by node key. */
   #standbySince: ReadonlyMap<string, number> = new Map()
   /**
@@ -128,7 +128,7 @@ export class Coordinator {
     this.#regions.add(node, region)
     const isColdStart = now < (this.#options.coldStartUntil ?? -Infinity)
     if (this.#regions.hostCount > hostsBefore && isColdStart)
-      this.#eagerRounds = Math.ceil(shards / this.#settings.movesMax)
+      this.#eagerRebalancesLeft = Math.ceil(shards / this.#settings.movesMax)
     const effects: CoordinatorEffect[] = [
       send(node, { type: 'RegisterAck', term: this.#options.term }),
       ...(isKnown ? [] : this.#sendHomes(node)),
@@ -330,10 +330,10 @@ export class Coordinator {
 
   /** During a cold start, begins the next rebalance round as soon as the previous one is complete. */
   #rebalanceEagerly(now: number): readonly CoordinatorEffect[] {
-    if (this.#eagerRounds === 0 || !this.#isStable || this.#regions.leavingNodes.length > 0)
+    if (this.#eagerRebalancesLeft === 0 || !this.#isStable || this.#regions.leavingNodes.length > 0)
       return []
     const effects = this.homes.size === 0 ? [] : this.rebalance(now)
-    this.#eagerRounds = effects.length === 0 ? 0 : this.#eagerRounds - 1
+    this.#eagerRebalancesLeft = effects.length === 0 ? 0 : this.#eagerRebalancesLeft - 1
     return effects
   }
 
@@ -381,7 +381,7 @@ export class Coordinator {
       if (home !== undefined && !this.#moves.has(shard)) {
         effects.push(...this.#beginHandOff(shard, home, now))
       }
-      this.#moves.markPlainStop(shard)
+      this.#moves.skipReallocation(shard)
     }
     const reply = { type: 'StoppingShards', request, shards: running, epoch: latest } as const
     return [...effects, send(by, reply)]

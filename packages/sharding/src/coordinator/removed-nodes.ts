@@ -25,7 +25,7 @@ export class RemovedNodes {
 
   /** Records a removal, and returns the time by which the node has certainly stopped. */
   recordRemoval(node: UniqueAddress, isReplaced: boolean, now: number): number {
-    const at = isReplaced ? now : this.#removalMargin.stoppedAt(node, now)
+    const at = isReplaced ? now : this.#removalMargin.marginEndsAt(node, now)
     this.#stopTimes.set(nodeKey(node), { address: node.address, at })
     return at
   }

@@ -49,7 +49,7 @@ export class ShardMoves {
   }
 
   /** Marks a handoff as a plain stop, which needs no reallocation. */
-  markPlainStop(shard: ShardId): void {
+  skipReallocation(shard: ShardId): void {
     const move = this.#moves.get(shard)
     if (move !== undefined) move.isPlainStop = true
   }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { planCorrection, workerAllocation, workerId, parseWorkerId } from './generation.ts'
+import { planWorkerChanges, workerAllocation, workerId, parseWorkerId } from './generation.ts'
 
 const three = { revision: 0, count: 3 }
 const two = { revision: 1, count: 2 }
@@ -10,19 +10,22 @@ describe('the workers of a daemon process', () => {
   })
 
   it('are started only if they are not already running', () => {
-    expect(planCorrection(three, new Set(['0|3|1']))).toEqual({
+    expect(planWorkerChanges(three, new Set(['0|3|1']))).toEqual({
       end: [],
       begin: ['0|3|0', '0|3|2'],
     })
-    expect(planCorrection(three, new Set(['0|3|0', '0|3|1', '0|3|2']))).toEqual({
+    expect(planWorkerChanges(three, new Set(['0|3|0', '0|3|1', '0|3|2']))).toEqual({
       end: [],
       begin: [],
     })
   })
 
   it('are started after a rescale only once all workers of the previous revision have stopped', () => {
-    expect(planCorrection(two, new Set(['0|3|2', '1|2|0']))).toEqual({ end: ['0|3|2'], begin: [] })
-    expect(planCorrection(two, new Set())).toEqual({ end: [], begin: ['1|2|0', '1|2|1'] })
+    expect(planWorkerChanges(two, new Set(['0|3|2', '1|2|0']))).toEqual({
+      end: ['0|3|2'],
+      begin: [],
+    })
+    expect(planWorkerChanges(two, new Set())).toEqual({ end: [], begin: ['1|2|0', '1|2|1'] })
   })
 })
 

@@ -36,7 +36,7 @@ export function isOfGeneration({ revision, count }: Generation, id: string): boo
 }
 
 /** Returns the workers to stop or start. `running` includes those that will restart automatically. */
-export function planCorrection(wanted: Generation, running: ReadonlySet<string>): Correction {
+export function planWorkerChanges(wanted: Generation, running: ReadonlySet<string>): Correction {
   const end = [...running].filter((id) => !isOfGeneration(wanted, id))
   if (end.length > 0) return { end, begin: [] }
   const ids = Array.from({ length: wanted.count }, (_, index) => workerId(wanted, index))

@@ -4,7 +4,7 @@ import type { LWWRegister, ReadonlyLWWRegister } from '@troupe/crdt'
 import type { ShardingSettings } from '../settings.ts'
 import type { Shards } from '../shards.ts'
 import { RememberedIdKeys } from '../remembering/remembered-id-keys.ts'
-import { planCorrection, type Generation } from './generation.ts'
+import { planWorkerChanges, type Generation } from './generation.ts'
 
 /** The replicated key that holds the wanted worker count and revision. */
 export type GenerationKey = Key<LWWRegister<Generation>, ReadonlyLWWRegister<Generation>>
@@ -33,11 +33,11 @@ export function workerKeeper(
   async function check(): Promise<void> {
     const wanted = data.read(key)?.value ?? (await firstGeneration())
     if (wanted === undefined) return
-    const { end, begin } = planCorrection(wanted, remembered())
+    const { end, begin } = planWorkerChanges(wanted, remembered())
     for (const id of end) workers.entityRef(id).tell({ daemon: 'End' })
     if (begin.length === 0 || !(await isUpToDate())) return
     // Recompute, because the majority read may have brought newer data.
-    for (const id of planCorrection(data.read(key)?.value ?? wanted, remembered()).begin) {
+    for (const id of planWorkerChanges(data.read(key)?.value ?? wanted, remembered()).begin) {
       workers.entityRef(id).tell({ daemon: 'Begin' })
     }
   }

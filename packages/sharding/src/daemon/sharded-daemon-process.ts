@@ -119,13 +119,13 @@ function workerEntityType<M>(
       }
       const { index, count } = parseWorkerId(entity.id)
       const worker = behavior({ index, count, epoch: entity.epoch })
-      return Behaviors.intercept(worker, orderInterceptor<M>(entity)) as Behavior<M | WorkerOrder>
+      return Behaviors.intercept(worker, controlInterceptor<M>(entity)) as Behavior<M | WorkerOrder>
     },
   }
 }
 
 /** Intercepts the keeper's control messages, so that the worker never sees them. */
-function orderInterceptor<M>(entity: EntityContext): Interceptor<M> {
+function controlInterceptor<M>(entity: EntityContext): Interceptor<M> {
   return {
     aroundReceive: (message, _context, receive) => {
       const { daemon } = message as Partial<WorkerOrder>

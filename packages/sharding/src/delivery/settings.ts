@@ -1,4 +1,4 @@
-import { unknownName } from '@troupe/actor/spi'
+import { unknownOptionText } from '@troupe/actor/spi'
 import { ShardingError } from '../errors.ts'
 
 /** Settings of a `ShardingProducerController`. Invalid values throw INVALID_SETTING. */
@@ -40,7 +40,7 @@ export function shardingProducerSettings(
   const settings = { ...defaultShardingProducerSettings, ...overrides }
   for (const [name, value] of Object.entries(settings)) {
     if (!(name in defaultShardingProducerSettings))
-      throwInvalid(unknownName(name, defaultShardingProducerSettings))
+      throwInvalid(unknownOptionText(name, defaultShardingProducerSettings))
     const isCount = COUNTS.has(name)
     if (Number.isFinite(value) && value > 0 && (!isCount || Number.isSafeInteger(value))) continue
     throwInvalid(`${name} must be a ${isCount ? 'whole ' : ''}number > 0, got ${String(value)}`)

@@ -9,7 +9,7 @@ import {
   SUPPRESS_DEAD_LETTER,
 } from '@troupe/actor'
 import type { Confirmed, Delivery } from '@troupe/actor/delivery'
-import { type ActorCell, captureCarried, FunctionRef, untraced } from '@troupe/actor/spi'
+import { type ActorCell, captureTrace, FunctionRef, observerContextOf } from '@troupe/actor/spi'
 import { EntityCell } from '../region/entity-cell.ts'
 import { Inbox, type InboxEffect } from './inbox.ts'
 import type { Deliverable, Dispatch, Reminder } from './messages.ts'
@@ -69,7 +69,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
   ): Next<unknown> {
     if (hasType<Dispatch<unknown>>(message, 'Dispatch')) {
       const sender = this.#senderStateOf(message)
-      const carried = captureCarried(this.#cell.system, this.#cell, message)
+      const carried = captureTrace(this.#cell.system, this.#cell, message)
       if (carried !== undefined) traces.set(message, carried)
       return this.#perform(sender, sender.inbox.onMessage(message), receive, message)
     }
@@ -111,7 +111,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
       const deliver = (): Next<unknown> => this.#deliver(sender, message, receive)
       if (message === arrived || observer?.handling === undefined) return deliver()
       // A buffered message is delivered in another message's turn, so restore its own trace.
-      const trace = untraced(traces.get(message))
+      const trace = observerContextOf(traces.get(message))
       return observer.handling(message, this.#cell, trace, deliver) as Next<unknown>
     }
     return Behaviors.same

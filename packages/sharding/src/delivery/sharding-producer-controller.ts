@@ -9,11 +9,11 @@ import {
 } from '@troupe/actor'
 import type { DurableProducerQueue, DurableState, Entry } from '@troupe/actor/delivery'
 import {
-  captureCarried,
-  checkNames,
+  captureTrace,
+  checkKnownOptions,
   QueueClient,
   type QueueEvent,
-  withCarried,
+  withTrace,
 } from '@troupe/actor/spi'
 import { Cluster } from '@troupe/cluster'
 import { DeadRef } from '@troupe/cluster/spi'
@@ -63,7 +63,7 @@ export const ShardingProducerController: {
     entities: Shards<Deliverable<A>>,
     options: ShardingProducerOptions<A> = {},
   ) => {
-    checkNames(options, { settings: true, durableQueue: true }, ShardingError)
+    checkKnownOptions(options, { settings: true, durableQueue: true }, ShardingError)
     const settings = shardingProducerSettings(options.settings)
     return Behaviors.setup<Message<A>>((context) => {
       const { durableQueue } = options
@@ -187,7 +187,7 @@ class ProducerDriver<A> {
         }
         break
       case 'ConfirmationsStored':
-        this.#queueClient?.confirmationsStored()
+        this.#queueClient?.onConfirmationsStored()
         break
       case 'QueueFailed':
         throw message.cause
@@ -260,7 +260,7 @@ class ProducerDriver<A> {
       this.#refuse(command, 'NotEncodable', error instanceof Error ? error.message : String(error))
       return
     }
-    const carried = captureCarried(this.#context.system, this.#context.self, command)
+    const carried = captureTrace(this.#context.system, this.#context.self, command)
     const size = this.#stashedWhileLoading?.length ?? this.#outbox.size
     if (size + (isRoomKept ? 1 : 0) >= bufferMax) {
       this.#refuse(command, 'DeliveryBufferFull', `${bufferMax} messages are not confirmed yet`)
@@ -284,7 +284,7 @@ class ProducerDriver<A> {
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
-          withCarried(this.#context.system, this.#tracesBySeqNr.get(effect.letter.seqNr), () =>
+          withTrace(this.#context.system, this.#tracesBySeqNr.get(effect.letter.seqNr), () =>
             this.#send(effect),
           )
           break
@@ -349,7 +349,7 @@ class ProducerDriver<A> {
     const early = this.#stashedWhileLoading ?? []
     this.#stashedWhileLoading = undefined
     for (const { carried, ...command } of early)
-      withCarried(this.#context.system, carried, () => this.#acceptOrRefuse(command, false))
+      withTrace(this.#context.system, carried, () => this.#acceptOrRefuse(command, false))
   }
 
   #onStop(): void {
@@ -363,7 +363,7 @@ class ProducerDriver<A> {
     }
     if (this.#queueClient === undefined) {
       for (const letter of this.#outbox.unconfirmed) this.#sendToDeadLetters(letter, 'Unconfirmed')
-    } else this.#queueClient.end()
+    } else this.#queueClient.stopRetrying()
   }
 
   #sendToDeadLetters({ entityId, message }: Addressed<A>, reason: string): void {

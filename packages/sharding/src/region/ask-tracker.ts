@@ -32,7 +32,7 @@ let activeTrackers = 0
  */
 export class AskTracker {
   isOn = false
-  readonly #users = new Set<object>()
+  readonly #neededBy = new Set<object>()
 
   static get(system: ActorSystem): AskTracker {
     return system.extension(trackerExtension)
@@ -40,9 +40,9 @@ export class AskTracker {
 
   /** Adds or removes a `user`. The tracker is on while it has any. */
   setNeededBy(user: object, isNeeded: boolean): void {
-    if (isNeeded) this.#users.add(user)
-    else this.#users.delete(user)
-    if (this.isOn === this.#users.size > 0) return
+    if (isNeeded) this.#neededBy.add(user)
+    else this.#neededBy.delete(user)
+    if (this.isOn === this.#neededBy.size > 0) return
     this.isOn = !this.isOn
     activeTrackers += this.isOn ? 1 : -1
     if (activeTrackers === 0) current.disable()

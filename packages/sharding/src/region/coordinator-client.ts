@@ -11,7 +11,7 @@ export class CoordinatorClient {
   readonly #env: Environment
   /** Builds the registration message, given the highest coordinator term seen. */
   readonly #buildRegistration: (term: number) => RegisterMessage
-  readonly #contact = new CoordinatorContact()
+  readonly #contact = new CoordinatorTracker()
 
   constructor(env: Environment, registration: (term: number) => RegisterMessage) {
     this.#buildRegistration = registration
@@ -110,7 +110,7 @@ const NOT_STARTED =
  *
  * Does no I/O. Invariant: the term never decreases.
  */
-export class CoordinatorContact {
+export class CoordinatorTracker {
   #node: UniqueAddress | undefined
   #term = 0
   /** Whether `#node` was announced as coordinator, rather than guessed from its age. */

@@ -36,7 +36,7 @@ export class EntityCell extends ActorCell {
   }
 
   private recordIfSentInSetup(): void {
-    if (this.system.inSetup !== this) return
+    if (this.system.cellInSetup !== this) return
     sentInSetup.set(this, (sentInSetup.get(this) ?? new Set<number>()).add(this.routedCount))
   }
 
@@ -61,7 +61,7 @@ export class EntityCell extends ActorCell {
   override run(throughput: number): void {
     super.run(throughput)
     // Release the last message, so that an idle entity does not keep it in memory. If the actor is suspended (`suspension`),
-    // an async handler may still stash it, and `stashEntry` must then recognize it.
+    // an async handler may still stash it, and `wrapForStash` must then recognize it.
     if (this.extras?.suspension === undefined) this.lastDirectMessage = undefined
   }
 
@@ -79,10 +79,10 @@ export class EntityCell extends ActorCell {
     super.enqueueRuntimeEntry(entry)
   }
 
-  override stashEntry(message: unknown): unknown {
+  override wrapForStash(message: unknown): unknown {
     const isDirect = message === this.lastDirectMessage
     this.lastDirectMessage = undefined
-    if (!isDirect) return super.stashEntry(message)
+    if (!isDirect) return super.wrapForStash(message)
     return new RuntimeEntry(
       'Observed',
       DIRECT,

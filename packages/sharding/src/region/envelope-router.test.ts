@@ -63,7 +63,7 @@ function fixture(bufferMax = 10): {
     queuedCount: 0,
     dropQueued: () => {},
     dropUnroutable: () => expect.unreachable(),
-    warnMisplaced: () => expect.unreachable(),
+    warnOfShardMismatch: () => expect.unreachable(),
   }
   const router = new EnvelopeRouter(
     {

@@ -129,7 +129,8 @@ export class EnvelopeRouter implements EntityRoutes {
     const isTimer = message instanceof CarriedTimer
     if (!isTimer && this.#tryFastPath(entityId, message, undefined) !== undefined) return
     const { links, type, settings } = this.#env
-    if (tryShardOf(type, entityId, settings.shards) !== shard) links.warnMisplaced(from, entityId)
+    if (tryShardOf(type, entityId, settings.shards) !== shard)
+      links.warnOfShardMismatch(from, entityId)
     const carried = this.#captureTrace(entityId, message)
     const ask = this.#askTracker.originOf(message)
     this.#enqueue({ shard, entityId, message, carried, ask }, from)

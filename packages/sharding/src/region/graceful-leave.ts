@@ -55,8 +55,8 @@ export class GracefulLeave {
   #isAcknowledged = false
   #beganAt = 0
   /** When handlers or resources were last seen busy after `leaveTimeoutMs`, in milliseconds since the leave began. */
-  #lastBusyInOvertimeAt: number | undefined
-  #awaitsResources = false
+  #lastOverrunAt: number | undefined
+  #hasDelayedShutdown = false
 
   constructor(times: LeaveTimes, letsFinish: boolean) {
     this.#times = times
@@ -142,16 +142,16 @@ export class GracefulLeave {
     const overruns = awaitsHandlers || (this.#letsHandlersFinish && facts.hasStoppingEntities)
     const isClosing = this.#stage === 'HandingOver' && facts.hasClosingResources
     const delay: LeaveEffect[] =
-      isClosing && !this.#awaitsResources ? [{ type: 'DelayShutdown' }] : []
-    this.#awaitsResources ||= isClosing
-    if (overruns || isClosing) this.#lastBusyInOvertimeAt = elapsed
+      isClosing && !this.#hasDelayedShutdown ? [{ type: 'DelayShutdown' }] : []
+    this.#hasDelayedShutdown ||= isClosing
+    if (overruns || isClosing) this.#lastOverrunAt = elapsed
     const isMoving =
       facts.hasStoppingEntities ||
       facts.hasMovingBacklog ||
-      (this.#lastBusyInOvertimeAt !== undefined && facts.hasBufferedMessages)
+      (this.#lastOverrunAt !== undefined && facts.hasBufferedMessages)
     const limit = Math.min(
-      (this.#lastBusyInOvertimeAt ?? timeout) + handOff,
-      this.#awaitsResources ? resourceEnd : end,
+      (this.#lastOverrunAt ?? timeout) + handOff,
+      this.#hasDelayedShutdown ? resourceEnd : end,
     )
     if (elapsed >= limit || !(overruns || isMoving)) return this.#endHosting(true)
     // Close shards whose handoff never began, or they would serve calls from other nodes' handlers indefinitely.

@@ -5,7 +5,7 @@ import type { Envelope, SendAsks } from '../messages.ts'
 import { BUSY_IDS_MAX } from '../protocol.ts'
 import type { ShardId } from '../shard-id.ts'
 import { AskTracker } from './ask-tracker.ts'
-import type { Backlogs } from './backlogs.ts'
+import type { BacklogTransfers } from './backlog-transfers.ts'
 import type { Termination, EntityHost } from './entity-host.ts'
 import type { EnvelopeRouter } from './envelope-router.ts'
 import { admissionFilter, HandOffAsks } from './hand-off-asks.ts'
@@ -18,7 +18,7 @@ interface RegionParts<M> {
   readonly region: Region
   readonly router: EnvelopeRouter
   readonly entities: EntityHost<M>
-  readonly backlogs: Backlogs
+  readonly backlogs: BacklogTransfers
   readonly onStopped: (shard: ShardId) => void
 }
 
@@ -29,7 +29,7 @@ interface RegionParts<M> {
  *    from then on, and sends the owner a `Drained` marker. When all have arrived, the coordinator sends `HandOff`.
  * 2. `stopShard` lets each entity finish the work that it has accepted (`GracefulStop`).
  * 3. Meanwhile, buffered asks that those entities may await are served here (`HandOffAsks`).
- * 4. `#completeIfEmpty` announces the unhandled messages (`Backlogs`), and the region reports `ShardStopped`.
+ * 4. `#completeIfEmpty` announces the unhandled messages (`BacklogTransfers`), and the region reports `ShardStopped`.
  * 5. The coordinator names the new owner, which delivers that backlog first, and then the buffered messages.
  *
  * A shard that stops for another reason, such as a lost lease, takes steps 2 and 4 without serving or announcing.
@@ -102,7 +102,7 @@ export class HandOffs<M> {
     context.timers.startSingleTimer('stopping', { type: 'StoppingTick' }, STOPPING_POLL_MS)
   }
 
-  onStoppingTick(): void {
+  onPollTick(): void {
     this.#isPollScheduled = false
     if (this.pollEntities()) for (const shard of this.#asks.shards) this.#serveLocalAsks(shard)
   }

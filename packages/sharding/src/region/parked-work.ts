@@ -20,7 +20,7 @@ export class ParkedWork {
   readonly #context: ActorContext<Wake>
   readonly #byShard = new Map<ShardId, Map<string, { work: Envelope[]; dueAt: number }>>()
   /** The failure history of entities awaiting a restart, by id. */
-  readonly restarts: Map<string, RestartBackoff> = new Map()
+  readonly backoffs: Map<string, RestartBackoff> = new Map()
   /** If set, selects the messages still delivered on this node. The rest move with their shard. */
   #deliveryFilter: ((message: unknown) => boolean) | undefined
 
@@ -85,7 +85,7 @@ export class ParkedWork {
     const work = entities?.get(entityId)?.work ?? []
     if (entities?.delete(entityId) === true) this.#context.timers.cancel(`wake ${entityId}`)
     this.size -= work.length
-    this.restarts.delete(entityId)
+    this.backoffs.delete(entityId)
     return work
   }
 

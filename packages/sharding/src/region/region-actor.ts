@@ -22,7 +22,7 @@ import type {
   ShardHome,
 } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
-import { Backlogs } from './backlogs.ts'
+import { BacklogTransfers } from './backlog-transfers.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
 import type { EnvelopeRouter, Route } from './envelope-router.ts'
 import { replyAddressOf } from './graceful-stop.ts'
@@ -130,7 +130,7 @@ class RegionDriver<M> implements LeaveFacts {
   readonly #leases: ShardLeases | undefined
   readonly #isolation: Isolation
   readonly handOffs: HandOffs<M>
-  readonly #backlogs: Backlogs
+  readonly #backlogs: BacklogTransfers
   readonly #stopRequests: StopRequests
   /** Undefined unless the region is on standby. */
   #standby: Standby | undefined
@@ -154,7 +154,7 @@ class RegionDriver<M> implements LeaveFacts {
     this.#router = router
     this.#coordinator = coordinator
     const entities = (this.entities = new EntityHost(context, env))
-    const backlogs = (this.#backlogs = new Backlogs(env, region, this.#log))
+    const backlogs = (this.#backlogs = new BacklogTransfers(env, region, this.#log))
     const onStopped = (shard: ShardId): void => {
       this.#perform(region.onShardStopped(shard))
       this.#finishLeaveIfDone()
@@ -238,7 +238,7 @@ class RegionDriver<M> implements LeaveFacts {
           this.entities.startForParkedWork(message, this.#region.epochOf(message.shard) ?? 0)
         return
       case 'StoppingTick':
-        return this.handOffs.onStoppingTick()
+        return this.handOffs.onPollTick()
       case 'Flushed':
         return this.#finishLeaveIfDone()
       case 'NotHere':
@@ -511,7 +511,7 @@ class RegionDriver<M> implements LeaveFacts {
           this.handOffs.setLeaveDeadlines(effect.transferAt, effect.deadline)
           break
         case 'FinishRunning':
-          this.entities.stopAfterCurrentHandlers()
+          this.entities.stopAfterHandlers()
           break
         case 'EndHosting':
           this.#perform(this.#region.endHosting(effect.isHard))

@@ -56,7 +56,7 @@ export class Region {
   /** Shards whose owner was removed, which the coordinator may not know yet. */
   readonly #orphanedShards = new Set<ShardId>()
   /** The old owners of shards that are being handed off. */
-  readonly #movingFrom = new Map<ShardId, ShardHome>()
+  readonly #oldOwners = new Map<ShardId, ShardHome>()
   /**
    * The old owners, possibly this node, that have announced unhandled messages, and the deadlines for their arrival.
    */
@@ -64,7 +64,7 @@ export class Region {
   #bufferedCount = 0
   #bufferedTotal = 0
   #isLeaving = false
-  #reachesLeaseStore = true
+  #isLeaseStoreUp = true
   #hasRememberedIds = true
   /** While true, the region isKept on standby without shards, because no code of the app may run yet. */
   awaitsAppStart = false
@@ -144,14 +144,14 @@ export class Region {
   }
 
   #reportBufferedAsks(shard: ShardId): readonly RegionEffect[] {
-    const home = this.#movingFrom.get(shard)
+    const home = this.#oldOwners.get(shard)
     if (home === undefined || sameNode(home.node, this.#settings.self)) return []
     return [{ type: 'TellAsksBuffered', shard, home }]
   }
 
   /** Whether the shard is being handed off by its owner in `epoch`. */
   isMoving(shard: ShardId, epoch: number | undefined): boolean {
-    return epoch !== undefined && this.#movingFrom.get(shard)?.epoch === epoch
+    return epoch !== undefined && this.#oldOwners.get(shard)?.epoch === epoch
   }
 
   /** Takes the selected messages out of the buffer, with all earlier ones for the same entities. */
@@ -182,7 +182,7 @@ export class Region {
   #takeBuffer(shard: ShardId): readonly Buffered[] {
     const kept = this.#buffers.get(shard) ?? []
     // Keep the entry if the next handoff began while the shard was waiting to open.
-    if (!this.isMoving(shard, this.epochOf(shard))) this.#movingFrom.delete(shard)
+    if (!this.isMoving(shard, this.epochOf(shard))) this.#oldOwners.delete(shard)
     this.#buffers.delete(shard)
     this.#bufferedCount -= kept.length
     const oldOwner = this.#expectedBacklogs.get(shard)?.node
@@ -329,7 +329,7 @@ export class Region {
 
   /** Sets whether the lease store is reachable. While it is not, this region accepts no new shards. */
   setLeaseStoreReachable(isReached: boolean): void {
-    this.#reachesLeaseStore = isReached
+    this.#isLeaseStoreUp = isReached
   }
 
   /** Sets whether remembered entity ids can be read. Until then, this region accepts no shards. */
@@ -354,7 +354,7 @@ export class Region {
     const asks =
       this.isMoving(shard, home.epoch) && this.#buffers.has(shard) ? [homeRequest(shard)] : []
     if ((this.#homes.get(shard)?.epoch ?? 0) <= home.epoch) this.#homes.delete(shard)
-    if (!this.#homes.has(shard)) this.#movingFrom.set(shard, home)
+    if (!this.#homes.has(shard)) this.#oldOwners.set(shard, home)
     const { self } = this.#settings
     if (sameNode(home.node, self)) return this.reportDrained(self, shard, home.epoch)
     return [{ type: 'TellDrained', shard, home }, ...asks]
@@ -407,8 +407,8 @@ export class Region {
 
   /** Forgets a removed node's shard allocations. */
   onNodeRemoved(node: UniqueAddress): void {
-    for (const [shard, home] of this.#movingFrom)
-      if (sameNode(home.node, node)) this.#movingFrom.delete(shard)
+    for (const [shard, home] of this.#oldOwners)
+      if (sameNode(home.node, node)) this.#oldOwners.delete(shard)
     for (const [shard, home] of this.#homes) {
       if (!sameNode(home.node, node)) continue
       this.#homes.delete(shard)
@@ -438,7 +438,7 @@ export class Region {
   }
 
   get #acceptsShards(): boolean {
-    const canHost = this.#settings.isHosting && this.#reachesLeaseStore && this.#hasRememberedIds
+    const canHost = this.#settings.isHosting && this.#isLeaseStoreUp && this.#hasRememberedIds
     return canHost && this.#standbyState !== 'NotHosting'
   }
 

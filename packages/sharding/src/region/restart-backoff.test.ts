@@ -31,7 +31,7 @@ describe('RestartBackoff', () => {
   ])("chooses the pause before a failed entity restarts, based on the entity's backlog of messages: %s", (_, failures, pauses) => {
     const restarts = new RestartBackoff()
     const pause = ([inherited, left]: [number, number]) => {
-      restarts.inheritedMessages = inherited
+      restarts.inheritedCount = inherited
       restarts.recordFailure(left)
       return restarts.delayMs
     }

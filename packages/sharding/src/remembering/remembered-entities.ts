@@ -105,9 +105,9 @@ export class RememberedEntities {
       if (shard === undefined || ids.some((id) => this.#shardOf(id) !== shard))
         this.#keysWithMisplacedIds.set(name, this.#keys.forName(name))
       else if (!this.#openShards.has(shard)) return
-      context.self.tell(toRegion({ type: 'Changed', name, ids }))
+      context.self.tell(toRegionCommand({ type: 'Changed', name, ids }))
     })
-    const tick = toRegion({ type: 'StartDue' })
+    const tick = toRegionCommand({ type: 'StartDue' })
     context.timers.startTimerWithFixedDelay('start remembered', tick, TICK_MS)
   }
 
@@ -255,7 +255,7 @@ export class RememberedEntities {
     const { data } = this.#env
     const consistency = readMajority({ timeoutMs: TIMEOUT_MS })
     const reading = data.get(this.#keys.forShard(shard), { consistency })
-    const done = (reply: Reply) => toRegion({ type: 'Loaded', shard, epoch, reply })
+    const done = (reply: Reply) => toRegionCommand({ type: 'Loaded', shard, epoch, reply })
     this.#context.pipeToSelf(reading, done, (cause) => done({ type: 'Failed', cause }))
   }
 
@@ -296,7 +296,7 @@ export class RememberedEntities {
     const changes = open?.changes.takeBatch()
     if (open === undefined || changes === undefined) return
     const { epoch } = open
-    const done = (reply: Reply) => toRegion({ type: 'Written', shard, epoch, reply })
+    const done = (reply: Reply) => toRegionCommand({ type: 'Written', shard, epoch, reply })
     this.#context.pipeToSelf(this.#storeChanges(shard, changes), done, (cause) =>
       done({ type: 'Failed', cause }),
     )
@@ -351,7 +351,7 @@ export class RememberedEntities {
 
   #scheduleRetry(timer: string, message: RememberingMessage): void {
     const { settings } = this.#env
-    this.#context.timers.startSingleTimer(timer, toRegion(message), settings.retryMs)
+    this.#context.timers.startSingleTimer(timer, toRegionCommand(message), settings.retryMs)
   }
 
   #logFailure(phrase: string, reply: Reply): void {
@@ -371,7 +371,7 @@ export class RememberedEntities {
   }
 }
 
-function toRegion(message: RememberingMessage): ToRemembering {
+function toRegionCommand(message: RememberingMessage): ToRemembering {
   return { type: 'Remembering', message }
 }
 

@@ -1,5 +1,5 @@
 /** Decides whether `defaults` enables a test cluster's arbiter. A default must never make valid settings invalid. */
-import { switchesOf } from '@troupe/actor/spi'
+import { featureFlagsOf } from '@troupe/actor/spi'
 import type { ClusterSettings } from '@troupe/cluster'
 import type { SimulatedNode, SimulatedNodeOptions } from './simulated-node.ts'
 
@@ -27,7 +27,7 @@ export function hasArbiterByDefault(
       seedNodes === undefined &&
       nodes.every(
         (node) =>
-          switchesOf(typeof defaults === 'function' ? defaults(node) : defaults)
+          featureFlagsOf(typeof defaults === 'function' ? defaults(node) : defaults)
             .enablesTestOptions &&
           allowsArbiter(typeof settings === 'function' ? settings(node) : settings),
       )

@@ -1,7 +1,7 @@
 import { type ActorSystem, reasonOf } from '@troupe/actor'
 import {
   type Arrival,
-  checkNames,
+  checkKnownOptions,
   setTracingAcrossAwait,
   messageBytes,
   type Mistake,
@@ -139,7 +139,7 @@ export class MessageLog {
             (value) => 'tellSystem' in value || isWireValue(value),
           )
       } catch (cause) {
-        const { checksLocalMessages } = (system as SystemCore).switches
+        const { checksLocalMessages } = (system as SystemCore).features
         if (cause instanceof NotData && isLocal && !checksLocalMessages) return
         const text = `its message ${typeOf(message)} cannot be serialized, so it is dropped whenever it has to cross a link: ${reasonOf(cause)}`
         this.onMistake(to, new TestKitError('NOT_SERIALIZABLE', text, { cause }))
@@ -486,7 +486,7 @@ export function matcherOf(
     throw wrongType(
       "a filter of messages must be a function, or names such as { to: 'cart', type: 'Add' }",
     )
-  checkNames(filter, { to: true, from: true, type: true, node: true })
+  checkKnownOptions(filter, { to: true, from: true, type: true, node: true })
   const { to, from, type, node } = filter
   return (traced) =>
     isNamed(traced.to, to) &&

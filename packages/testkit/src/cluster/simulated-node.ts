@@ -168,7 +168,7 @@ export class SimulatedNode implements Machine {
     })
     internalsOf(this.#world).sockets.givesMocksRealTime = (
       system as SystemCore
-    ).switches.givesMocksRealTime
+    ).features.givesMocksRealTime
     const process: Process = {
       platform,
       system,

@@ -13,7 +13,7 @@ import {
   SystemMessage,
 } from '@troupe/actor/spi'
 import { ClusterSingleton } from '@troupe/cluster'
-import { startWithApp } from '@troupe/cluster/spi'
+import { startWhenAppReady } from '@troupe/cluster/spi'
 import type { ActorDefinition } from '../api/actor.ts'
 import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
@@ -78,7 +78,7 @@ export function startActors(
     actor.dispatcher.appActors.add(actor)
     // Messages can arrive while the actor waits for its start.
     if (mailboxCapacity !== undefined) limitMailbox(actor, mailboxCapacity)
-    startWithApp(system, ref, () => local.push(actor))
+    startWhenAppReady(system, ref, () => local.push(actor))
   }
   const { coordinatedShutdown: shutdown } = system
   // Shutdown step 1 runs after singletons stop (step 0) and before the replicator's last writes (step 2).

@@ -1,5 +1,5 @@
 import type { Behavior } from '@troupe/actor'
-import { checkNames, isRuntimeName } from '@troupe/actor/spi'
+import { checkKnownOptions, isRuntimeName } from '@troupe/actor/spi'
 import { TroupeError } from '../errors.ts'
 import { checkName } from './entity.ts'
 import type { NodeContext } from './node-context.ts'
@@ -63,7 +63,7 @@ export function actor<M>(
   options: ActorOptions = {},
 ): ActorDefinition<M> {
   checkName(name, 'an actor')
-  checkNames(options, OPTIONS, TroupeError)
+  checkKnownOptions(options, OPTIONS, TroupeError)
   const { singleton = false, mailboxCapacity, role } = options
   if (role !== undefined) checkRole(role, `actor ${name}`, 'INVALID_DEFINITION')
   if (typeof create !== 'function' || Object(create)[Symbol.toStringTag] === 'AsyncFunction')

@@ -1,5 +1,5 @@
 import type { ActorSystemOptions } from '@troupe/actor'
-import { checkNames, switchesOf } from '@troupe/actor/spi'
+import { checkKnownOptions, featureFlagsOf } from '@troupe/actor/spi'
 import type { EntityRef, EntityType, StartOptions } from '@troupe/sharding'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { checkEdgeOptions, type EdgeOptions } from '../edge/options.ts'
@@ -229,9 +229,9 @@ export function checkApp(value: unknown): asserts value is App {
   if (typeof app?.entities !== 'object' || app.entities === null || Array.isArray(app.entities)) {
     throw invalid('expected an app: defineApp({ name, entities: { … } })')
   }
-  checkNames(app, OPTIONS, TroupeError)
+  checkKnownOptions(app, OPTIONS, TroupeError)
   checkName(app.name, 'an app')
-  switchesOf(app.defaults, TroupeError)
+  featureFlagsOf(app.defaults, TroupeError)
   const taken = new Map<string, unknown>()
   const roles = new Map<unknown, string | undefined>()
   for (const { key, entry, role } of listingsOf(app)) {
@@ -243,7 +243,7 @@ export function checkApp(value: unknown): asserts value is App {
     }
     if (entry instanceof Definition) {
       const listed = app.entities[key] as object
-      if (listed !== entry) checkNames(listed, { type: true, role: true }, TroupeError)
+      if (listed !== entry) checkKnownOptions(listed, { type: true, role: true }, TroupeError)
       if (role !== undefined) checkRole(role, `entities.${key}`, 'INVALID_DEFINITION')
       if (roles.has(entry) && roles.get(entry) !== role)
         throw invalid(`entities lists ${entry.name} with different roles; use one for all its keys`)

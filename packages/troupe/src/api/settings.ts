@@ -1,5 +1,5 @@
 import type { ActorSystemOptions } from '@troupe/actor'
-import { checkNames } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import type { ClusterSettings } from '@troupe/cluster'
 import {
   defaultReplicatorSettings,
@@ -47,7 +47,7 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
  */
 export function checkSettings(settings: AppSettings): void {
   if (!isObject(settings)) throw invalid('settings', 'an object', settings)
-  checkNames(settings, { ...OBJECTS, ...MINIMUMS, readyWhenCutOff: true }, TroupeError)
+  checkKnownOptions(settings, { ...OBJECTS, ...MINIMUMS, readyWhenCutOff: true }, TroupeError)
   const { readyWhenCutOff = true, ...others } = settings
   if (typeof readyWhenCutOff !== 'boolean')
     throw invalid('settings.readyWhenCutOff', 'true or false', readyWhenCutOff)
@@ -79,7 +79,7 @@ export function replicatorSettingsOf(
 function checkReplicator(settings: NonNullable<AppSettings['replicator']>): void {
   const optional = { writeBehindMs: 0, probeIntervalMs: 0, areNeighbours: () => true }
   const samples: Record<string, unknown> = { ...defaultReplicatorSettings, ...optional }
-  checkNames(settings, samples, TroupeError)
+  checkKnownOptions(settings, samples, TroupeError)
   for (const [name, value] of Object.entries(settings))
     if (value !== undefined && kindOf(value) !== kindOf(samples[name]))
       throw invalid(`settings.replicator.${name}`, kindOf(samples[name]), value)

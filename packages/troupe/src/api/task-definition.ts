@@ -1,4 +1,4 @@
-import { checkNames } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 
@@ -23,7 +23,7 @@ export function checkTask(type: string, name: string, options: Options | undefin
     throw new TroupeError('INVALID_DEFINITION', `entity ${type}: tasks.${name}${problem}`)
   }
   if (typeof options !== 'object' || options === null) return refuse(' must be { run }')
-  checkNames(options, OPTIONS, TroupeError)
+  checkKnownOptions(options, OPTIONS, TroupeError)
   const { run, failed, timeout, attempts = Infinity, concurrency = CONCURRENCY } = options
   if (typeof run !== 'function') refuse('.run must be a function')
   if (failed !== undefined && typeof failed !== 'function') refuse('.failed must be a function')

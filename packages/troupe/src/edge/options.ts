@@ -1,4 +1,4 @@
-import { checkNames } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import type { AnyKey, Derived } from '@troupe/replicator'
 import type { IncomingMessage } from 'node:http'
 import { TroupeError } from '../errors.ts'
@@ -67,7 +67,7 @@ export function exposedBy(
 export function checkEdgeOptions(options: EdgeOptions<never>): void {
   if (typeof options?.authorize !== 'function')
     throw invalid('authorize must be a function; to admit every client, use authorize: () => true')
-  checkNames(options, OPTIONS, TroupeError)
+  checkKnownOptions(options, OPTIONS, TroupeError)
   const { read = [], write = [], origins = [], clientsMax = 1 } = options
   if (!isListOf(read, (entry) => isKey(entry) || isView(entry)))
     throw invalid(

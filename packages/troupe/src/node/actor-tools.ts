@@ -9,7 +9,7 @@ import {
   describeActivity,
   isRuntimeName,
   mailboxSize,
-  nameFor,
+  escapeActorName,
   remainingMs,
   type SystemCore,
   typeOf,
@@ -60,7 +60,8 @@ export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorG
   if (name === undefined || target === undefined) return targets.slice(0, GROUPS_MAX).map(groupOf)
   const group = { ...groupOf(target), name }
   if (id === undefined && target.key !== undefined) return [{ ...group, ids: idsOf(target) }]
-  const [cell] = id === undefined ? target.running.values() : [target.running.get(nameFor(id))]
+  const [cell] =
+    id === undefined ? target.running.values() : [target.running.get(escapeActorName(id))]
   return [{ ...group, ...(cell && { actor: inspect(cell, node.name) }) }]
 }
 
@@ -97,7 +98,7 @@ export async function sendMessage(
   } catch (error) {
     const { code } = error as { code?: string }
     if (code === 'INVALID_ENTITY_ID') throw new TroupeError(code, reasonOf(error))
-    if (error instanceof ActorError && (node.system as SystemCore).switches.reportsThrows)
+    if (error instanceof ActorError && (node.system as SystemCore).features.reportsThrows)
       throw new TroupeError(error.code as TroupeErrorCode, error.message)
     throw new TroupeError('CALL_TIMED_OUT', `no reply from ${target}: ${reasonOf(error)}`)
   }

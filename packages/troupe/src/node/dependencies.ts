@@ -1,5 +1,5 @@
 /** Creates an app's dependencies, and adds their disposers to the node's shutdown. */
-import { addShutdownStep, checkNames, type SystemCore } from '@troupe/actor/spi'
+import { addShutdownStep, checkKnownOptions, type SystemCore } from '@troupe/actor/spi'
 import type { ShutdownTurn } from '@troupe/actor'
 import { replicatorOf } from '@troupe/replicator/spi'
 import type { App } from '../api/app.ts'
@@ -32,7 +32,7 @@ export async function createDeps(
 ): Promise<void> {
   const { system, deps } = node
   const factories = (node.app.deps ?? {}) as Record<string, (node: NodeContext) => unknown>
-  checkNames(replaced, factories, TroupeError)
+  checkKnownOptions(replaced, factories, TroupeError)
   depsBySystem.set(system, Object.assign(deps, replaced))
   const addDisposer = disposersOf(node, Object.keys(factories).length)
   for (const [index, [name, create]] of Object.entries(factories).entries()) {
@@ -53,7 +53,7 @@ function disposersOf(
   node: Node,
   count: number,
 ): (index: number, name: string, disposer: () => (() => unknown) | undefined) => void {
-  const { coordinatedShutdown: shutdown, switches } = node.system as SystemCore
+  const { coordinatedShutdown: shutdown, features: switches } = node.system as SystemCore
   const { disposesInReverse, runsAppAsMember } = switches
   let mayDispose: Promise<void> | undefined
   const prepare = async (): Promise<void> => {

@@ -90,7 +90,7 @@ export class Monitor {
     const { app, cluster, system, shards, metrics, persistence, budget } = this.#node
     const { members, unreachable, leader } = cluster.state
     const [{ roles }, missingRoles] = [cluster.settings, this.#node.missingRoles.all]
-    const { permanentlyStoppedActors } = system as SystemCore
+    const { failedAppActors: permanentlyStoppedActors } = system as SystemCore
     return {
       app: app.name,
       ...releaseOf(cluster),

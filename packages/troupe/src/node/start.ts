@@ -1,5 +1,5 @@
 import { ActorSystem, type ActorSystemOptions, Behaviors } from '@troupe/actor'
-import { checkNames, traceMessages } from '@troupe/actor/spi'
+import { checkKnownOptions, traceMessages } from '@troupe/actor/spi'
 import { type Arbiter, Cluster, type ClusterSettings } from '@troupe/cluster'
 import { clusterSettings, rosterSlots } from '@troupe/cluster/spi'
 import type { PersistenceStore } from '@troupe/persistence'
@@ -69,7 +69,7 @@ export async function startNode(
   { isDev = false, ...internals }: Internals = {},
 ): Promise<RunningNode> {
   checkApp(app)
-  checkNames(options, OPTIONS, TroupeError)
+  checkKnownOptions(options, OPTIONS, TroupeError)
   const setting = storeOf(options)
   const { name, sharding, deps, signal, platform } = options
   const { logger = app.settings?.logger, observer = app.settings?.observer } = options

@@ -1,5 +1,5 @@
 import { type ActorCell, actorName, isBusy, type SystemCore } from '@troupe/actor/spi'
-import { inPlaceCheckOf } from '@troupe/replicator/spi'
+import { mutationDetectorOf } from '@troupe/replicator/spi'
 import type { RunningNode } from '../node/running-node.ts'
 import { type Backend, type Machine, waitFor } from './backend.ts'
 
@@ -10,7 +10,7 @@ import { type Backend, type Machine, waitFor } from './backend.ts'
 export function checkReplicas({ machines, record }: Backend): void {
   for (const { name, node } of machines)
     if (node !== undefined && !record.timeline.isRunningOn(name) && !hasBusyActor(node))
-      for (const each of inPlaceCheckOf(node.data).findAll()) each.report()
+      for (const each of mutationDetectorOf(node.data).findMutations()) each.report()
 }
 
 /**
@@ -22,7 +22,9 @@ export function awaitReplicas(
   machines: readonly Machine[] = backend.machines,
 ): Promise<void> | undefined {
   if (!backend.isVirtual || !backend.record.listsWarnings) return undefined
-  const found = machines.flatMap(({ node }) => (node ? inPlaceCheckOf(node.data).findAll() : []))
+  const found = machines.flatMap(({ node }) =>
+    node ? mutationDetectorOf(node.data).findMutations() : [],
+  )
   if (found.length === 0) return undefined
   if (machines === backend.machines) backend.record.lastCheck = undefined
   return waitFor(backend, () => !found.some((each) => each.remains()), 60_000).then(() => {

@@ -1,4 +1,4 @@
-import { checkNames } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import { type App, checkApp, definitionsOf, listingsOf } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
 import { adviceFor, type Backend, type Machine, machineNamed, waitFor } from './backend.ts'
@@ -29,8 +29,8 @@ export class Deploys {
 
   async deploy(app: unknown, options: DeployOptions): Promise<void> {
     checkApp(app)
-    checkNames(options, { nodes: true, deps: true }, TroupeError)
-    checkNames(options.deps ?? {}, app.deps ?? {}, TroupeError)
+    checkKnownOptions(options, { nodes: true, deps: true }, TroupeError)
+    checkKnownOptions(options.deps ?? {}, app.deps ?? {}, TroupeError)
     if (app.name !== this.latest.name) {
       const message = `deploy got the app ${app.name}, and the cluster runs ${this.latest.name}; releases of one app have the same name`
       throw new TroupeError('INVALID_SETTING', message)

@@ -1,5 +1,5 @@
 /** Opens a `troupe/edge` client on the test's clock. It runs production code over a simulated socket. */
-import { checkNames } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import { IncomingMessage } from 'node:http'
 import { checkOptions } from '../edge/client/arguments.ts'
 import { EdgeReplica } from '../edge/client/replica.ts'
@@ -21,7 +21,7 @@ import { MemorySocket } from './memory-socket.ts'
 import type { TestEdge, TestEdgeOptions } from './types.ts'
 
 export async function openDevice(backend: Backend, given: TestEdgeOptions = {}): Promise<TestEdge> {
-  checkNames(given, OPTIONS, TroupeError)
+  checkKnownOptions(given, OPTIONS, TroupeError)
   const { nodes = backend.machines, headers = {}, storage = memoryStorage(), ...options } = given
   const names = namesOf(backend, nodes as never, 'the nodes option of openEdge')
   if (!names.some((name) => machineNamed(backend, name).release.app.edge))

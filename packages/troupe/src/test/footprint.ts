@@ -87,7 +87,7 @@ function countReplicated({ data }: RunningNode, add: Add): void {
     if (value === undefined) continue
     add(`replicated entries ${group}`, 'size' in value ? Number(value.size) : 0)
     add(`replicated tombstones ${group}`, value instanceof LWWMap ? value.tombstones : 0)
-    add(`replicated bytes ${group}`, table.encodeState(name).length)
+    add(`replicated bytes ${group}`, table.encodeForMeasuring(name).length)
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import '../node/second-copy.ts'
 import './save-compile-cache.ts'
-import { checkNames, switchesOf } from '@troupe/actor/spi'
+import { checkKnownOptions, featureFlagsOf } from '@troupe/actor/spi'
 import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { checkSimulation, type PlayOptions, type SimulationBody } from '@troupe/testkit/simulator'
@@ -343,7 +343,7 @@ function withDefaults<Options extends TestAppOptions>(
   return {
     ...options,
     ...(logger && { logger }),
-    ...(switchesOf(defaults).enablesTestOptions && {
+    ...(featureFlagsOf(defaults).enablesTestOptions && {
       arbiter:
         options.arbiter ??
         allowsArbiter({ ...settings?.cluster, arbiter: undefined, ...options.cluster }),
@@ -356,7 +356,7 @@ function withDefaults<Options extends TestAppOptions>(
 
 function checked(app: unknown, options: TestAppOptions, names: object): App {
   checkApp(app)
-  checkNames(
+  checkKnownOptions(
     options,
     {
       nodes: true,

@@ -1,4 +1,4 @@
-import { switchesOf } from '@troupe/actor/spi'
+import { featureFlagsOf } from '@troupe/actor/spi'
 import { type FaultPlan, faults, type Simulation } from '@troupe/testkit/simulator'
 import { type Backend, type Machine, waitFor } from './backend.ts'
 import { whenAllReady } from './harness.ts'
@@ -53,7 +53,7 @@ export async function injectFaults(
 
 function trustsStore({ node, release }: Machine): boolean {
   const isHealthy = node?.persistence.health.isHealthy !== false
-  return isHealthy || !switchesOf(release.app.defaults).expectsFaultErrors
+  return isHealthy || !featureFlagsOf(release.app.defaults).expectsFaultErrors
 }
 
 interface StoreCut {

@@ -28,7 +28,7 @@ export class OwnedDeps {
   async disposeAll(): Promise<void> {
     const queues = new Map<object, CreatedDep[]>()
     for (const created of this.#open.values()) {
-      const key = (created.node.system as SystemCore).switches.disposesInReverse
+      const key = (created.node.system as SystemCore).features.disposesInReverse
         ? created.node
         : created
       queues.set(key, [created, ...(queues.get(key) ?? [])])
@@ -89,7 +89,7 @@ async function finishes(
   work: Promise<unknown>,
 ): Promise<boolean> {
   const isDone = await isDoneWithin(work, slowFactories.has(factory) ? BRIEF_WAIT_MS : WAIT_MS)
-  if (!isDone && (node.system as SystemCore).switches.skipsHungDisposers) slowFactories.add(factory)
+  if (!isDone && (node.system as SystemCore).features.skipsHungDisposers) slowFactories.add(factory)
   // If `work` ever finishes, it did not hang, so give the factory its full timeout again.
   void Promise.allSettled([work]).then(() => slowFactories.delete(factory))
   return isDone

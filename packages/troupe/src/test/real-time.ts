@@ -1,5 +1,5 @@
 import { ActorSystem, Behaviors, type Logger, nodePlatform, type Random } from '@troupe/actor'
-import { switchesOf } from '@troupe/actor/spi'
+import { featureFlagsOf } from '@troupe/actor/spi'
 import { Cluster, localClusterSettings } from '@troupe/cluster'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore } from '@troupe/testkit'
@@ -270,7 +270,7 @@ class RealMachine implements Machine {
       this.port = Number(cluster.self.address.split(':').at(-1))
       const keys = backend.hasArbiter ? backend.slots.storeOf(cluster, travel) : this.#keyStore
       backend.record.follow(this, system, () => backend.now())
-      if (switchesOf(app.defaults).runsAppAsMember) {
+      if (featureFlagsOf(app.defaults).runsAppAsMember) {
         this.joining = cluster
         waits()
       }

@@ -1,6 +1,6 @@
 /** Records a test app's timeline, and the errors that reached no caller. */
 import type { ActorSystem } from '@troupe/actor'
-import { topLevelNameOf, type Mistake, switchesOf } from '@troupe/actor/spi'
+import { topLevelNameOf, type Mistake, featureFlagsOf } from '@troupe/actor/spi'
 import type { MessageLog } from '@troupe/testkit/cluster'
 import { inspect } from 'node:util'
 import type { App } from '../api/app.ts'
@@ -113,7 +113,7 @@ export class TestRecord implements TimelineSink {
    * Prints actors' errors and warnings. Under `strict: 'all'` or `'warnings'`, also adds distinct errors to `errors`.
    */
   watch(messages: MessageLog, app: App): void {
-    const { expectsFaultErrors, failsEmptyChecks } = switchesOf(app.defaults)
+    const { expectsFaultErrors, failsEmptyChecks } = featureFlagsOf(app.defaults)
     this.#expectsFaultErrors = expectsFaultErrors
     this.#messages = messages
     const listsMistakes = this.#strict === 'all' || this.#strict === 'warnings'

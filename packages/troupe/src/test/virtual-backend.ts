@@ -1,5 +1,5 @@
 import { reasonOf } from '@troupe/actor'
-import { switchesOf, timerTask } from '@troupe/actor/spi'
+import { featureFlagsOf, timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore, TestKitError } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
@@ -59,7 +59,7 @@ export async function virtualBackend(
   record?: TestRecord,
 ): Promise<Backend> {
   const { world, network } = cluster
-  if (switchesOf(app.defaults).passesLocks) internalsOf(world).sockets.blockedMs = BLOCKED_MS
+  if (featureFlagsOf(app.defaults).passesLocks) internalsOf(world).sockets.blockedMs = BLOCKED_MS
   const random = cluster.random('store')
   const roster = rosters.get(world)
   const store = new TestStore(opened, random, roster)

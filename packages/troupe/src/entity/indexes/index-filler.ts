@@ -3,7 +3,7 @@ import {
   runOutsideAsyncContext,
   type Figure,
   MetricSources,
-  nameFor,
+  escapeActorName,
   RateLimitedLog,
 } from '@troupe/actor/spi'
 import type { IndexRound, IndexStore } from '@troupe/persistence'
@@ -238,7 +238,7 @@ function keyOf(index: string): ServiceKey<never> {
 }
 
 function markerOf(uid: string): string {
-  return nameFor(`troupe-indexes-${uid}`)
+  return escapeActorName(`troupe-indexes-${uid}`)
 }
 
 const FIGURES: readonly Figure<IndexState>[] = [

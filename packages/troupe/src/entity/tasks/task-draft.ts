@@ -1,4 +1,4 @@
-import { checkNames } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import type { TaskOptions } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
 import type { StoredEntity } from '../stored-entity.ts'
@@ -56,7 +56,7 @@ export class TaskDraft {
     this.#entity.owner.definition.task(name)
     if (typeof options !== 'object' || options === null)
       throw new TroupeError('INVALID_SETTING', `the options of task ${name} must be { key }`)
-    checkNames(options, { key: true }, TroupeError)
+    checkKnownOptions(options, { key: true }, TroupeError)
     const { key = '' } = options
     if (isTag(key)) return key
     const message = `the key of task ${name} must be a string of up to 200 characters without control characters`

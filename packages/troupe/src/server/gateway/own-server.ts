@@ -1,4 +1,4 @@
-import { checkNames } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { NodeContext } from '../../api/app.ts'
 import { TroupeError } from '../../errors.ts'
@@ -27,7 +27,7 @@ export function serveGateway(
 ): void {
   if (!(node instanceof RunningNode)) throw invalid('serveGateway needs a node from start()')
   checkServer(server, 'serveGateway')
-  checkNames(options, { token: true, exclusive: true }, TroupeError)
+  checkKnownOptions(options, { token: true, exclusive: true }, TroupeError)
   const { token, exclusive } = options
   if (token !== undefined && (typeof token !== 'string' || !/^[ -~]*$/.test(token.trim())))
     throw invalid('the token must be printable ASCII')

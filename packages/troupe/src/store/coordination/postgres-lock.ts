@@ -22,12 +22,12 @@ export async function lockDatabase(url: string): Promise<() => void> {
     await database.query('select 1')
     // Retry, because a killed launcher's nodes take a moment to exit.
     for (let attempt = 0; holder === undefined; attempt++) {
-      if (attempt === 8) throw inUse(database.place, 'another troupe dev or troupe start')
+      if (attempt === 8) throw inUse(database.displayAddress, 'another troupe dev or troupe start')
       if (attempt > 0) await sleep(250)
       holder = await acquire(url, `${TRY_LOCK} and not exists (${OTHER_NODES})`)
     }
   } catch (cause) {
-    throw notOpened(database.place, cause)
+    throw notOpened(database.displayAddress, cause)
   } finally {
     await database.close()
   }
@@ -41,7 +41,7 @@ export async function refuseLockedDatabase(database: PostgresDatabase): Promise<
     .query<{ is_free: boolean }>(`select pg_try_advisory_xact_lock_shared(${KEY}) as is_free`)
     // Ignore failures: the node's next use of the store reports them.
     .catch(() => [])
-  if (row?.is_free === false) throw inUse(database.place, 'troupe dev')
+  if (row?.is_free === false) throw inUse(database.displayAddress, 'troupe dev')
 }
 
 /**

@@ -16,7 +16,7 @@ export class PostgresRecords implements Records {
   readonly #database: PostgresDatabase
   readonly #layouts: readonly PostgresLayout[]
 
-  /** If `isApp` is true, `check` and `open` also handle the tables of entities and durable keys. */
+  /** If `isApp` is true, `checkSchema` and `open` also handle the tables of entities and durable keys. */
   constructor(url: string, isApp: boolean) {
     this.#database = new PostgresDatabase(
       { url, connectionsMax: 2 },
@@ -27,7 +27,7 @@ export class PostgresRecords implements Records {
         Invalid: TroupeError,
       },
     )
-    this.place = this.#database.place
+    this.place = this.#database.displayAddress
     this.#layouts = isApp ? APP_LAYOUTS : [LAYOUT]
   }
 
@@ -37,7 +37,8 @@ export class PostgresRecords implements Records {
 
   async check(): Promise<boolean> {
     const versions = new Map<PostgresLayout, number>()
-    for (const layout of this.#layouts) versions.set(layout, await this.#database.check(layout))
+    for (const layout of this.#layouts)
+      versions.set(layout, await this.#database.checkSchema(layout))
     return versions.get(LAYOUT) !== 0
   }
 

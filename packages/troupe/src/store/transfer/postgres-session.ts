@@ -28,7 +28,7 @@ export class PostgresSession {
       Invalid: TroupeError,
     }
     this.#database = new PostgresDatabase({ url, connectionsMax: 1 }, driver)
-    this.place = this.#database.place
+    this.place = this.#database.displayAddress
   }
 
   /** Starts a transaction with its own timeouts instead of the server's defaults. */

@@ -2,12 +2,12 @@
  * Limits the CPU time spent checking whether written values lose data when encoded. `ValueAudit` limits that for each
  * key, and this class for the whole node. Over budget, it admits a sample, plus one whole update per key per second.
  */
-export class AuditBudget {
+export class EncodingCheckLimiter {
   #tokens = BURST
   #refilledAt = 0
   #skippedCount = 0
 
-  admits(entry: { auditedAt: number | undefined }, now: number): boolean {
+  tryAcquire(entry: { auditedAt: number | undefined }, now: number): boolean {
     this.#tokens = Math.min(BURST, this.#tokens + (now - this.#refilledAt) * VALUES_PER_MS)
     this.#refilledAt = now
     // Round the value, because V8 stores small integers without allocating.

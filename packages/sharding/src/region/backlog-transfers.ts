@@ -14,14 +14,14 @@ import type { Region } from './region.ts'
  * `BacklogFollows` to every host, and each replies `BacklogAwaited`. The one that gets the shard opens it only when a
  * `Drained` marker ends the backlog, or at a timeout. The messages themselves wait in the buffer of `Region`.
  */
-export class Backlogs {
+export class BacklogTransfers {
   readonly #env: Environment
   readonly #region: Region
   readonly #log: RateLimitedLog
   /** The stopped shards for which `BacklogFollows` was sent, with the uids of hosts that have not replied. */
   readonly #announced = new Map<ShardId, { readonly peers: Set<string>; readonly until: number }>()
   /** The uids of hosts that have ever replied to `BacklogFollows`. Nodes on the first release never do. */
-  readonly #hostsTakingBacklogs = new Set<string>()
+  readonly #supportingHosts = new Set<string>()
 
   constructor(env: Environment, region: Region, log: Logger) {
     this.#env = env
@@ -66,7 +66,7 @@ export class Backlogs {
 
   /** Handles a host's `BacklogAwaited`. Returns false if it is for another epoch than the hosted one. */
   onAcknowledged({ uid }: UniqueAddress, { shard, epoch }: HandOffMessage): boolean {
-    this.#hostsTakingBacklogs.add(uid)
+    this.#supportingHosts.add(uid)
     if (epoch !== this.#region.epochOf(shard)) return false
     this.#announced.get(shard)?.peers.delete(uid)
     return true
@@ -79,7 +79,7 @@ export class Backlogs {
   /** Sends a message to its shard's owner. Drops a backlog's timer if the owner's release may not accept it. */
   forward(envelope: Envelope, to: UniqueAddress): void {
     const { cluster, links } = this.#env
-    if (envelope.message instanceof CarriedTimer && !this.#hostsTakingBacklogs.has(to.uid)) {
+    if (envelope.message instanceof CarriedTimer && !this.#supportingHosts.has(to.uid)) {
       // The host may have missed the announcement of the backlog. Each release with entity rows accepts timers.
       const features = cluster.remoting.featuresOf(to)
       if (((features ?? 0) & FEATURES.EntityRows) === 0)

@@ -1,17 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { SupervisorStrategy } from '../supervision.ts'
-import { RestartDecision } from './restart-decision.ts'
+import { RestartPolicy } from './restart-policy.ts'
 
-const at = (decision: RestartDecision, now: number, random = 0) =>
-  decision.decide(now, random, false)
+const at = (decision: RestartPolicy, now: number, random = 0) => decision.decide(now, random, false)
 
-describe('RestartDecision', () => {
+describe('RestartPolicy', () => {
   it('resumes or stops a failed actor according to the strategy', () => {
-    expect(at(new RestartDecision(SupervisorStrategy.resume), 0)).toEqual({
+    expect(at(new RestartPolicy(SupervisorStrategy.resume), 0)).toEqual({
       type: 'Resume',
       logLevel: 'error',
     })
-    expect(at(new RestartDecision(SupervisorStrategy.stop), 0)).toEqual({
+    expect(at(new RestartPolicy(SupervisorStrategy.stop), 0)).toEqual({
       type: 'Stop',
       logLevel: 'error',
     })
@@ -19,7 +18,7 @@ describe('RestartDecision', () => {
 
   it('stops an actor that fails during startup if the strategy is `resume`, or `restart` without a limit', () => {
     for (const strategy of [SupervisorStrategy.resume, SupervisorStrategy.restart()]) {
-      expect(new RestartDecision(strategy).decide(0, 0, true)).toEqual({
+      expect(new RestartPolicy(strategy).decide(0, 0, true)).toEqual({
         type: 'Stop',
         logLevel: 'error',
       })
@@ -27,8 +26,8 @@ describe('RestartDecision', () => {
   })
 
   it('restarts an actor that fails during startup if restarts are limited or use backoff', () => {
-    const limited = new RestartDecision(SupervisorStrategy.restart({ limit: 1 }))
-    const delayed = new RestartDecision(
+    const limited = new RestartPolicy(SupervisorStrategy.restart({ limit: 1 }))
+    const delayed = new RestartPolicy(
       SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 1_000 }),
     )
 
@@ -43,8 +42,8 @@ describe('RestartDecision', () => {
   })
 })
 
-describe('RestartDecision with a restart limit', () => {
-  const fresh = () => new RestartDecision(SupervisorStrategy.restart({ limit: 3, withinMs: 1_000 }))
+describe('RestartPolicy with a restart limit', () => {
+  const fresh = () => new RestartPolicy(SupervisorStrategy.restart({ limit: 3, withinMs: 1_000 }))
 
   it('restarts three times and stops at the fourth failure when the limit is 3', () => {
     const decision = fresh()
@@ -65,14 +64,14 @@ describe('RestartDecision with a restart limit', () => {
   })
 
   it('never resets the failure count if withinMs is not set', () => {
-    const decision = new RestartDecision(SupervisorStrategy.restart({ limit: 1 }))
+    const decision = new RestartPolicy(SupervisorStrategy.restart({ limit: 1 }))
 
     expect(at(decision, 0).type).toBe('Restart')
     expect(at(decision, 1e12).type).toBe('Stop')
   })
 })
 
-describe('RestartDecision with backoff', () => {
+describe('RestartPolicy with backoff', () => {
   const strategy = SupervisorStrategy.restartWithBackoff({
     minMs: 100,
     maxMs: 1_000,
@@ -81,7 +80,7 @@ describe('RestartDecision with backoff', () => {
   })
 
   it('doubles the restart delay up to maxMs', () => {
-    const decision = new RestartDecision(strategy)
+    const decision = new RestartPolicy(strategy)
 
     const pauses = [0, 1, 2, 3, 4, 5].map((now) => at(decision, now))
 
@@ -91,14 +90,14 @@ describe('RestartDecision with backoff', () => {
   })
 
   it('adds jitter to the restart delay according to randomFactor', () => {
-    expect(at(new RestartDecision(strategy), 0, 0.5)).toMatchObject({ delayMs: 125 })
-    expect(at(new RestartDecision(strategy), 0, 0.999)).toMatchObject({
+    expect(at(new RestartPolicy(strategy), 0, 0.5)).toMatchObject({ delayMs: 125 })
+    expect(at(new RestartPolicy(strategy), 0, 0.999)).toMatchObject({
       delayMs: expect.closeTo(149.95),
     })
   })
 
   it('resets the restart delay to minMs once the restarted actor has run for resetAfterMs without a failure', () => {
-    const decision = new RestartDecision(strategy)
+    const decision = new RestartPolicy(strategy)
     at(decision, 0)
 
     expect(at(decision, 5_099)).toMatchObject({ delayMs: 200 })
@@ -106,7 +105,7 @@ describe('RestartDecision with backoff', () => {
   })
 
   it('stops the actor once consecutive restarts have reached the limit', () => {
-    const decision = new RestartDecision(
+    const decision = new RestartPolicy(
       SupervisorStrategy.restartWithBackoff({ minMs: 1, maxMs: 1, limit: 2 }),
     )
 

@@ -1,7 +1,7 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { BoundedCounter } from '@troupe/crdt'
 import { DeltaAssembler } from '../exchange/dissemination.ts'
-import { rightsIn } from '../housekeeping/value-pruner.ts'
+import { localRightsIn } from '../housekeeping/value-pruner.ts'
 import { MESSAGE_BYTES_LIMIT } from '../settings.ts'
 import { isRefusal, type MergeOutcome } from '../table/replica-table.ts'
 import type { MessageOf } from '../wire/protocol.ts'
@@ -9,14 +9,14 @@ import type { Parts } from './parts.ts'
 import type { SendScheduler } from './send-scheduler.ts'
 
 /** The receiving side of a write: merges the peers' deltas and deletions, and acknowledges or refuses each. */
-export class ReceivedChanges {
+export class ChangeReceiver {
   readonly #parts: Parts
-  readonly #sender: SendScheduler
+  readonly #sendScheduler: SendScheduler
   readonly #assembler = new DeltaAssembler(MESSAGE_BYTES_LIMIT)
 
   constructor(parts: Parts, sender: SendScheduler) {
     this.#parts = parts
-    this.#sender = sender
+    this.#sendScheduler = sender
   }
 
   deltaReceived(from: UniqueAddress, node: string, message: MessageOf<'Delta'>): void {
@@ -38,7 +38,7 @@ export class ReceivedChanges {
     }
     const deleted = outcome === 'Deleted' && table.find(name)
     if (deleted) dissemination.queueFullState(node, [deleted])
-    this.#acknowledgeWhenStored(from, message)
+    this.#ackWhenStored(from, message)
   }
 
   pieceReceived(node: string, { number, state }: MessageOf<'Piece'>): void {
@@ -50,7 +50,7 @@ export class ReceivedChanges {
     const { name, deletedAt } = message
     if (staleDeletions.admitDeletion(name, deletedAt))
       this.#applyAndForward(name, node, () => table.delete(name, env.now(), deletedAt))
-    this.#acknowledgeWhenStored(from, message)
+    this.#ackWhenStored(from, message)
   }
 
   nodeRemoved(node: string): void {
@@ -62,7 +62,7 @@ export class ReceivedChanges {
     const { env, table, dissemination, housekeeping } = this.#parts
     const { valueType, state, layout } = message
     const hasRights = valueType === BoundedCounter.typeName
-    const before = hasRights ? rightsIn(table.find(name)) : 0
+    const before = hasRights ? localRightsIn(table.find(name)) : 0
     const outcome = this.#applyAndForward(name, source, () =>
       table.merge(name, valueType, state, env.now(), layout),
     )
@@ -70,11 +70,11 @@ export class ReceivedChanges {
     const marked = layout?.length ? table.find(name) : undefined
     if (marked?.counterIncarnation?.hasDiscardedCounts === true) {
       marked.counterIncarnation.hasDiscardedCounts = false
-      for (const node of dissemination.nodeKeys) dissemination.queueFullState(node, [marked])
+      for (const node of dissemination.peerKeys) dissemination.queueFullState(node, [marked])
       env.requestFlush()
     }
     const entry = hasRights && table.find(name)
-    if (entry && rightsIn(entry) > before)
+    if (entry && localRightsIn(entry) > before)
       housekeeping.valuePruner.returnDuplicatedRights(entry, before, housekeeping.isMember)
     // This node inherits the bounded counter rights of its previous process. More of those can arrive late, from
     // another node's store, so check after each change.
@@ -102,10 +102,7 @@ export class ReceivedChanges {
   }
 
   /** Acknowledges a received change. For a durable key without `writeBehindMs`, waits until it is stored. */
-  #acknowledgeWhenStored(
-    from: UniqueAddress,
-    { name, number }: MessageOf<'Delta' | 'Deletion'>,
-  ): void {
+  #ackWhenStored(from: UniqueAddress, { name, number }: MessageOf<'Delta' | 'Deletion'>): void {
     const { env, table, durable } = this.#parts
     const entry = durable && table.find(name)
     if (entry === undefined) {
@@ -120,8 +117,8 @@ export class ReceivedChanges {
 
   acknowledge(to: UniqueAddress, number: number): void {
     const { env, dissemination } = this.#parts
-    dissemination.acknowledge(to, number)
-    this.#sender.sendNow()
+    dissemination.queueAck(to, number)
+    this.#sendScheduler.sendInMicrotask()
     env.requestFlush()
   }
 }

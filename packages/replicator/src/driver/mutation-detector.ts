@@ -29,7 +29,7 @@ interface ChangedObject {
  * Finds objects that the application has mutated inside a replicated value without writing them back. "Get, change,
  * put" is correct even across an `await`, so an object is reported only after a minute.
  */
-export class InPlaceCheck {
+export class MutationDetector {
   readonly #system: ActorSystem
   readonly #table: ReplicaTable
   readonly #counters: Counters
@@ -44,16 +44,16 @@ export class InPlaceCheck {
     this.#table = table
     this.#counters = counters
     this.#log = new RateLimitedLog(system.log, system.platform.clock)
-    table.onOutsideChange = (entry) => this.#reportOutsideChange(entry)
+    table.onUntrackedChange = (entry) => this.#reportUntrackedChange(entry)
   }
 
   /** Reports objects still mutated after `SUSPECT_MS`, and samples the next entries. */
   tick(): void {
     const now = this.#system.platform.clock.monotonicMs()
     for (const [held, suspect] of this.#mutatedObjects) {
-      if (isSameWrite(suspect) && now - suspect.since < SUSPECT_MS) continue
+      if (isNotWrittenBack(suspect) && now - suspect.since < SUSPECT_MS) continue
       this.#mutatedObjects.delete(held)
-      if (isSameWrite(suspect)) this.#reportIfChanged(suspect)
+      if (isNotWrittenBack(suspect)) this.#reportIfMutated(suspect)
     }
     this.#currentScan ??= this.#storedObjects()
     for (let budget = TICK_BYTES; budget > 0; budget -= STEP_BYTES) {
@@ -73,14 +73,14 @@ export class InPlaceCheck {
   }
 
   /** Returns all mutated, unreported objects. The calling test decides when to report them. */
-  findAll(): ChangedObject[] {
+  findMutations(): ChangedObject[] {
     const found: ChangedObject[] = []
     for (const place of this.#storedObjects()) {
-      if (place === undefined || !this.#isUnreported(place)) continue
+      if (place === undefined || !this.#hasNewMutation(place)) continue
       const write = { ...place, value: place.held.value, valueHash: place.held.valueHash }
       found.push({
-        remains: () => isSameWrite(write) && this.#isUnreported(place),
-        report: () => this.#reportIfChanged(place),
+        remains: () => isNotWrittenBack(write) && this.#hasNewMutation(place),
+        report: () => this.#reportIfMutated(place),
       })
     }
     return found
@@ -95,7 +95,7 @@ export class InPlaceCheck {
       yield undefined
       const crdt = entry.value
       if (crdt === undefined || isRuntimeKey(entry.name)) continue
-      if (entry.changes > entry.recordedChanges) this.#reportOutsideChange(entry)
+      if (entry.changes > entry.trackedUpTo) this.#reportUntrackedChange(entry)
       for (const held of heldValues(crdt)) {
         if (entry.value !== crdt) break
         yield { entry, crdt, held }
@@ -103,7 +103,7 @@ export class InPlaceCheck {
     }
   }
 
-  #reportOutsideChange(entry: Entry): void {
+  #reportUntrackedChange(entry: Entry): void {
     if (this.#reported.has(entry)) return
     this.#reported.add(entry)
     mistakeLog(this.#system, { log: this.#log, subject: entry.name }).warn(
@@ -112,14 +112,14 @@ export class InPlaceCheck {
     )
   }
 
-  #isUnreported({ entry, crdt, held }: StoredObject): boolean {
+  #hasNewMutation({ entry, crdt, held }: StoredObject): boolean {
     return (
       entry.value === crdt && !this.#reported.has(held.value as object) && examine(held).isChanged
     )
   }
 
-  #reportIfChanged(place: StoredObject): void {
-    if (!this.#isUnreported(place)) return
+  #reportIfMutated(place: StoredObject): void {
+    if (!this.#hasNewMutation(place)) return
     const { entry, crdt, held } = place
     this.#reported.add(held.value as object)
     const count = ++this.#counters.changedInPlace
@@ -132,7 +132,7 @@ export class InPlaceCheck {
   }
 }
 
-function isSameWrite({ held, value, valueHash }: Omit<Suspect, 'since'>): boolean {
+function isNotWrittenBack({ held, value, valueHash }: Omit<Suspect, 'since'>): boolean {
   return held.value === value && held.valueHash === valueHash
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { CoordinatorContact } from './coordinator-client.ts'
+import { CoordinatorTracker } from './coordinator-client.ts'
 
 const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }
@@ -10,16 +10,16 @@ const areMembers =
     nodes.includes(node)
 
 /** A region that is registered with a, in term 3. */
-function withA(): CoordinatorContact {
-  const contact = new CoordinatorContact()
+function withA(): CoordinatorTracker {
+  const contact = new CoordinatorTracker()
   contact.onMembersChanged(a, areMembers(a, b, c))
   contact.onRegisterAck(3)
   return contact
 }
 
-describe('CoordinatorContact', () => {
+describe('CoordinatorTracker', () => {
   it('assumes that the oldest node is the coordinator until a coordinator is announced', () => {
-    const contact = new CoordinatorContact()
+    const contact = new CoordinatorTracker()
 
     expect(contact.onMembersChanged(a, areMembers(a))).toBe(true)
     expect(contact.onMembersChanged(a, areMembers(a, b))).toBe(false)
@@ -39,7 +39,7 @@ describe('CoordinatorContact', () => {
   })
 
   it('is unregistered after the coordinator is removed, but keeps wasRegistered true', () => {
-    const contact = new CoordinatorContact()
+    const contact = new CoordinatorTracker()
     contact.onMembersChanged(a, areMembers(a, b))
     expect(contact.wasRegistered).toBe(false)
     contact.onRegisterAck(3)
@@ -72,9 +72,9 @@ describe('CoordinatorContact', () => {
   })
 })
 
-describe("a region's registration in CoordinatorContact", () => {
+describe("a region's registration in CoordinatorTracker", () => {
   it('becomes due again when a later coordinator term is seen, and an acknowledgment from the old term is then ignored', () => {
-    const contact = new CoordinatorContact()
+    const contact = new CoordinatorTracker()
     contact.onMembersChanged(a, areMembers(a))
     contact.onRegisterAck(3)
 
@@ -87,7 +87,7 @@ describe("a region's registration in CoordinatorContact", () => {
   })
 
   it('is sent on every tick until it is acknowledged, and every ten ticks after that', () => {
-    const contact = new CoordinatorContact()
+    const contact = new CoordinatorTracker()
     contact.onMembersChanged(a, areMembers(a))
     const due = (ticks: number): string =>
       Array.from({ length: ticks }, () => {

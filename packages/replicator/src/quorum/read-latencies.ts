@@ -3,17 +3,17 @@
  *
  * Estimates rise immediately and fall slowly, so jitter causes few extra requests.
  */
-export class RoundTrips {
+export class ReadLatencies {
   readonly #estimateMsByNode = new Map<string, number>()
   readonly #avoidedUntil = new Map<string, number>()
 
-  replied(node: string, afterMs: number): void {
+  recordReply(node: string, afterMs: number): void {
     const before = this.#estimateMsByNode.get(node) ?? afterMs
     this.#estimateMsByNode.set(node, Math.max(afterMs, before + (afterMs - before) / 8))
   }
 
   /** Raises the peer's estimate, if it has one, to at least `forMs`, after a read has ended without its reply. */
-  silent(node: string, forMs: number): void {
+  recordNoReply(node: string, forMs: number): void {
     if (forMs > (this.#estimateMsByNode.get(node) ?? Infinity))
       this.#estimateMsByNode.set(node, forMs)
   }
