@@ -251,7 +251,7 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'budget: a short burst shortens turns',
     file: dispatcher,
-    search: 'this.#recentSlowHandlerMs >= BURST_MS',
+    search: 'this.#slowHandlerDebtMs >= BURST_MS',
     replacement: 'true',
     tests: fairness,
   },

@@ -231,7 +231,7 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'store check: other writers reuse the pages that it reads',
     file: at('lmdb-store'),
-    search: 'snapshot: guardFirstLmdbRead(root.useReadTransaction.bind(root))',
+    search: 'snapshot: explainLmdbPidClash(root.useReadTransaction.bind(root))',
     replacement: 'snapshot: { done() {} }',
     tests: ['test/processes/stores/stored-files.long.test'],
   },

@@ -11,7 +11,7 @@ import {
   checkLmdbFile,
   checkKnownOptions,
   runOutsideAsyncContext,
-  guardFirstLmdbRead,
+  explainLmdbPidClash,
   lmdbCheckSteps,
 } from '@troupe/actor/spi'
 import { type Database, open, type RootDatabase } from 'lmdb'
@@ -147,11 +147,11 @@ class LmdbStore implements PersistenceStore {
       checkLmdbFile(`${this.#path}-gate`)
       gate = open({ path: `${this.#path}-gate`, ...MODE })
       // Finds an equal process id before taking the gate, which would block the other process's commits meanwhile.
-      guardFirstLmdbRead(gate.useReadTransaction.bind(gate)).done()
+      explainLmdbPidClash(gate.useReadTransaction.bind(gate)).done()
       const { file, snapshot } = gate.transactionSync(() => {
         steps.next()
         root = open({ path: this.#path, ...MODE })
-        return { file: root, snapshot: guardFirstLmdbRead(root.useReadTransaction.bind(root)) }
+        return { file: root, snapshot: explainLmdbPidClash(root.useReadTransaction.bind(root)) }
       })
       // The snapshot prevents page reuse, so the check need not block other writers or the event loop.
       try {

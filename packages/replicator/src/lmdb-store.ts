@@ -1,4 +1,4 @@
-import { checkLmdbFile, checkKnownOptions, guardFirstLmdbRead } from '@troupe/actor/spi'
+import { checkLmdbFile, checkKnownOptions, explainLmdbPidClash } from '@troupe/actor/spi'
 import { open, type RootDatabase } from 'lmdb'
 import type { DurableStore } from './durable-store.ts'
 import { ReplicatorError } from './errors.ts'
@@ -115,7 +115,7 @@ async function lock(path: string): Promise<() => Promise<void>> {
     return file.close()
   }
   try {
-    reader = guardFirstLmdbRead(() => file.useReadTransaction())
+    reader = explainLmdbPidClash(() => file.useReadTransaction())
     file.readerCheck()
     // One line for each active reader: process, thread, transaction.
     const readers = file.readerList().match(/^\s*\d+ \w+ \d+$/gm) ?? []

@@ -251,7 +251,8 @@ export class ReplicatorActor {
 
   get health(): ReplicatorHealth {
     const { durable, startup, members } = this.replicator
-    const problem = this.#loadError ?? durable?.lastError ?? startup.recovery?.futureRecords.problem
+    const problem =
+      this.#loadError ?? durable?.lastError ?? startup.recovery?.futureRecords.waitReason
     if (problem !== undefined) return { isHealthy: false, reason: reasonOf(problem) }
     if (this.loading !== undefined)
       return { isHealthy: false, reason: 'durable keys are being loaded' }

@@ -171,7 +171,7 @@ export class Replicator {
     if (hasChanged) this.#localWriteApplied(entry, from)
     const hasGranted = counter !== undefined && grantCallsOf(counter) !== grantCalls
     if (hasGranted && this.#housekeeping.granters.recordGrantCall(key.name))
-      this.#housekeeping.grantsChanged()
+      this.#housekeeping.granterRoleChanged()
     callback.reportMistakes(key, hasChanged)
     if (thrown !== undefined) done({ type: 'Threw', cause: thrown.cause })
     else if (entry === undefined) done({ type: 'Success' })
@@ -375,7 +375,7 @@ export class Replicator {
   previewStoredKeys(): void {
     for (const name of this.startup.recovery?.possiblyExpiredNames ?? [])
       if (!this.table.find(name))
-        this.subscriptions.preview(name, () => {
+        this.subscriptions.showStoredValue(name, () => {
           const entry = this.startup.recovery?.peekStoredEntry(name)
           return entry?.value instanceof BoundedCounter ? undefined : entry
         })
@@ -457,8 +457,8 @@ export class Replicator {
   /** Called by the table after every change, local or merged. */
   #entryChanged(entry: Entry, since: number): void {
     this.durable?.entryChanged(entry)
-    if (entry.counterIncarnation?.hasMetadataChanged === true) {
-      entry.counterIncarnation.hasMetadataChanged = false
+    if (entry.counterLifetime?.hasMetadataChanged === true) {
+      entry.counterLifetime.hasMetadataChanged = false
       this.durable?.scheduleSnapshot(entry.name)
     }
     if (entry.value?.compactRemovals !== undefined) this.#valuesToCompact.add(entry.value)
@@ -476,7 +476,7 @@ export class Replicator {
   flush(): void {
     this.#sendScheduler.flush()
     this.durable?.flush()
-    this.#housekeeping.announceGrants()
+    this.#housekeeping.announceGranterRole()
     this.subscriptions.flush()
     if (this.#waiters.size > 0) {
       for (const each of Array.from(this.#waiters))
@@ -641,7 +641,7 @@ export class Replicator {
   /** Records the start or end of a `grantOnDemand` for this key. */
   changeGranterCount(name: string, change: 1 | -1): void {
     if (this.#housekeeping.granters.changeGranterCount(name, change))
-      this.#housekeeping.grantsChanged()
+      this.#housekeeping.granterRoleChanged()
   }
 
   /** Declares that `replica` will never write again; see `DistributedData.retire`. */

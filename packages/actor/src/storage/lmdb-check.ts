@@ -38,7 +38,7 @@ export function* lmdbCheckSteps(path: string): Generator<void, void> {
  * whose offset is the process id. If another process holds that byte, `lmdb` retries for 10 s, and then fails with an
  * unrelated error.
  */
-export function guardFirstLmdbRead<T>(read: () => T): T {
+export function explainLmdbPidClash<T>(read: () => T): T {
   try {
     return read()
   } catch (cause) {

@@ -111,7 +111,7 @@ export class Dispatcher {
    * Recent milliseconds spent in slow handlers, capped at twice `BURST_MS`. From `BURST_MS` on, slow turns halve
    * `#turnLength` if other actors wait. Time in fast handlers is subtracted while `#turnLength` is at its maximum.
    */
-  #recentSlowHandlerMs = 0
+  #slowHandlerDebtMs = 0
   /**
    * The total time spent in slow handlers. Below `BURST_MS`, I/O never interrupts a turn, which short tests with
    * unoptimized handlers rely on.
@@ -358,18 +358,18 @@ export class Dispatcher {
   #adaptToHandlerSpeed(tookMs: number, isBudgetSpent: boolean): void {
     if (tookMs > this.#budgetMs || (isBudgetSpent && this.#interruptedActor !== null)) {
       this.#messagesPerClockRead = 1
-      const isDue = !this.#isTurnSlow && this.#recentSlowHandlerMs >= BURST_MS
+      const isDue = !this.#isTurnSlow && this.#slowHandlerDebtMs >= BURST_MS
       this.#isTurnSlow = true
       this.#totalSlowHandlerMs += tookMs
-      this.#recentSlowHandlerMs = Math.min(
-        this.#recentSlowHandlerMs + Math.max(tookMs, this.#budgetMs),
+      this.#slowHandlerDebtMs = Math.min(
+        this.#slowHandlerDebtMs + Math.max(tookMs, this.#budgetMs),
         2 * BURST_MS,
       )
       if (isDue && this.#turnLength > 1 && this.#queue.size + this.#urgentQueue.size > 0)
         this.#turnLength >>= 1
     } else if (tookMs * 4 < this.#budgetMs) {
-      if (this.#recentSlowHandlerMs > 0 && this.#turnLength === this.#throughput)
-        this.#recentSlowHandlerMs -= tookMs
+      if (this.#slowHandlerDebtMs > 0 && this.#turnLength === this.#throughput)
+        this.#slowHandlerDebtMs -= tookMs
       if (this.#interruptedActor === null)
         this.#turnLength = Math.min(this.#throughput, this.#turnLength * 2)
       if (this.#messagesPerClockRead === STRIDE_MAX) return

@@ -247,7 +247,12 @@ class ReceptionistDriver {
 
   /** Schedules the next gossip round, unless there are no peers or no service was ever registered. */
   #scheduleGossip(): void {
-    if (this.#isGossipScheduled || this.#peers.size === 0 || this.#knownServices.isEmpty) return
+    if (
+      this.#isGossipScheduled ||
+      this.#peers.size === 0 ||
+      this.#knownServices.hasNoServiceHistory
+    )
+      return
     this.#isGossipScheduled = true
     const { gossipIntervalMs } = this.#cluster.settings
     this.#context.timers.startSingleTimer('gossip', { type: 'GossipTick' }, gossipIntervalMs)

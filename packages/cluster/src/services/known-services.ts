@@ -63,7 +63,7 @@ export class KnownServices {
   }
 
   /** Whether no known node has ever registered a service, so that gossip is unnecessary. */
-  get isEmpty(): boolean {
+  get hasNoServiceHistory(): boolean {
     return (this.#isEmpty ??= [...this.#nodes.values()].every(({ version }) => version === 0))
   }
 

@@ -24,18 +24,18 @@ export class SingletonInlet extends TempRef implements LocalRef {
   readonly isPublished = true
   isTerminated = false
   readonly #cell: ActorCell
-  readonly #owner: InletOwner
+  readonly #receiver: InletOwner
   readonly #watchers = new Map<unknown, InternalRef>()
 
   constructor(cell: ActorCell, owner: InletOwner) {
     super()
     this.path = cell.path
     this.#cell = cell
-    this.#owner = owner
+    this.#receiver = owner
   }
 
   tell(message: unknown, isLocal = false): void {
-    this.#owner.tell(message, isLocal)
+    this.#receiver.tell(message, isLocal)
   }
 
   tellSystem({ type, ref }: SystemMessage): void {
@@ -43,7 +43,7 @@ export class SingletonInlet extends TempRef implements LocalRef {
     if (type === 'Watch') this.#watchers.set(ref.identity, ref)
     else this.#watchers.delete(ref.identity)
     if (this.isTerminated) this.terminate()
-    else this.#owner.onWatchChanged(ref, type === 'Watch')
+    else this.#receiver.onWatchChanged(ref, type === 'Watch')
   }
 
   terminate(): void {

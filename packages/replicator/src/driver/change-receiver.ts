@@ -68,8 +68,8 @@ export class ChangeReceiver {
     )
     if (isRefusal(outcome)) env.counters.countRefusal(outcome)
     const marked = layout?.length ? table.find(name) : undefined
-    if (marked?.counterIncarnation?.hasDiscardedCounts === true) {
-      marked.counterIncarnation.hasDiscardedCounts = false
+    if (marked?.counterLifetime?.hasDiscardedCounts === true) {
+      marked.counterLifetime.hasDiscardedCounts = false
       for (const node of dissemination.peerKeys) dissemination.queueFullState(node, [marked])
       env.requestFlush()
     }

@@ -19,7 +19,7 @@ export function heapUsageOf(table: ReplicaTable): HeapUsage {
   let weights = 0
   let draw = 0
   for (const { trackedUpTo: weight } of table.entries) weights += weight
-  for (const { name, trackedUpTo: weight, value, counterIncarnation: life } of table.entries) {
+  for (const { name, trackedUpTo: weight, value, counterLifetime: life } of table.entries) {
     const chance = Math.min(1, SAMPLED_KEYS * (1 / table.size + weight / weights))
     // Stepping by the golden ratio samples evenly, even if the keys were created in a repeating pattern.
     draw += draw < 1 - GOLDEN ? GOLDEN : GOLDEN - 1

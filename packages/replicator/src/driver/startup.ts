@@ -114,7 +114,7 @@ export class Startup {
 
   /** Declares that the store's previous process has been terminated. A launcher calls this before the node joins. */
   markPredecessorGone(): void {
-    this.#parts.housekeeping.rightsInheritance.isPredecessorGone = true
+    this.#parts.housekeeping.rightsInheritance.wasPredecessorKilled = true
   }
 
   memberDeparted(uid: string): void {

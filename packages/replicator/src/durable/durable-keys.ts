@@ -46,7 +46,7 @@ export class DurableKeys {
    * so it must cover the same keys, and remove the records that it does not overwrite.
    */
   #inDoubtWrite: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
-  #buildHeaderNotes: Notes | undefined
+  #getHeaderMetadata: Notes | undefined
   /** Whether the current header is stored or being written. */
   #isHeaderCurrent = false
   /** Whether this node's store, or any node slot, has ever been written. */
@@ -158,7 +158,7 @@ export class DurableKeys {
   /** Sets the liveness timestamp in the store's header to now. The next process computes the store's age from it. */
   markUpToDate(): void {
     this.#upToDateAt = this.#env.wallMs()
-    this.updateHeader(this.#buildHeaderNotes)
+    this.updateHeader(this.#getHeaderMetadata)
   }
 
   /**
@@ -166,7 +166,7 @@ export class DurableKeys {
    * housekeeping metadata.
    */
   updateHeader(notes: Notes | undefined): void {
-    this.#buildHeaderNotes = notes
+    this.#getHeaderMetadata = notes
     this.#isHeaderCurrent = false
     if (this.#needsHeader) this.#writeSoon()
   }
@@ -224,8 +224,8 @@ export class DurableKeys {
           new Promise<void>((resolve) => this.#whenStored(entry, entry.changes, () => resolve())),
       ),
     )
-    // `#buildHeaderNotes` is unset if loading failed, and the store must then stay untouched.
-    if (this.#buildHeaderNotes === undefined) return
+    // `#getHeaderMetadata` is unset if loading failed, and the store must then stay untouched.
+    if (this.#getHeaderMetadata === undefined) return
     // Wait for up to two writes, because the header and removals may queue behind a running one.
     for (let writes = 0; writes < 2 && this.lastError === undefined; writes++) {
       this.#write()
@@ -272,7 +272,7 @@ export class DurableKeys {
     const changes = new Map<number, Uint8Array | undefined>()
     const replica = this.#env.self.uid
     if (!this.#isHeaderCurrent) {
-      const notes = this.#buildHeaderNotes?.(pages.length === this.#dirty.size)
+      const notes = this.#getHeaderMetadata?.(pages.length === this.#dirty.size)
       changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#upToDateAt, ...notes }))
     }
     this.#isHeaderCurrent = true

@@ -74,7 +74,7 @@ export function writerOf({ replica, writer = replica }: Header): string {
 }
 
 /**
- * Splits a stored copy into its header and its other records. Those are in write order, because `CounterIncarnation` needs the
+ * Splits a stored copy into its header and its other records. Those are in write order, because `CounterLifetime` needs the
  * metadata in a counter's first record. Throws if the header is unknown or missing.
  */
 export function decodeCopy(stored: ReadonlyMap<number, Uint8Array>): {

@@ -68,7 +68,7 @@ export class AntiEntropy {
   rootReceived(node: string, digest: Digest): void {
     const peer = this.#dissemination.peer(node)
     if (peer === undefined || peer.isSyncing || this.#comparisons.has(node)) return
-    if (isSameDigest(this.#rootDigest, digest)) this.#comparisonFinished(node)
+    if (isSameDigest(this.#rootDigest, digest)) this.#endFirstComparison(node)
     else if (peer.awaitsFirstComparison && isSameDigest(digest, NO_CONTENT)) {
       peer.queueAllKeys(this.#table.allNames, (name) => this.#table.find(name)?.changes)
       this.#initialDataQueued(node)
@@ -99,11 +99,11 @@ export class AntiEntropy {
     if (look !== undefined) this.#post(node, look)
     else {
       this.#comparisons.delete(node)
-      this.#comparisonFinished(node)
+      this.#endFirstComparison(node)
     }
   }
 
-  #comparisonFinished(node: string): void {
+  #endFirstComparison(node: string): void {
     if (this.#dissemination.peer(node)?.awaitsFirstComparison !== true) return
     this.#dissemination.queueTombstones(node)
     this.#initialDataQueued(node)

@@ -204,7 +204,10 @@ export class Dissemination {
     const encoded = new Map<string, Encoded>()
     let isAnyResting = false
     for (const peer of this.#peers.values()) {
-      if (peer.hasKeysToSend && (peer.isSendDelayed(now) || (isMerging && peer.isKeepingUp))) {
+      if (
+        peer.hasKeysToSend &&
+        (peer.isSendDelayed(now) || (isMerging && peer.isSyncedAndFlushed))
+      ) {
         isAnyResting = true
         continue
       }

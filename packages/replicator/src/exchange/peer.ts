@@ -249,7 +249,7 @@ export class Peer {
   }
 
   /** Whether the peer has finished its initial sync, and the last flush left nothing unsent. */
-  get isKeepingUp(): boolean {
+  get isSyncedAndFlushed(): boolean {
     return this.hasFinishedSync && !this.#hadUnsentAfterFlush
   }
 

@@ -63,7 +63,7 @@ export class Housekeeping {
   readonly #durable: DurableKeys | undefined
   readonly #pruning: Pruning
   readonly #history = new ClusterHistory()
-  readonly #takeoverGate = new TakeoverGate()
+  readonly #counterTakeoverGate = new TakeoverGate()
   readonly #headerBuilder = new StoreHeaderBuilder()
   readonly #tombstoneAgreement: Agreement<HousekeepingStep>
   readonly #expiryAgreement: Agreement<HousekeepingStep>
@@ -86,7 +86,7 @@ export class Housekeeping {
   /** The members that have received all data of this node. */
   readonly #syncedPeers = new Map<string, UniqueAddress>()
   /** The synced members that have yet to be told for which bounded counters this node now grants rights. */
-  readonly #peersToNotifyOfGrants = new Set<string>()
+  readonly #peersToTellGranterRole = new Set<string>()
   #lastRoundNumber = 0
   #scannedAt = -Infinity
   #tickedAt: number
@@ -160,8 +160,8 @@ export class Housekeeping {
 
   // ---- bounded counter grants ----
 
-  grantsChanged(): void {
-    for (const node of this.#syncedPeers.keys()) this.#peersToNotifyOfGrants.add(node)
+  granterRoleChanged(): void {
+    for (const node of this.#syncedPeers.keys()) this.#peersToTellGranterRole.add(node)
     this.#env.requestFlush()
   }
 
@@ -169,17 +169,17 @@ export class Housekeeping {
    * Tells peers which bounded counters' rights this node grants. Skips peers with unacknowledged housekeeping messages,
    * so that announcements do not pile up.
    */
-  announceGrants(): void {
-    if (this.#peersToNotifyOfGrants.size === 0 || this.#isLeaving) return
-    for (const node of this.#peersToNotifyOfGrants) {
+  announceGranterRole(): void {
+    if (this.#peersToTellGranterRole.size === 0 || this.#isLeaving) return
+    for (const node of this.#peersToTellGranterRole) {
       if (this.factSender.isSendingTo(node)) continue
-      this.#peersToNotifyOfGrants.delete(node)
+      this.#peersToTellGranterRole.delete(node)
       const to = this.#syncedPeers.get(node)
-      if (to !== undefined) this.factSender.send(to, [this.#grantsFact(this.#env.now())])
+      if (to !== undefined) this.factSender.send(to, [this.#granterRoleFact(this.#env.now())])
     }
   }
 
-  #grantsFact(at: number): Fact {
+  #granterRoleFact(at: number): Fact {
     return { kind: 'Grants', names: this.granters.localCounters, at }
   }
 
@@ -213,7 +213,7 @@ export class Housekeeping {
           this.#headerBuilder.peers.delete(name)
         if (isMember) this.#headerBuilder.lastRemovedMember = name
         if (this.#hasSharedStore && !this.#members.hasRecovered) this.#deferredDepartures.add(name)
-        else if (this.#hasSharedStore || this.#takeoverGate.clusterRunningSince <= at)
+        else if (this.#hasSharedStore || this.#counterTakeoverGate.clusterRunningSince <= at)
           this.#applyFact({ kind: 'Outlived', name, at })
       }
     }
@@ -249,7 +249,7 @@ export class Housekeeping {
     if (!this.#env.supportsSpentIds(node)) this.#unusedIds.markStorageUnknown(node.uid)
     if (this.#syncedPeers.has(nodeKey(node))) return
     this.#syncedPeers.set(nodeKey(node), node)
-    if (this.#members.isSynced) this.#takeoverGate.recordClusterStart(now)
+    if (this.#members.isSynced) this.#counterTakeoverGate.recordClusterStart(now)
     const facts = [
       ...this.#uptimeFacts(now),
       ...this.#historyFacts(now),
@@ -258,7 +258,11 @@ export class Housekeeping {
     facts.push(...this.#unusedIds.facts(now))
     for (const { name, changedAt } of this.#table.deleted)
       facts.push({ kind: 'Deleted', name, at: changedAt })
-    this.factSender.send(node, [...facts, this.#grantsFact(now), ...this.#restoredCopyFacts(now)])
+    this.factSender.send(node, [
+      ...facts,
+      this.#granterRoleFact(now),
+      ...this.#restoredCopyFacts(now),
+    ])
   }
 
   /** Sends this leaving node's pruning state and key access times to all members. */
@@ -385,7 +389,10 @@ export class Housekeeping {
     !this.factSender.isSendingTo(nodeKey(node))
 
   get #isClusterYoung(): boolean {
-    return this.#takeoverGate.isClusterYoung(this.#env.now(), this.#env.settings.pruneAfterMs)
+    return this.#counterTakeoverGate.isClusterYoung(
+      this.#env.now(),
+      this.#env.settings.pruneAfterMs,
+    )
   }
 
   #restoredCopyFacts(at: number): readonly Fact[] {
@@ -465,7 +472,7 @@ export class Housekeeping {
       case 'Retired':
         return this.#pruning.replicaRetired(fact.replica, fact.heir, this.isMember)
       case 'Running':
-        this.#takeoverGate.recordClusterStart(fact.at)
+        this.#counterTakeoverGate.recordClusterStart(fact.at)
         return this.#tombstoneHorizon.adoptClusterStart(this.#env.wallMs() - ageMs)
       case 'Deleted':
         return this.#table.backdateDeletion(fact.name, fact.at)
@@ -496,8 +503,8 @@ export class Housekeeping {
    * so each is also reported as departed (`Outlived`). The peer ignores that for the members that it knows.
    */
   *#uptimeFacts(now: number): Generator<Fact> {
-    if (this.#takeoverGate.clusterRunningSince === Infinity) return
-    yield { kind: 'Running', at: this.#takeoverGate.clusterRunningSince }
+    if (this.#counterTakeoverGate.clusterRunningSince === Infinity) return
+    yield { kind: 'Running', at: this.#counterTakeoverGate.clusterRunningSince }
     for (const { uid } of this.#members.peers) yield { kind: 'Outlived', name: uid, at: now }
   }
 
@@ -526,9 +533,9 @@ export class Housekeeping {
     this.#tickedAt = now
     this.#expiry.sweep(now)
     if (!this.#members.isSynced || this.#isLeaving) return
-    this.#takeoverGate.recordClusterStart(now)
+    this.#counterTakeoverGate.recordClusterStart(now)
     this.#handleOverdueCopies(now)
-    if (leads && isQuiet) this.#takeoverGate.recordLeadership(now)
+    if (leads && isQuiet) this.#counterTakeoverGate.recordLeadership(now)
     else this.#stopLeading()
     const hasPruned = this.#prune(now)
     if (!leads || !isQuiet) return
@@ -569,12 +576,12 @@ export class Housekeeping {
     if (!pruning.hasWork || now - this.#scannedAt < pruneAfterMs / SCANS) return false
     this.#scannedAt = now
     if (pruning.applyScanResult(this.valuePruner.activeReplicas(), now)) this.#updateStoreHeader()
-    if (!this.#takeoverGate.isDue(now, pruneAfterMs)) return false
+    if (!this.#counterTakeoverGate.isDue(now, pruneAfterMs)) return false
     const round = ++this.#lastRoundNumber
-    this.#takeoverGate.startRollCall(round, this.#syncedPeers.keys())
+    this.#counterTakeoverGate.startRollCall(round, this.#syncedPeers.keys())
     for (const to of this.#syncedPeers.values())
       this.#env.post(to, { type: 'Step', round, step: 'Idle', names: [] })
-    if (this.#takeoverGate.rollCallReplyReceived(nodeKey(this.#env.self), round))
+    if (this.#counterTakeoverGate.rollCallReplyReceived(nodeKey(this.#env.self), round))
       this.#takeOverDeparted()
     return true
   }
@@ -590,7 +597,7 @@ export class Housekeeping {
   }
 
   #droppableIds(now: number): Iterable<string> {
-    return this.#canAllDropIds
+    return this.#allSupportSpentIds
       ? this.#unusedIds.droppableIds(replicasByType(this.#pruning.unprunedReplicas.active), now)
       : []
   }
@@ -599,7 +606,7 @@ export class Housekeeping {
    * Whether all members have the protocol feature `SpentIds`. Only then may the leader drop replica ids from single
    * keys, and prune counters in the compact format.
    */
-  get #canAllDropIds(): boolean {
+  get #allSupportSpentIds(): boolean {
     return this.#members.peers.every((node) => this.#env.supportsSpentIds(node))
   }
 
@@ -609,7 +616,7 @@ export class Housekeeping {
     )
     const departed = replicasByType(this.#pruning.remnants)
     // The next tick continues an unfinished takeover, after a new roll call.
-    if (!this.valuePruner.takeOverDeparted(departed, heirs, this.#canAllDropIds))
+    if (!this.valuePruner.takeOverDeparted(departed, heirs, this.#allSupportSpentIds))
       this.#scannedAt = -Infinity
   }
 
@@ -623,7 +630,7 @@ export class Housekeeping {
   }
 
   #stopLeading(): void {
-    this.#takeoverGate.stop()
+    this.#counterTakeoverGate.stop()
     for (const agreement of this.#agreements) agreement.stop()
   }
 
@@ -656,7 +663,7 @@ export class Housekeeping {
       // This node vetoed the expiry in its last phase, when the other members have already dropped the keys. So send
       // the keys to them again.
       const entries = refused.flatMap((name) => this.#table.find(name) ?? [])
-      for (const { counterIncarnation: life } of entries) life?.markCountsValid()
+      for (const { counterLifetime: life } of entries) life?.markCountsValid()
       for (const node of this.#dissemination.peerKeys)
         this.#dissemination.queueFullState(node, entries)
       this.#env.requestFlush()
@@ -664,7 +671,7 @@ export class Housekeeping {
   }
 
   stepReplyReceived(node: string, taken: StepReply): void {
-    if (this.#takeoverGate.rollCallReplyReceived(node, taken.round)) this.#takeOverDeparted()
+    if (this.#counterTakeoverGate.rollCallReplyReceived(node, taken.round)) this.#takeOverDeparted()
     for (const agreement of this.#agreements) agreement.replyReceived(node, taken)
     this.#sendAgreementSteps()
   }
@@ -706,7 +713,7 @@ export class Housekeeping {
     // Expiry has two phases, `Idle` and `Expire`. A local write between them keeps the key, and reaches the peers
     // before this node's veto does. So declare a counter's counts valid now, or the peers could discard them as
     // outdated.
-    if (step === 'Idle' && isIdle) entry?.counterIncarnation?.markCountsValid()
+    if (step === 'Idle' && isIdle) entry?.counterLifetime?.markCountsValid()
     if (verdict === 'Expire') {
       this.#table.expire(entry as Entry)
       this.#expiry.forget(name)

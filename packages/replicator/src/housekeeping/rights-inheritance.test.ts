@@ -44,10 +44,10 @@ const ofEarlierRelease = { writer: 'a', survivors: [], departed: [], active: [] 
 
 it.each<[string, Partial<RightsInheritance>, string | undefined]>([
   ['after a crash', { predecessorCopy: crashed }, undefined],
-  ['after a kill by the launcher', { predecessorCopy: crashed, isPredecessorGone: true }, 'a'],
+  ['after a kill by the launcher', { predecessorCopy: crashed, wasPredecessorKilled: true }, 'a'],
   [
     'with a store from an earlier release',
-    { predecessorCopy: ofEarlierRelease, isPredecessorGone: true },
+    { predecessorCopy: ofEarlierRelease, wasPredecessorKilled: true },
     undefined,
   ],
   ['while the store has the old header', { isHeaderReplaced: false }, undefined],

@@ -8,7 +8,7 @@ import type { CopyInfo } from '../wire/copy-info.ts'
  * - No node took its rights before the cluster stopped: its peers' copies, transitively, still list it as an
  *   unpruned peer.
  * - No node has taken them since: each of those copies is announced by the first process to restore it.
- * - If the predecessor outlived other nodes, `isPredecessorGone` is set, or one of them has rejoined with the copy that
+ * - If the predecessor outlived other nodes, `wasPredecessorKilled` is set, or one of them has rejoined with the copy that
  *   it left with. This guards against a restored backup. A newer copy proves nothing, since its decrements may arrive
  *   after its announcement.
  * - The predecessor's header is overwritten, so that no later process repeats the takeover.
@@ -19,7 +19,7 @@ export class RightsInheritance {
   /** The metadata that the previous process left in this node's store. */
   predecessorCopy: CopyInfo | undefined
   /** Set by a launcher that has terminated the store's previous process. */
-  isPredecessorGone = false
+  wasPredecessorKilled = false
   isHeaderReplaced = false
   /** The metadata of the stores that other members have restored, by the uid of the process that wrote each. */
   readonly #copiesRestoredByPeers = new Map<string, CopyInfo>()
@@ -31,7 +31,7 @@ export class RightsInheritance {
   get hasPredecessorStopped(): boolean {
     return (
       this.predecessorCopy?.peers !== undefined &&
-      (this.predecessorCopy.isClosed ?? this.isPredecessorGone)
+      (this.predecessorCopy.isClosed ?? this.wasPredecessorKilled)
     )
   }
 
@@ -43,7 +43,7 @@ export class RightsInheritance {
     if (this.#copiesRestoredByPeers.has(writer)) return undefined
     if (
       hasOutlived &&
-      !this.isPredecessorGone &&
+      !this.wasPredecessorKilled &&
       !known.some((id) => this.#copiesRestoredByPeers.has(id))
     )
       return undefined

@@ -126,7 +126,7 @@ export class ValuePruner {
       let hasForgotten = false
       for (const replica of replicasOf(value.typeName) ?? []) {
         hasForgotten = value.forget(replica) || hasForgotten
-        hasForgotten = entry.counterIncarnation?.forgetReplica(replica) === true || hasForgotten
+        hasForgotten = entry.counterLifetime?.forgetReplica(replica) === true || hasForgotten
       }
       if (!hasForgotten) continue
       this.#table.replicaIdDropped(entry)

@@ -22,7 +22,7 @@ export class FutureDatedRecords {
   readonly #env: Environment
   readonly #pacer: Pacer
   #records: FutureRecord[] = []
-  #problem: string | undefined
+  #waitReason: string | undefined
 
   constructor(env: Environment, pacer: Pacer) {
     this.#env = env
@@ -30,8 +30,8 @@ export class FutureDatedRecords {
   }
 
   /** What `restoreOrDiscard` is waiting for, if anything. */
-  get problem(): string | undefined {
-    return this.#problem
+  get waitReason(): string | undefined {
+    return this.#waitReason
   }
 
   add(record: FutureRecord): void {
@@ -57,12 +57,12 @@ export class FutureDatedRecords {
       if (awaited.length === 0) this.#discardAll()
       else {
         const fields = logFieldsOf(awaited)
-        this.#problem = `${AWAITED} (${JSON.stringify(fields)})`
+        this.#waitReason = `${AWAITED} (${JSON.stringify(fields)})`
         if (round % ROUNDS_PER_WARNING === 0) this.#env.log.warn(fields, AWAITED)
         await this.#pacer.pause(RETRY_MS)
       }
     }
-    this.#problem = undefined
+    this.#waitReason = undefined
   }
 
   #discardAll(): void {

@@ -212,9 +212,9 @@ export class Recovery {
       .filter(({ name, isDeleted }) => !isDeleted && this.#durableKeys.isDurable(name))
       .map((entry) => {
         const old = new Entry(entry.name, entry.type, entry.value)
-        old.counterIncarnation = entry.counterIncarnation
-        if (entry.counterIncarnation)
-          this.#table.deferredIncarnations.set(entry.name, entry.counterIncarnation)
+        old.counterLifetime = entry.counterLifetime
+        if (entry.counterLifetime)
+          this.#table.deferredLifetimes.set(entry.name, entry.counterLifetime)
         this.#table.expire(entry)
         this.#dissemination.dropFromBacklogs(entry.name)
         return { entry: old, ids: this.#durableKeys.untrackKey(entry.name) }
@@ -248,7 +248,7 @@ export class Recovery {
     })
     for (const name of restored) this.#durableKeys.scheduleSnapshot(name)
     this.#deferredRecords = []
-    this.#table.deferredIncarnations.clear()
+    this.#table.deferredLifetimes.clear()
     return this.#isStoreStale
       ? { awayMs, isTakenBack, keys: names.size, lost: [...lost] }
       : undefined

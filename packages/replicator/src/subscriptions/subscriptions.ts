@@ -74,7 +74,7 @@ export class Subscriptions {
   }
 
   /** Shows a key's stored value to its listeners once, without restoring it. */
-  preview(name: string, load: () => Entry | undefined): void {
+  showStoredValue(name: string, load: () => Entry | undefined): void {
     const listeners = this.#previews.has(name) ? [] : this.#listenersOf(name)
     const entry = listeners.length > 0 ? load() : undefined
     if (entry === undefined) return

@@ -13,7 +13,7 @@ import { findCrdtType } from '@troupe/cluster/spi'
 import { ReplicatorError } from '../errors.ts'
 import type { AnyKey } from '../key.ts'
 import { EncodingCheckLimiter } from './encoding-check-limiter.ts'
-import { CounterIncarnation } from './counter-incarnation.ts'
+import { CounterLifetime } from './counter-lifetime.ts'
 
 /** One key's local replica, or the tombstone of a deleted key. */
 export class Entry implements Hashed {
@@ -38,7 +38,7 @@ export class Entry implements Hashed {
   /** Whether `expireAfterMs` applies to this key. */
   canExpire = false
   /** Separates a durable counter's totals from those before its key was recreated. Undefined for other keys. */
-  counterIncarnation: CounterIncarnation | undefined
+  counterLifetime: CounterLifetime | undefined
   #deletion: { readonly change: number; readonly at: number | 'Expired' } | undefined
   // The id's halves are signed, so that V8 stores them inline.
   readonly #idHigh: number
@@ -85,7 +85,7 @@ export class Entry implements Hashed {
   delete(at: number | 'Expired'): void {
     this.#deletion = { change: this.changes + 1, at }
     this.value = undefined
-    this.counterIncarnation = undefined
+    this.counterLifetime = undefined
   }
 }
 
@@ -157,7 +157,7 @@ export class ReplicaTable {
   /** Called when a write or merge finds that the value was changed outside an update. */
   onUntrackedChange: (entry: Entry) => void = () => {}
   /** The metadata of counters that `Recovery` has taken out of the table until the initial sync ends, by key. */
-  readonly deferredIncarnations: Map<string, CounterIncarnation> = new Map()
+  readonly deferredLifetimes: Map<string, CounterLifetime> = new Map()
 
   /** `onChange` is called after each change, with the entry's previous change number. */
   constructor(
@@ -273,7 +273,7 @@ export class ReplicaTable {
       this.#updatingEntry = outer
       if (entry.changes > from) {
         if (isNew) this.#add(entry)
-        entry.counterIncarnation?.recordLocalWrite()
+        entry.counterLifetime?.recordLocalWrite()
         this.#recordChange(entry, from, now)
       } else if (!isNew) {
         // Rehash anyway: `forgetTombstones` changes the digest without raising `changes`.
@@ -367,8 +367,8 @@ export class ReplicaTable {
     let isFine = true
     try {
       const reader = new LayoutReader(state, layout)
-      if (entry.counterIncarnation !== undefined && layout?.length)
-        entry.counterIncarnation.merge(reader, layout, isStored)
+      if (entry.counterLifetime !== undefined && layout?.length)
+        entry.counterLifetime.merge(reader, layout, isStored)
       else entry.value?.merge(reader)
       isFine = reader.remaining === 0
     } catch {
@@ -410,7 +410,7 @@ export class ReplicaTable {
     const writer = this.#writer
     writer.reset()
     const upTo = value.writeChanges(writer, from, bytesMax)
-    let layout = entry.counterIncarnation?.encodeMetadata(from) ?? writer.layout()
+    let layout = entry.counterLifetime?.encodeMetadata(from) ?? writer.layout()
     if (layout.length > LAYOUT_BYTES_MAX) {
       // The layout is too large. Retry with fewer entries, unless the state is far beyond `bytesMax`, which indicates a
       // single large entry.
@@ -467,10 +467,10 @@ export class ReplicaTable {
     const entry = new Entry(name, type, value)
     entry.trackedUpTo = entry.changes
     if (this.isDurable(name))
-      entry.counterIncarnation = CounterIncarnation.of(
+      entry.counterLifetime = CounterLifetime.of(
         value,
         this.#replica,
-        this.deferredIncarnations.get(name),
+        this.deferredLifetimes.get(name),
       )
     return entry
   }

@@ -40,7 +40,7 @@ export class HandOffs<M> {
   #isPollScheduled = false
   #lastPollAt = -Infinity
   /** The remaining retry ticks for which `AskTracker` stays on for another node's handoff. */
-  #askTrackingTicks = 0
+  #askTrackingTicksLeft = 0
 
   constructor(parts: RegionParts<M>) {
     this.#regionParts = parts
@@ -167,11 +167,11 @@ export class HandOffs<M> {
   }
 
   onRetryTick(): void {
-    if (this.#askTrackingTicks > 0) this.trackAsksFor(this.#askTrackingTicks - 1)
+    if (this.#askTrackingTicksLeft > 0) this.trackAsksFor(this.#askTrackingTicksLeft - 1)
   }
 
   trackAsksFor(ticks: number): void {
-    this.#askTrackingTicks = ticks
+    this.#askTrackingTicksLeft = ticks
     AskTracker.get(this.#regionParts.context.system).setNeededBy(this, ticks > 0)
   }
 

@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
-import { guardFirstLmdbRead, lmdbCheckSteps, LmdbPages, type LmdbTree } from '@troupe/actor/spi'
+import { explainLmdbPidClash, lmdbCheckSteps, LmdbPages, type LmdbTree } from '@troupe/actor/spi'
 import type { IndexEntry, IndexRound } from '@troupe/persistence'
 import { lmdbLayout } from '@troupe/persistence/lmdb'
 import { open, type RootDatabase, type Transaction } from 'lmdb'
@@ -59,7 +59,7 @@ export class FolderSource implements Source {
       const gate = (this.#gate = openGate(this.place))
       // If a node in another container has the same pid, the first read blocks for 10 s and then fails. Do that read
       // before taking the gate lock, so that the node can commit meanwhile.
-      guardFirstLmdbRead(() => gate.useReadTransaction()).done()
+      explainLmdbPidClash(() => gate.useReadTransaction()).done()
       const last = gate.transactionSync(() => {
         this.#snapshot = this.#pin(path)
         return [...this.#newKeys()]
@@ -107,7 +107,7 @@ export class FolderSource implements Source {
     const check = lmdbCheckSteps(path)
     check.next()
     check.return()
-    const root = (this.#root = guardFirstLmdbRead(() => open({ path, ...MODE, readOnly: true })))
+    const root = (this.#root = explainLmdbPidClash(() => open({ path, ...MODE, readOnly: true })))
     this.#reader = root.useReadTransaction()
     const pages = (this.#pages = new LmdbPages(path))
     const tables = pages.tables(pages.latestTree())

@@ -114,7 +114,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
 
     it('keeps the pre-expiry count of a member that refused to expire the key', () => {
       const { b, c } = afterExpiry(type)
-      c.entry().counterIncarnation?.markCountsValid()
+      c.entry().counterLifetime?.markCountsValid()
       b.add(6)
 
       expect(exchange(b, c)).toEqual([13, 13])

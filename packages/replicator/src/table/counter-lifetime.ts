@@ -16,7 +16,7 @@ type Counter = GCounter | PNCounter | BoundedCounter
  * Metadata that distinguishes a counter from earlier ones with its name. It travels in the `layout` field, which
  * earlier releases ignore, and is excluded from the digest.
  */
-interface Incarnation {
+interface Lifetime {
   /** Each process's mark: the time of its first write. A process gets a new mark only after dropping the key. */
   readonly marks: ReadonlyMap<string, number>
   /** The latest first-write time in any copy of this counter that this node or a peer loaded from disk. */
@@ -30,14 +30,14 @@ interface Incarnation {
 
 /**
  * Keeps a durable counter that expired or was deleted, and was then created again, from regaining its old counts when a
- * node restarts with an old copy on disk. Each period in which the key exists is an *incarnation*.
+ * node restarts with an old copy on disk. Each period in which the key exists is a *lifetime*.
  *
  * Each process records when it first wrote to the counter, as its *mark*. It gets a new mark only after it has dropped
  * the key. So if a stored copy has an earlier mark for a process than another replica has, the copy is from an earlier
- * incarnation, and its counts are discarded. A process's counts always stay if its mark is later than the copy, or no earlier
- * than the other replica's first mark. No clock decides whether an incarnation has ended.
+ * lifetime, and its counts are discarded. A process's counts always stay if its mark is later than the copy, or no earlier
+ * than the other replica's first mark. No clock decides whether a lifetime has ended.
  */
-export class CounterIncarnation {
+export class CounterLifetime {
   /**
    * Set when `#metadata` changes. The driver then clears it and rewrites the key on disk, because recovery expects the
    * complete metadata in the key's first record.
@@ -52,7 +52,7 @@ export class CounterIncarnation {
   readonly #replica: Replica
   readonly #metadata = { marks: new Map<string, number>(), storedUpTo: 0, floor: 0 }
   #metadataChangeNumber = 0
-  #hasWritten = false
+  #hasLocalWrite = false
   /**
    * During a slow start, `Recovery` can take this counter out of the table and merge it back later. This holds the time
    * of this process's first write to that copy, or 0. New writes reuse it, because a later time would signal that the
@@ -60,17 +60,13 @@ export class CounterIncarnation {
    */
   readonly #earlierFirstWriteAt: number
 
-  static of(
-    value: Crdt,
-    replica: Replica,
-    aside?: CounterIncarnation,
-  ): CounterIncarnation | undefined {
+  static of(value: Crdt, replica: Replica, aside?: CounterLifetime): CounterLifetime | undefined {
     const hasTotals =
       value instanceof GCounter || value instanceof PNCounter || value instanceof BoundedCounter
-    return hasTotals ? new CounterIncarnation(value, replica, aside) : undefined
+    return hasTotals ? new CounterLifetime(value, replica, aside) : undefined
   }
 
-  private constructor(counter: Counter, replica: Replica, aside?: CounterIncarnation) {
+  private constructor(counter: Counter, replica: Replica, aside?: CounterLifetime) {
     this.#counter = counter
     this.#replica = replica
     this.#earlierFirstWriteAt = (aside && aside.#metadata.marks.get(replica.id)) ?? 0
@@ -82,8 +78,8 @@ export class CounterIncarnation {
     // A peer's old copy can carry this process's first-write time from before the key was recreated. Replace that time,
     // or a merge that discards the old count would discard this increment too. A bounded counter keeps it, so that its
     // outdated rights are still discarded.
-    const keepsMark = this.#hasWritten || this.#counter instanceof BoundedCounter
-    this.#hasWritten = true
+    const keepsMark = this.#hasLocalWrite || this.#counter instanceof BoundedCounter
+    this.#hasLocalWrite = true
     if (keepsMark && marks.has(this.#replica.id)) return
     const mark = Math.max(this.#replica.stamp().wallMs, Math.max(floor, ...marks.values()) + 1)
     marks.set(
@@ -143,14 +139,14 @@ export class CounterIncarnation {
     ours.storedUpTo = Math.max(ours.storedUpTo, theirs.storedUpTo)
   }
 
-  #reconcile(reader: ByteReader, theirs: Incarnation): void {
+  #reconcile(reader: ByteReader, theirs: Lifetime): void {
     const [counter, ours] = [this.#counter, this.#metadata]
     const type = counter.constructor as unknown as { create(replica: Replica): Counter }
     const incoming = type.create(this.#replica)
     incoming.merge(reader)
     const floor = Math.max(
-      incarnationCutoffOf(ours, theirs),
-      incarnationCutoffOf(theirs, ours, this.#replica.id),
+      lifetimeCutoffOf(ours, theirs),
+      lifetimeCutoffOf(theirs, ours, this.#replica.id),
     )
     const [oldHere, oldThere] = [
       obsoleteWriters(ours, theirs, floor),
@@ -159,7 +155,7 @@ export class CounterIncarnation {
     // Build the predicate that selects the counts to discard: those of the processes in `old`. A process that never
     // wrote has no entry in `marks`, so it is judged by `taker`, the process that took over its rights.
     const among =
-      (old: Set<string>, { marks }: Incarnation) =>
+      (old: Set<string>, { marks }: Lifetime) =>
       (writer: string, taker: string) =>
         old.has(marks.has(writer) ? writer : taker)
     if (dropEarlierLife(incoming, among(oldThere, theirs))) this.hasDiscardedCounts = true
@@ -177,7 +173,7 @@ export class CounterIncarnation {
  * Returns a cutoff time: in `older`, the counts of processes that first wrote before it are discarded. The cutoff rises
  * if `newer` shows that the key was recreated. `self` is the process that holds `newer`.
  */
-function incarnationCutoffOf(older: Incarnation, newer: Incarnation, self?: string): number {
+function lifetimeCutoffOf(older: Lifetime, newer: Lifetime, self?: string): number {
   const first = earliestFirstWrite(newer)
   const hasEnded = [...older.marks].some(([id, mark]) =>
     isMarkSuperseded(
@@ -190,7 +186,7 @@ function incarnationCutoffOf(older: Incarnation, newer: Incarnation, self?: stri
 }
 
 /** Returns the processes in `life` whose totals predate the key's expiry or deletion. */
-function obsoleteWriters(life: Incarnation, other: Incarnation, floor: number): Set<string> {
+function obsoleteWriters(life: Lifetime, other: Lifetime, floor: number): Set<string> {
   const ended = new Set<string>()
   for (const [id, mark] of life.marks)
     if (mark < floor || isMarkSuperseded(life, mark, other.marks.get(id) ?? 0)) ended.add(id)
@@ -202,15 +198,15 @@ function obsoleteWriters(life: Incarnation, other: Incarnation, floor: number): 
  * recreated. That counts only if `mark` came from disk. Otherwise it may come from a member that vetoed the key's
  * expiry, whose counts are still valid.
  */
-function isMarkSuperseded({ storedUpTo }: Incarnation, mark: number, otherMark: number): boolean {
+function isMarkSuperseded({ storedUpTo }: Lifetime, mark: number, otherMark: number): boolean {
   return mark <= storedUpTo && mark < otherMark
 }
 
-function earliestFirstWrite({ marks }: Incarnation): number {
+function earliestFirstWrite({ marks }: Lifetime): number {
   return Math.min(...marks.values())
 }
 
-const lifeCodec = record<Incarnation>({
+const lifeCodec = record<Lifetime>({
   marks: map(string({ maxBytes: 64 }), uint(), { max: 100_000 }),
   storedUpTo: uint(),
   floor: uint(),
