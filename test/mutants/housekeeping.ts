@@ -118,8 +118,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'heir: a joiner does not learn who grants',
     file: replicator('housekeeping/housekeeping'),
-    search: '...facts, this.#granterRoleFact(now),',
-    replacement: '...facts,',
+    search: '      this.#granterRoleFact(now),\n',
+    replacement: '',
     ...tested,
   },
   {
