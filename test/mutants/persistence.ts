@@ -63,15 +63,15 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'the time to wait for a state holds for every command after it',
     file: actor,
-    search: '    void Promise.resolve().then(() => setHandlerTimeout(this.#context, usualMs))\n',
+    search: '    void Promise.resolve().then(() => limitHandlers(this.#context, usualMs))\n',
     replacement: '    void usualMs\n',
     tests: states,
   },
   {
     name: 'a state has no longer time to be loaded than any command',
     file: actor,
-    search: 'setHandlerTimeout(this.#context, recoveryTimeoutMs)',
-    replacement: 'setHandlerTimeout(this.#context, Math.min(recoveryTimeoutMs, 1_000))',
+    search: 'limitHandlers(this.#context, recoveryTimeoutMs)',
+    replacement: 'limitHandlers(this.#context, Math.min(recoveryTimeoutMs, 1_000))',
     tests: states,
   },
   {

@@ -1,5 +1,5 @@
 /** An app with each kind of actor under each supervisor, and the scenario of one cell of the table. It runs on 0.9.0 too. */
-import { setHandlerTimeout } from '@troupe/actor/spi'
+import { limitHandlers } from '@troupe/actor/spi'
 import { actor, defineApp, type NodeContext, refOf } from 'troupe'
 import {
   type ActorContext,
@@ -109,7 +109,7 @@ export function failingActors(defaults: '0.9' | '0.10', cells: readonly Cell[] =
 
   function worker({ name, kind, fault, supervisor }: Cell, epoch = 0): Behavior<Command> {
     const behavior = Behaviors.setup<Command>((own) => {
-      setHandlerTimeout(own, HANDLER_TIMEOUT_MS)
+      limitHandlers(own, HANDLER_TIMEOUT_MS)
       if (fault === 'start' && !repaired.has(name)) throw new Error('the start failed')
       let count = 0
       function run<T>(command: Command, context: ActorContext<Command>, done: T): T | Promise<T> {

@@ -29,7 +29,7 @@ export function postponeStart(ref: ActorRef<never>): () => void {
 }
 
 /** Sets the timeout of later async handlers, and returns the previous value. Undefined selects the system's setting. */
-export function setHandlerTimeout(
+export function limitHandlers(
   context: ActorContext<never>,
   timeoutMs: number | undefined,
 ): number | undefined {

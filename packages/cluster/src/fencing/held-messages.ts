@@ -1,11 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import type { ActorContext, ActorRef, DeadLetters } from '@troupe/actor'
-import {
-  type Gatekeeper,
-  internal,
-  setHandlerTimeout,
-  restartHandlerTimeout,
-} from '@troupe/actor/spi'
+import { type Gatekeeper, internal, limitHandlers, restartHandlerTimeout } from '@troupe/actor/spi'
 
 /** The part of `Cluster` that reports fencing. */
 export interface FenceStatus {
@@ -39,12 +34,12 @@ export class HeldMessages<M> {
         const { identity } = internal(self)
         this.#messageByActor.set(identity, { message, actor: self })
         // Raise the handler timeout while waiting, since it would fail the actor and lose its state.
-        const limitMs = setHandlerTimeout(context, HELD_MS_MAX)
+        const limitMs = limitHandlers(context, HELD_MS_MAX)
         return new Promise((resolve, reject) => {
           const resume = (): void => {
             if (internal(self).isTerminated) return
             this.#messageByActor.delete(identity)
-            setHandlerTimeout(context, limitMs)
+            limitHandlers(context, limitMs)
             restartHandlerTimeout(context)
             // This runs in the membership actor's turn, which a failing handler must not stop.
             try {
