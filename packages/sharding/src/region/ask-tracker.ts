@@ -38,10 +38,10 @@ export class AskTracker {
     return system.extension(trackerExtension)
   }
 
-  /** Adds or removes a `user`. The tracker is on while it has any. */
-  setNeededBy(user: object, isNeeded: boolean): void {
-    if (isNeeded) this.#neededBy.add(user)
-    else this.#neededBy.delete(user)
+  /** Adds or removes a component that needs the tracker. The tracker is on while there is one. */
+  setNeededBy(component: object, isNeeded: boolean): void {
+    if (isNeeded) this.#neededBy.add(component)
+    else this.#neededBy.delete(component)
     if (this.isOn === this.#neededBy.size > 0) return
     this.isOn = !this.isOn
     activeTrackers += this.isOn ? 1 : -1
