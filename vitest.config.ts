@@ -48,7 +48,7 @@ const needsSources = (file: string): boolean =>
 const [area, workspace] = relative(import.meta.dirname, process.cwd()).split(sep)
 const scope =
   workspace !== undefined && (area === 'packages' || area === 'apps')
-    ? [`${area}/${workspace}/`, `test/${area === 'apps' ? area : workspace}/`]
+    ? [`${area}/${workspace}/`, area === 'apps' ? `test/apps/${workspace}` : `test/${workspace}/`]
     : ['']
 
 /** The test files in `folders` that belong to the chosen suite. */

@@ -1,4 +1,5 @@
 // npm test                         the quick suite
+// npm test -w packages/crdt        the quick tests of one package or app
 // npm run test:long                the long suite
 // npm run test:host                the quick tests that depend most on the version of Node.js
 // npm run test:compat              the comparison with the latest release, which it builds from git

@@ -22,7 +22,7 @@ jobs:
       # Tests kill processes, whose children must be reaped.
       options: --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -31,7 +31,7 @@ jobs:
       - run: .ci/run --deep
         env:
           TROUPE_FIRST_SEED: ${{ inputs.first-seed }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ failure() }}
         with:
           name: replay-files

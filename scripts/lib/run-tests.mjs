@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { root, runNode, tools } from './run.mjs'
 
 /** Simulations allocate many short-lived objects, and take less CPU time with fewer collections. */
@@ -32,7 +32,8 @@ export async function runTests(args, { nodeFlags = [], ...options } = {}) {
     const { code, output } = await runNode(
       [...YOUNG_GENERATION, ...nodeFlags, tools.vitest, 'run', ...args],
       {
-        cwd: root,
+        // In the folder of a package or app, as under `npm test -w`, vitest.config.ts selects only its tests.
+        cwd: ['packages', 'apps'].includes(relative(root, '..')) ? process.cwd() : root,
         ...options,
         env,
       },

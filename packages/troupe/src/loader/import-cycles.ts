@@ -1,5 +1,5 @@
 /** Supports import cycles that work with bundlers and `tsc`'s CommonJS output, but not as ES modules. */
-import { initSync, parse } from 'es-module-lexer'
+import { parse } from 'es-module-lexer/minimal'
 import type { Edit } from './import-statements.ts'
 import type { Scanned } from './scan.ts'
 
@@ -64,7 +64,6 @@ export function hoistDeclarations(code: string): Edit[] {
 function topLevel(code: string): RegExpExecArray[] {
   const pattern = /^(?:(const|let|class) (\S+)|\}$)/gm
   const marked = code.replace(pattern, (text, _keyword, _name, at) => `import('@${at}');${text}`)
-  initSync()
   const found = new Set(parse(marked)[0].map(({ n }) => n))
   return [...code.matchAll(pattern)].filter(({ index }) => found.has(`@${index}`))
 }

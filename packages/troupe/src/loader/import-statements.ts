@@ -1,4 +1,4 @@
-import { type ImportSpecifier, initSync, parse } from 'es-module-lexer'
+import { type ImportSpecifier, parse } from 'es-module-lexer/minimal'
 
 /** An `import` statement, an `export * from`, or an `import()` of a literal. */
 export interface ImportStatement {
@@ -19,7 +19,6 @@ export interface Edit {
 
 /** Parses the imports of `code`, which must be compiler output without comments in import clauses. */
 export function importStatements(code: string): ImportStatement[] {
-  initSync()
   return parse(code)[0].flatMap((found) => (found.n === undefined ? [] : describe(code, found)))
 }
 

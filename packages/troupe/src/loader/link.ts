@@ -1,5 +1,5 @@
 import { initSync, parse as parseCommonJs } from 'cjs-module-lexer'
-import { type ExportSpecifier, parse } from 'es-module-lexer'
+import { type ExportSpecifier, parse } from 'es-module-lexer/minimal'
 import { fileURLToPath } from 'node:url'
 import {
   applyEdits,
