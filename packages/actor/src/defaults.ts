@@ -119,6 +119,9 @@ const SWITCHES = new Map<unknown, Switches>([
   ['0.11', { ...SINCE_0_10, runsAppAsMember: true }],
 ])
 
+/** The value of `defaults` that a new app sets. */
+export const NEWEST_DEFAULTS: string = [...SWITCHES.keys()].at(-1) as string
+
 /** Returns the switches of `defaults`, or refuses an unknown value with the error of the caller's package. */
 export function featureFlagsOf(
   defaults: unknown,

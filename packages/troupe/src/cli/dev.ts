@@ -1,11 +1,13 @@
 import { once } from 'node:events'
 import { TroupeError } from '../errors.ts'
 import { appStack } from '../launcher/explain.ts'
+import type { FleetOptions } from '../launcher/fleet.ts'
 import { launch, type LaunchEvent, type LocalNode } from '../launcher/index.ts'
 import { hasInspectFlag, inspectorPort } from '../launcher/inspect-flags.ts'
 import { withNodeNames } from '../launcher/member-names.ts'
 import { hasParent } from '../launcher/parent.ts'
 import { printable, printableLines } from '../terminal.ts'
+import { NO_DEFAULTS } from './no-defaults.ts'
 
 interface DevOptions {
   readonly nodes: number
@@ -32,8 +34,10 @@ export async function dev(
   { json, verbose = false, data, store, dotenv, inspect, role, ...flags }: DevOptions,
 ): Promise<void> {
   const inspectPort = flags.inspectPort ?? defaultInspectPort(inspect)
-  const options = {
+  let lacksDefaults = false
+  const options: FleetOptions = {
     ...flags,
+    onLoaded: ({ hasDefaults }) => void (lacksDefaults = !hasDefaults),
     ...(store === undefined ? { data } : { store }),
     ...(role !== undefined && { roles: holdersOf(role) }),
     ...(dotenv && { envFile: '.env' }),
@@ -41,12 +45,16 @@ export async function dev(
   }
   const signal = stopSignal()
   let hasStarted = false
+  let hasNamedDefaults = false
   const onEvent = (event: LaunchEvent): void => {
     const text = describe(event, hasStarted, verbose)
     hasStarted ||= event.event === 'ready'
     if (json && event.event !== 'log') console.log(printable(JSON.stringify(event)))
     else if (text !== undefined)
       console[json || event.event === 'error' ? 'error' : 'log'](printableLines(text))
+    if (event.event !== 'ready' || !lacksDefaults || hasNamedDefaults) return
+    hasNamedDefaults = true
+    console[json ? 'error' : 'log'](`Note: the ${NO_DEFAULTS}.`)
   }
   try {
     const cluster = await launch(file, { ...options, watch: true, onEvent, signal })

@@ -39,6 +39,12 @@ export interface Slot {
   restart: NodeJS.Timeout | undefined
 }
 
+/** The options of `launch`, with one that only `troupe dev` passes. */
+export interface FleetOptions extends LaunchOptions {
+  /** Called for each version of the app that has loaded. */
+  readonly onLoaded?: (app: { readonly hasDefaults: boolean }) => void
+}
+
 type Variables = Readonly<Record<string, string>>
 
 export const NODES_MAX = 32
@@ -61,7 +67,7 @@ export class Fleet {
   readonly debugging: Debugging | undefined
   readonly #source: string
   readonly #store: string
-  readonly #options: LaunchOptions
+  readonly #options: FleetOptions
   readonly #secret = randomBytes(32).toString('hex')
   /** All running processes, including those still loading a new version. */
   readonly #children = new Set<Child>()
@@ -78,7 +84,7 @@ export class Fleet {
   #held: Child[] = []
   #released: Promise<void> | undefined
 
-  constructor(source: string, store: string, options: LaunchOptions) {
+  constructor(source: string, store: string, options: FleetOptions) {
     this.#source = source
     this.#store = store
     this.#options = options
@@ -110,9 +116,10 @@ export class Fleet {
       child: hasNewVariables ? this.#fork(slot, variables) : this.#takeSpare(slot),
     }))
     try {
-      await Promise.all(
+      const [hasDefaults = true] = await Promise.all(
         fresh.map(({ child }) => child.request(LOAD_MS, 'load', version, this.#source)),
       )
+      this.#options.onLoaded?.({ hasDefaults })
     } catch (error) {
       await Promise.all(fresh.map(({ child }) => child.kill()))
       throw error

@@ -33,6 +33,7 @@ const network = new CuttableNetwork((port) => send({ type: 'Listening', port }))
 const api: NodeApi = {
   async load(file, source) {
     app = await loadApp(file, source).catch(startFailed)
+    return app.defaults !== undefined
   },
   async start({ name, roles, store, seeds, secret, httpPort, clusterPort }) {
     const cluster = {
