@@ -19,14 +19,14 @@ import { type PackageManager, packageManagerOf, textOf } from './package-manager
 
 const TEMPLATE = fileURLToPath(new URL('../../template', import.meta.url))
 const EXAMPLES = fileURLToPath(new URL('../../../../examples', import.meta.url))
-/** The top-level entries of Troupe's npm tarball, besides package.json. */
+/** The folders and files that hold everything of Troupe's npm tarball, besides package.json. */
 const PACKED = [
   'lib',
   'docs',
   'examples',
   'packages',
   'apps',
-  'test',
+  'test/apps',
   'LICENSE',
   'README.md',
   'CHANGELOG.md',
@@ -41,7 +41,7 @@ const SCRIPTS = {
 }
 const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.2', vitest: '^4.1.0' }
 /** An optional native addon that speeds up `ws`. */
-const OPTIONAL = { bufferutil: '4.1.0' }
+const OPTIONAL = { bufferutil: '4.2.0' }
 
 /** These packages come with binaries, and need no install script. npm 12 warns about each script that is not listed. */
 const SCRIPTS_DENIED = {
@@ -108,8 +108,7 @@ export function init(folder: string, { example }: { readonly example?: string } 
     dependencies: { ...needs.dependencies, troupe: `file:${tarball}` },
     devDependencies: { ...needs.devDependencies, ...TOOLS },
     optionalDependencies: OPTIONAL,
-    // A tarball from a clone has the script `prepare`. Denying it by name would also block an install from git.
-    allowScripts: { ...SCRIPTS_DENIED, [`file:${tarball}`]: false },
+    allowScripts: SCRIPTS_DENIED,
   }
   const manager = packageManagerOf(folder)
   const tool = manager.name
@@ -214,32 +213,33 @@ function installSteps(command: string, packages: Needs['dependencies'] = {}): st
   return Object.entries(packages).map(([name, range]) => `${command} "${name}@${range}"`)
 }
 
+/**
+ * Packs a copy of this installation without its npm scripts. They run only in a clone, and npm would warn of `prepare`
+ * at each install.
+ */
 function packInstallation(): Buffer {
   const { folder } = installation()
+  const isClone = !existsSync(join(folder, 'lib'))
+  const source = isClone ? resolve(folder, '../..') : folder
+  if (isClone)
+    execSync('npm run prepare --silent', {
+      cwd: source,
+      stdio: ['ignore', 'ignore', 'inherit'],
+      timeout: 600_000,
+    })
   const scratch = mkdtempSync(join(tmpdir(), 'troupe-pack-'))
   try {
-    let cwd = resolve(folder, '../..')
-    // An installed Troupe is already built and cannot run its npm scripts, so pack a copy without them.
-    if (existsSync(join(folder, 'lib'))) {
-      cwd = join(scratch, 'package')
-      for (const path of PACKED.flatMap((name) => pathsUnder(join(folder, name)))) {
-        const copy = join(cwd, relative(folder, path))
-        mkdirSync(dirname(copy), { recursive: true })
-        writeFileSync(copy, readFileSync(path), { mode: statSync(path).mode })
-      }
-      const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as object
-      writeFileSync(
-        join(cwd, 'package.json'),
-        JSON.stringify({ ...manifest, scripts: {}, workspaces: undefined }, null, 2),
-      )
-    } else {
-      // Build explicitly, because `npm pack` skips the `prepare` script under `ignore-scripts`.
-      execSync('npm run prepare --silent', {
-        cwd,
-        stdio: ['ignore', 'ignore', 'inherit'],
-        timeout: 600_000,
-      })
+    const cwd = join(scratch, 'package')
+    for (const path of PACKED.flatMap((name) => pathsUnder(join(source, name)))) {
+      const copy = join(cwd, relative(source, path))
+      mkdirSync(dirname(copy), { recursive: true })
+      writeFileSync(copy, readFileSync(path), { mode: statSync(path).mode })
     }
+    const manifest = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as object
+    writeFileSync(
+      join(cwd, 'package.json'),
+      JSON.stringify({ ...manifest, scripts: {}, workspaces: undefined }, null, 2),
+    )
     execSync('npm pack --ignore-scripts --loglevel error', {
       cwd,
       // Clear NODE_OPTIONS under Yarn Plug'n'Play, whose preloaded hooks slow npm.
