@@ -20,14 +20,20 @@ const sources = sourcesIn(['apps', 'examples', 'packages/troupe/template', 'test
 const importsOf = (text: string) => text.split(/^(?:const|export|function|it|describe)\b/m)[0]!
 
 it('NEWEST_DEFAULTS is the last value that the runtime accepts', () => {
-  expect(() => featureFlagsOf('unknown')).toThrow(`'${NEWEST_DEFAULTS}' or omitted`)
+  expect(
+    () => featureFlagsOf('unknown'),
+    'Update NEWEST_DEFAULTS in test/kits/defaults.ts',
+  ).toThrow(`'${NEWEST_DEFAULTS}' or omitted`)
 })
 
 it('the template, the examples, the ad server and the sample apps of tests set the newest defaults', () => {
   const apps = sources.filter(({ path }) => STANDALONE.test(path))
   expect(apps.length).toBeGreaterThan(15)
   const older = apps.filter(({ text }) => !text.includes(`defaults: '${NEWEST_DEFAULTS}'`))
-  expect(older.map(({ path }) => path)).toEqual([])
+  expect(
+    older.map(({ path }) => path),
+    `Set defaults: '${NEWEST_DEFAULTS}' in these apps`,
+  ).toEqual([])
 })
 
 it('tests import the kits, defineApp and the simulator from test/kits', () => {
@@ -43,7 +49,10 @@ it('tests import the kits, defineApp and the simulator from test/kits', () => {
       (names.test(importsOf(text)) ||
         (path.startsWith('test/simulation/') && simulator.test(text))),
   )
-  expect(found.map(({ path }) => path)).toEqual([])
+  expect(
+    found.map(({ path }) => path),
+    'In these files, import defineApp, ActorSystem, the test kits and the simulator from test/kits/, which adds the newest defaults; see test/README.md',
+  ).toEqual([])
 })
 
 it.each([

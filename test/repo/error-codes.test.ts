@@ -11,7 +11,10 @@ const unions = sourcesIn(['packages', 'apps']).flatMap(({ path, text }) => {
 })
 
 it('docs/reference/errors.md has one section for each union type of error codes', () => {
-  expect(sections.slice(1)).toHaveLength(unions.length)
+  expect(
+    sections.slice(1),
+    'Give each `…ErrorCode` type one section in docs/reference/errors.md',
+  ).toHaveLength(unions.length)
 })
 
 it.each(unions)(
@@ -20,6 +23,9 @@ it.each(unions)(
     const section = sections.find((each) => each.startsWith(`${heading}\n`)) ?? ''
     const explained = section.match(/(?<=^\| `)[A-Z_]+(?=` \| .{16,} \| .{11,} \|$)/gm)
 
-    expect(explained?.toSorted()).toEqual(codes.toSorted())
+    expect(
+      explained?.toSorted(),
+      `Under "${heading}" in docs/reference/errors.md, give each code one row: the code, its cause, and what to do`,
+    ).toEqual(codes.toSorted())
   },
 )

@@ -15,20 +15,32 @@ describe('test/guarantees.md', () => {
     const ids = rows.map(({ id }) => id)
 
     expect(ids.length).toBeGreaterThan(20)
-    expect(new Set(ids).size).toBe(ids.length)
+    expect(
+      ids.filter((id, i) => ids.indexOf(id) < i),
+      'Give these rows of test/guarantees.md new ids',
+    ).toEqual([])
   })
 
   it('names tests that exist', () => {
-    for (const { tests } of rows) {
+    for (const { id, tests } of rows) {
       const named = [...tests.matchAll(/`([^`]+\.test\.ts)`((?: ?"[^"]+",?)*)/g)]
-      expect.soft(named.length).toBeGreaterThan(0)
+      expect
+        .soft(named.length, `Name a test file in row ${id} of test/guarantees.md`)
+        .toBeGreaterThan(0)
 
       for (const [, file = '', names = ''] of named) {
         const path = join(root, file)
-        expect.soft(existsSync(path), file).toBe(true)
+        expect
+          .soft(existsSync(path), `${file} does not exist; update row ${id} of test/guarantees.md`)
+          .toBe(true)
         const text = readFileSync(path, 'utf8')
         for (const [, name = ''] of names.matchAll(/"([^"]+)"/g)) {
-          expect.soft(text.includes(name), `${file} has a test named like "${name}"`).toBe(true)
+          expect
+            .soft(
+              text.includes(name),
+              `${file} has no test named like "${name}"; update row ${id} of test/guarantees.md`,
+            )
+            .toBe(true)
         }
       }
     }

@@ -30,12 +30,15 @@ describe('the documentation pages', () => {
     for (const page of pages) {
       const dead = linksOf(page).filter((target) => isBroken(target, page))
 
-      expect.soft(dead, page).toEqual([])
+      expect.soft(dead, `These links of ${page} name no file or heading; correct them`).toEqual([])
     }
   })
 
   it('include the pages that projects made by past releases link to (RELEASED_LINKS)', () => {
-    expect(RELEASED_LINKS.filter((target) => isBroken(target, 'README.md'))).toEqual([])
+    expect(
+      RELEASED_LINKS.filter((target) => isBroken(target, 'README.md')),
+      "Restore these pages, because users' projects link to them",
+    ).toEqual([])
   })
 
   it('include every page that the source code or the project template links to', () => {
@@ -50,7 +53,10 @@ describe('the documentation pages', () => {
     )
 
     expect(named).toContain('docs/recipes/background-work.md#a-large-fan-out')
-    expect(named.filter((target) => isBroken(target, 'README.md'))).toEqual([])
+    expect(
+      named.filter((target) => isBroken(target, 'README.md')),
+      'Search packages/ and apps/ for these paths, and correct them',
+    ).toEqual([])
   })
 
   it('docs/README.md links to every page under docs/, except decision records', () => {
@@ -61,6 +67,6 @@ describe('the documentation pages', () => {
         !page.startsWith('docs/internals/decisions/'),
     )
 
-    expect(missing).toEqual([])
+    expect(missing, 'Add a row for each of these pages to docs/README.md').toEqual([])
   })
 })

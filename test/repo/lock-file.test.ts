@@ -38,7 +38,7 @@ describe('package-lock.json', () => {
   }
 
   it('lists the binary packages for every platform, and contains no registry URLs', () => {
-    expect(fix(['--check'])).toEqual({ status: 0, stdout: '' })
+    expect(fix(['--check']), 'Run: node scripts/fix-lock.mjs').toEqual({ status: 0, stdout: '' })
   })
 
   it('has no package that requires a Node.js major version above 20', () => {
@@ -46,7 +46,10 @@ describe('package-lock.json', () => {
       (engines?.node ?? '*').split('||').every((range) => Number(/\d+/.exec(range)?.[0]) > 20),
     )
 
-    expect(tooNew.map(([at]) => at)).toEqual([])
+    expect(
+      tooNew.map(([at]) => at),
+      'Choose versions of these packages that run on Node.js 20',
+    ).toEqual([])
   })
 
   it('fix-lock.mjs detects and adds a missing binary package of another platform', () => {

@@ -11,13 +11,19 @@ it('docs/reference/log-messages.md explains the warnings and errors that the pac
   const lines = sources.flatMap(({ text }) => warningsIn(text))
 
   expect(lines.length).toBeGreaterThan(80)
-  expect(lines.filter((line) => !quoted.some((start) => line.startsWith(start)))).toEqual([])
+  expect(
+    lines.filter((line) => !quoted.some((start) => line.startsWith(start))),
+    'Add a row for each of these log lines to docs/reference/log-messages.md',
+  ).toEqual([])
 })
 
 it('docs/reference/log-messages.md quotes only log phrases and reasons that exist in the source code', () => {
   const code = sources.map(({ text }) => text.replaceAll('"', "'")).join('\n')
 
-  expect(quoted.filter((start) => !code.includes(`'${start}`))).toEqual([])
+  expect(
+    quoted.filter((start) => !code.includes(`'${start}`)),
+    'The source no longer logs these. Restore the phrase, since users alert on it, or remove its row from docs/reference/log-messages.md',
+  ).toEqual([])
 })
 
 /** The phrase is the last argument: a string literal, or a constant of the same file. */

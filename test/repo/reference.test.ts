@@ -44,7 +44,10 @@ describe('docs/reference/settings.md', () => {
       .filter(({ path }) => path.endsWith('/index.ts') && !path.includes('/spi/'))
       .flatMap(({ text }) => text.match(/\b[A-Z]\w+(Options|Settings)\b/g) ?? [])
 
-    expect(exported.filter((type) => !covered.has(type))).toEqual([])
+    expect(
+      exported.filter((type) => !covered.has(type)),
+      'Add a table for each of these types to docs/reference/settings.md, below a comment <!-- PACKAGE TYPE -->',
+    ).toEqual([])
   })
 
   it.each(tables)(
@@ -53,10 +56,12 @@ describe('docs/reference/settings.md', () => {
       const fields = types.flatMap((type) => fieldsOf(folder, type))
       const known = fields.filter(({ value }) => value !== undefined)
 
-      expect(new Set(rows.keys())).toEqual(new Set(fields.map(({ name }) => name)))
-      expect(known.map(({ name }) => ({ name, value: normalized(rows.get(name) ?? '') }))).toEqual(
-        known,
-      )
+      const cure = `In docs/reference/settings.md, give each field of ${types.join(' and ')} one row, with its default`
+      expect(new Set(rows.keys()), cure).toEqual(new Set(fields.map(({ name }) => name)))
+      expect(
+        known.map(({ name }) => ({ name, value: normalized(rows.get(name) ?? '') })),
+        cure,
+      ).toEqual(known)
     },
   )
 })
@@ -75,7 +80,10 @@ describe('docs/reference/entity-api.md', () => {
       }))
 
       expect(documented).not.toEqual([])
-      expect(documented).toEqual(membersOf(type))
+      expect(
+        documented,
+        `In docs/reference/entity-api.md, give each member of ${type} one row, in the order of the source`,
+      ).toEqual(membersOf(type))
     },
   )
 })
@@ -84,7 +92,10 @@ it('docs/reference/metrics.md lists the metrics that the source code defines, ea
   const metrics = sources.flatMap(({ text }) => metricsIn(text))
   const ofApps = sourcesIn(['apps']).flatMap(({ text }) => metricsIn(text, /'(ad_\w+)'/))
 
-  expect(new Map(rowsOf(page('metrics')).map(([name, , help]) => [name, help]))).toEqual(
+  expect(
+    new Map(rowsOf(page('metrics')).map(([name, , help]) => [name, help])),
+    'In docs/reference/metrics.md, give each metric one row, with the help text of the source',
+  ).toEqual(
     new Map([...metrics.map(([name, help]) => [`troupe_${name}`, help] as const), ...ofApps]),
   )
 })
@@ -124,10 +135,14 @@ it("docs/reference/commands.md lists the commands and flags declared in cli/main
       .map((cell) => cell.split('`')[1] ?? ''),
   )
 
-  expect(literals).toEqual(flags)
-  expect(page('commands').match(/(?<=^## `troupe )\w+/gm)).toEqual(
-    main.match(/(?<=(?:command|remote)\(')\w+/g),
-  )
+  expect(
+    literals,
+    'In docs/reference/commands.md, give each flag one row, in the order of cli/main.ts',
+  ).toEqual(flags)
+  expect(
+    page('commands').match(/(?<=^## `troupe )\w+/gm),
+    'In docs/reference/commands.md, give each command one section, in the order of cli/main.ts',
+  ).toEqual(main.match(/(?<=(?:command|remote)\(')\w+/g))
 })
 
 /** Finds each name that is followed by a sentence, in any kind of quotes. */

@@ -31,7 +31,9 @@ describe.each([
   const rows = rowsOf(file)
 
   it('has more rows than the expected minimum', () => {
-    expect(rows.length).toBeGreaterThan(scenarios)
+    expect(rows.length, `Restore the rows of ${file}, or the table's format`).toBeGreaterThan(
+      scenarios,
+    )
   })
 
   it('cites only bug reports that the test files of the same row also cite', () => {
@@ -41,20 +43,32 @@ describe.each([
       )
       const isNamed = (word: string): boolean =>
         texts.some((text) => new RegExp(String.raw`${word}\b`).test(text))
-      expect.soft(referencesIn(file, scenario).filter((each) => !isNamed(each))).toEqual([])
+      expect
+        .soft(
+          referencesIn(file, scenario).filter((each) => !isNamed(each)),
+          `Cite these in a test of their row, or remove them from ${file}`,
+        )
+        .toEqual([])
     }
   })
 
   it('names tests that exist', () => {
     for (const { tests } of rows) {
       const named = [...tests.matchAll(/`([^`]+\.test\.ts)`((?: ?"[^"]+",?)*)/g)]
-      expect.soft(named.length).toBeGreaterThan(0)
+      expect.soft(named.length, `Name a test file in each row of ${file}`).toBeGreaterThan(0)
 
       for (const [, test = '', names = ''] of named) {
-        expect.soft(existsSync(join(root, test)), test).toBe(true)
+        expect
+          .soft(existsSync(join(root, test)), `${test} does not exist; update its row in ${file}`)
+          .toBe(true)
         const text = readFileSync(join(root, test), 'utf8')
         for (const [, name = ''] of names.matchAll(/"([^"]+)"/g)) {
-          expect.soft(text.includes(name), `${test} has a test named like "${name}"`).toBe(true)
+          expect
+            .soft(
+              text.includes(name),
+              `${test} has no test named like "${name}"; update its row in ${file}`,
+            )
+            .toBe(true)
         }
       }
     }

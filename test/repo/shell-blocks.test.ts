@@ -41,10 +41,16 @@ function run(block: string, shell: string, ...flags: string[]) {
 /** At both prompts, the block must run the commands that it runs as a bash script. */
 function expectToPaste(block: string) {
   const { commands, errors } = run(block, 'bash', '--norc')
-  expect(errors, block).toBe('')
-  expect(commands, block).not.toEqual([])
-  expect(run(block, 'bash', '--norc', '-i').commands, 'pasted into bash').toEqual(commands)
-  expect(run(block, 'zsh', '-f', '-i').commands, 'pasted into zsh').toEqual(commands)
+  expect(errors, `Correct the syntax of this block:\n${block}`).toBe('')
+  expect(commands, `This block runs no command; mark it as text:\n${block}`).not.toEqual([])
+  expect(
+    run(block, 'bash', '--norc', '-i').commands,
+    `This block differs when pasted into bash. Put each ! in single quotes:\n${block}`,
+  ).toEqual(commands)
+  expect(
+    run(block, 'zsh', '-f', '-i').commands,
+    `This block differs when pasted into zsh. Remove its comments, and quote each ?, * and [:\n${block}`,
+  ).toEqual(commands)
 }
 
 const hasZsh = spawnSync('setsid', ['zsh', '--version']).status === 0

@@ -24,5 +24,8 @@ it('each skip pattern in scripts/lib/skips.mjs matches an existing test file and
     const [file, title] = source.split(' > ').map((part) => new RegExp(part))
     return !files.some(({ path, text }) => file!.test(path) && title!.test(text))
   })
-  expect(stale).toEqual([])
+  expect(
+    stale,
+    'These patterns match no test; update or remove them in scripts/lib/skips.mjs',
+  ).toEqual([])
 })

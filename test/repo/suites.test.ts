@@ -33,14 +33,18 @@ it('no test helper file uses the "long" tag or imports sized.ts', () => {
   )
   expect(helpers.length).toBeGreaterThan(100)
   const found = helpers.filter(({ text }) => SIZED.test(text) || TAGGED.test(text))
-  expect(found.map(({ path }) => path)).toEqual([])
+  expect(
+    found.map(({ path }) => path),
+    'Move the tag or `sized` into the test file, because suites.ts selects files by their text',
+  ).toEqual([])
 })
 
 it('every file in FOR_RELEASES and ONLY_MUTANTS exists and belongs to the long or background suite', () => {
   const long = sourcesIn(['test']).filter(({ path, text }) =>
     suitesOf(path, text).some((suite) => suite === 'long' || suite === 'background'),
   )
-  expect(long.map(({ path }) => path)).toEqual(
-    expect.arrayContaining([...FOR_RELEASES, ...ONLY_MUTANTS]),
-  )
+  expect(
+    long.map(({ path }) => path),
+    'Update FOR_RELEASES or ONLY_MUTANTS in test/repo/suites.ts',
+  ).toEqual(expect.arrayContaining([...FOR_RELEASES, ...ONLY_MUTANTS]))
 })

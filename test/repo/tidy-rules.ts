@@ -156,12 +156,15 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
   if (request.isType && module.startsWith('node:') && workspace !== 'packages/crdt') return
   if (module.startsWith('.')) {
     if (!resolved(file.path, module).startsWith(`${workspace}/`))
-      report(start, `${module} leaves ${workspace}`)
+      report(start, `${module} leaves ${workspace}; import the other package by its name`)
     const upward = layerViolation(file.path, resolved(file.path, module))
     if (isShipped(file) && upward !== undefined) report(start, `${module}: ${upward}`)
     const extra = extraImportsOf(resolved(file.path, module))
     if (isShipped(file) && extra !== undefined && extra !== extraImportsOf(file.path))
-      report(start, `${module} is an entry of its own`)
+      report(
+        start,
+        `${module} is an entry of its own, with optional dependencies; move what you need to another file`,
+      )
     return
   }
   if (
@@ -170,22 +173,28 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
   ) {
     if (!isShipped(file)) return
     if (runsInBrowsers(file.path))
-      return report(start, `${module}: this file runs in a browser too`)
+      return report(
+        start,
+        `${module}: this file runs in a browser too; move the import to a folder above client/, or take it from the platform`,
+      )
     if (isEdge(file.path)) return
     if (EDGE_MODULES.test(module))
       report(start, `${module} is the outside world; take it from the platform`)
     const drawn = request.names.find((name) => RANDOM_IMPORTS.has(name))
     if (drawn !== undefined) report(start, `${drawn} is chance; take it from the platform`)
     if (workspace === 'packages/crdt')
-      report(start, `${module}: this package runs in a browser too`)
+      report(start, `${module}: this package runs in a browser too; use what both have`)
     return
   }
   const name = packageOf(module)
   if (!isShipped(file) && ['vitest', 'fast-check', 'msgpackr'].includes(name)) return
   if (`@troupe/${workspace.split('/')[1]}` === name)
-    report(start, `${workspace} imports itself by name`)
+    report(start, `${workspace} imports itself by name; use a relative path`)
   else if (!allowed.includes(name) && extraImportsOf(file.path)?.includes(name) !== true)
-    report(start, `${workspace} may not import ${name}`)
+    report(
+      start,
+      `${workspace} may not import ${name}; move the code to a package that may, or add a new dependency to MAY_IMPORT in test/repo/tidy-rules.ts`,
+    )
 }
 
 function checkGlobals(program: ReturnType<typeof parseSync>['program'], report: Report): void {
@@ -284,7 +293,9 @@ function cycles(files: readonly SourceFile[]): string[] {
   const walk = (path: string, trail: readonly string[]): void => {
     const at = trail.indexOf(path)
     if (at >= 0) {
-      found.push(`${path}:1: import cycle: ${[...trail.slice(at), path].join(' -> ')}`)
+      found.push(
+        `${path}:1: import cycle: ${[...trail.slice(at), path].join(' -> ')}; move what they share to a file of its own`,
+      )
       return
     }
     if (done.has(path)) return

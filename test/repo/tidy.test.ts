@@ -9,14 +9,20 @@ describe('the repository', () => {
 
   it('violates none of the rules in tidy-rules.ts', { tags: 'long', timeout: 60_000 }, () => {
     expect(files.length).toBeGreaterThan(100)
-    expect(violations(files)).toEqual([])
+    expect(
+      violations(files),
+      'Each line below ends with its cure. Code that must use real time or I/O is listed in test/repo/edge-files.ts',
+    ).toEqual([])
   })
 
   it('constructs a PostgreSQL Pool under test/ only in the shared pool helper and three sample apps', () => {
     const creators = files.filter(
       ({ path, text }) => path.startsWith('test/') && /new (pg\.)?Pool\(/.test(text),
     )
-    expect(creators.map(({ path }) => path).toSorted()).toEqual([
+    expect(
+      creators.map(({ path }) => path).toSorted(),
+      'Get the pool from postgresPool in test/processes/support/postgres-pool.ts',
+    ).toEqual([
       // The pools of users' apps, which run outside the checkout.
       'test/bench/overload/actors-app.ts',
       'test/compat/releases/ledger-app.ts',
@@ -33,7 +39,10 @@ describe('the repository', () => {
       const undeclared = Object.keys(manifest.dependencies ?? {}).filter(
         (name) => !allowed.includes(name),
       )
-      expect(undeclared, workspace).toEqual([])
+      expect(
+        undeclared,
+        `Remove these from ${workspace}/package.json, or add them to MAY_IMPORT in test/repo/tidy-rules.ts`,
+      ).toEqual([])
     }
   })
 
@@ -41,12 +50,17 @@ describe('the repository', () => {
     const workspaces = ['packages', 'apps'].flatMap((folder) =>
       readdirSync(join(root, folder)).map((name) => `${folder}/${name}`),
     )
-    expect(workspaces.toSorted()).toEqual(Object.keys(MAY_IMPORT).toSorted())
+    expect(
+      workspaces.toSorted(),
+      'Give each folder of packages/ and apps/ one entry in MAY_IMPORT of test/repo/tidy-rules.ts',
+    ).toEqual(Object.keys(MAY_IMPORT).toSorted())
   })
 
   it('has a README.md in every package and app', () => {
     for (const workspace of Object.keys(MAY_IMPORT)) {
-      expect(existsSync(join(root, workspace, 'README.md')), `${workspace}/README.md`).toBe(true)
+      expect(existsSync(join(root, workspace, 'README.md')), `Write ${workspace}/README.md`).toBe(
+        true,
+      )
     }
   })
 })
