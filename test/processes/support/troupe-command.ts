@@ -47,8 +47,8 @@ export function program(cwd: string, [command = '', ...args]: string[], variable
     pid: child.pid,
     ended,
     /** The next line that contains `text`. */
-    async line(text: string) {
-      for (const deadline = Date.now() + 90_000; ; await sleep(5)) {
+    async line(text: string, timeoutMs = 90_000) {
+      for (const deadline = Date.now() + timeoutMs; ; await sleep(5)) {
         while (read < lines.length) if (lines[read++]!.includes(text)) return lines[read - 1]!
         if (hasEnded || Date.now() > deadline)
           throw new Error(`no line with ${text} in:\n${lines.slice(-40).join('\n')}`)
