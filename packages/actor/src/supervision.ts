@@ -37,7 +37,7 @@ export type RestartStrategy = { readonly type: 'Restart' } & RestartOptions
 export interface BackoffOptions {
   /** The pause before the first restart, in milliseconds, >= 1. It doubles with each restart. */
   readonly minMs: number
-  /** Longest pause, in milliseconds, >= `minMs`. */
+  /** The pause stops doubling at this many milliseconds, >= `minMs`. Jitter is added afterwards. */
   readonly maxMs: number
   /** The maximum jitter, as a fraction of the pause, which spreads out many actors' restarts. Default 0.2. */
   readonly randomFactor?: number

@@ -59,8 +59,8 @@ export function writeTo(replicas: number, { timeoutMs }: Timeout): WriteConsiste
 }
 /**
  * Confirms a write once more than half of the members have it, counting unreachable ones. The write then survives
- * the loss of a minority, and every later {@link readMajority} sees it. A majority that loses its peers and the store
- * can be evicted. The writes that it confirms in its first second are then lost; later ones time out.
+ * the crash of this node, or of any minority, and every later {@link readMajority} sees it. For the rare exception, see
+ * docs/reference/limits.md#when-a-majority-write-can-be-lost.
  *
  * Without a majority in `timeoutMs`, the reply is `UpdateTimeout`. The write is not undone, and still spreads.
  *

@@ -16,7 +16,7 @@ export interface RetryOptions {
   readonly attempts: number
   /** Pause before the second attempt, in milliseconds, >= 1. Doubles with each further one. */
   readonly minMs: number
-  /** Longest pause, in milliseconds, >= `minMs`. */
+  /** The pause stops doubling at this many milliseconds, >= `minMs`. Jitter is added afterwards. */
   readonly maxMs: number
   /** The maximum jitter, as a fraction of the pause, which spreads out callers' retries. Default 0.2. */
   readonly randomFactor?: number
