@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { isBroken, linksOf } from '../../repo/links.ts'
+import { expectReadmeSize, HAS_README_PLATFORM, megabytesIn } from '../../repo/readme-sizes.ts'
 import { root } from '../../repo/repository.ts'
 import {
   expectBufferutil,
@@ -70,6 +71,13 @@ it('troupe init creates a project whose tests and type check pass', async () => 
   await expectToWork(shop)
 })
 
+it('the README gives the installed sizes of troupe and of its ad server within 5 percent', () => {
+  const modules = join(scratch, 'tool/node_modules')
+  const folders = ['troupe/apps', 'troupe/lib/apps'].map((folder) => join(modules, folder))
+  expectReadmeSize('Two apps', 'MB', megabytesIn(...folders))
+  if (HAS_README_PLATFORM) expectReadmeSize('The app layer', 'MB', megabytesIn(modules))
+})
+
 it('a new project and the checkout deny each install script, so that npm warns of none', () => {
   for (const folder of [shop, root]) {
     const read = (file: string) => JSON.parse(readFileSync(join(folder, file), 'utf8'))
@@ -81,10 +89,10 @@ it('a new project and the checkout deny each install script, so that npm warns o
     expect(names.filter((name) => read('package.json').allowScripts[name] !== false)).toEqual([])
   }
   // npm also warns of a tarball's `prepare`, which the lock file does not list.
-  const { allowScripts, dependencies } = JSON.parse(
-    readFileSync(join(shop, 'package.json'), 'utf8'),
+  const { scripts } = JSON.parse(
+    readFileSync(join(shop, 'node_modules/troupe/package.json'), 'utf8'),
   )
-  expect(allowScripts[dependencies.troupe]).toBe(false)
+  expect(scripts).toEqual({})
 })
 
 it("troupe init adds no Vitest configuration to a project that has Vite's", async () => {

@@ -1,15 +1,8 @@
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { expectReadmeSize, HAS_README_PLATFORM, megabytesIn } from '../../repo/readme-sizes.ts'
 import { root } from '../../repo/repository.ts'
 import { installRuntime } from '../support/installed-project.ts'
 import {
@@ -34,9 +27,6 @@ afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 it('the runtime-only install totals at most 25 packages and 12 MB, including dependencies', () => {
   const modules = join(project, 'node_modules')
   const { packages } = JSON.parse(readFileSync(join(modules, '.package-lock.json'), 'utf8'))
-  const bytes = readdirSync(modules, { recursive: true, encoding: 'utf8' })
-    .map((path) => statSync(join(modules, path)))
-    .reduce((sum, entry) => sum + (entry.isFile() ? entry.size : 0), 0)
 
   expect(readdirSync(join(modules, '@troupe')).toSorted()).toEqual([
     'actor',
@@ -47,7 +37,8 @@ it('the runtime-only install totals at most 25 packages and 12 MB, including dep
     'testkit',
   ])
   expect(Object.keys(packages).length, Object.keys(packages).join('\n')).toBeLessThanOrEqual(25)
-  expect(bytes).toBeLessThanOrEqual(12e6)
+  expect(megabytesIn(modules)).toBeLessThanOrEqual(12)
+  if (HAS_README_PLATFORM) expectReadmeSize('The runtime', 'MB', megabytesIn(modules))
 })
 
 it('the runtime-only install runs sharded actors and a majority write on three processes', async () => {

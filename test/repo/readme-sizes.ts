@@ -1,0 +1,28 @@
+import { lstatSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect } from 'vitest'
+import { root } from './repository.ts'
+
+/** The README's installed sizes include the binaries of this platform. */
+export const HAS_README_PLATFORM = process.platform === 'linux' && process.arch === 'x64'
+
+/** Checks a cell of the README's table "What is where", whose row begins with `part`. */
+export function expectReadmeSize(part: string, column: 'lines' | 'MB', measured: number) {
+  const row = readFileSync(join(root, 'README.md'), 'utf8')
+    .split('\n')
+    .find((line) => line.startsWith(`| ${part}`))
+  const cell = row?.split('|')[column === 'lines' ? 3 : 4] ?? ''
+  const stated = Number.parseFloat(cell.replaceAll(',', ''))
+  const cure = `The README says ${stated} ${column} for "${part}". Write ${Number(measured.toPrecision(3))} there`
+  expect(Math.abs(stated / measured - 1), cure).toBeLessThanOrEqual(0.05)
+}
+
+/** Adds up the sizes of all files, which unlike `du` does not depend on the file system. */
+export function megabytesIn(...folders: string[]): number {
+  const entries = folders.flatMap((folder) =>
+    readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((path) =>
+      lstatSync(join(folder, path)),
+    ),
+  )
+  return entries.reduce((sum, entry) => sum + (entry.isFile() ? entry.size : 0), 0) / 1e6
+}
