@@ -337,3 +337,44 @@ it('the sharded actors of a role start at once when its only node restarts after
 
   expect(await ping(3_000)).toBe('pong')
 })
+
+it.each([
+  ['its only node', { c: 3_000 }],
+  ['two nodes, of which the older is faster', { b: 3_000, c: 9_000 }],
+])(
+  'after a crash of a role with %s, a waiting request starts its actor only after setup',
+  async (_, setupMs) => {
+    type Get = { type: 'Get'; replyTo: ActorRef<boolean> }
+    const loaded = new WeakSet<object>()
+    const Quote = EntityType.create('quote', () =>
+      Behaviors.setup<Get>(({ system }) => {
+        const wasLoaded = loaded.has(system)
+        return Behaviors.handle({ Get: () => wasLoaded })
+      }),
+    )
+    const app = defineApp({
+      name: 'shop',
+      entities: { quote: { type: Quote, role: 'worker' } },
+      async setup({ name, system }) {
+        await new Promise((resolve) =>
+          setTimeout(resolve, (setupMs as Record<string, number>)[name]),
+        )
+        loaded.add(system)
+      },
+    })
+    const names = Object.keys(setupMs)
+    await using t = await testApp(app, { nodes: 5, strict: false, roles: { worker: names } })
+    const workers = t.nodes.filter(({ name }) => names.includes(name))
+    const get = (id: string) =>
+      request(refOf(t.nodes[0]!, Quote, id), { type: 'Get' }, { timeoutMs: 15_000 })
+    const getAll = () => t.run(Promise.all('abcdefgh'.split('').map(get)))
+    await getAll()
+    for (const worker of workers) await worker.crash()
+    await t.clock.advance('30s')
+
+    const restarts = Promise.all(workers.map((worker) => worker.restart()))
+
+    expect(await getAll()).toEqual(Array(8).fill(true))
+    await restarts
+  },
+)

@@ -1,6 +1,7 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
 import {
+  appSetups,
   configDifferences,
   describeDifferences,
   isOutsideRoster,
@@ -96,8 +97,10 @@ class CoordinatorDriver {
   readonly #homesStore: ReplicatedHomes
   readonly #homesWriter = new HomesWriter()
   readonly #status: CoordinatorStatus
-  /** Set while this node is the coordinator coordinator. */
+  /** Set while this node is the coordinator. */
   #coordinator: Coordinator | undefined
+  /** Stopped owners, whose shards wait for the end of this node's `setup`, or for the removal margin. */
+  readonly #ownersAwaitingSetup: UniqueAddress[] = []
   #isShutDown = false
   #leaderlessTicks = 0
   /** Until when the resignation waits for running handoffs. Set once this node is leaving. */
@@ -276,15 +279,30 @@ class CoordinatorDriver {
     // Some of the stored owners may be gone.
     const now = this.#now()
     for (const node of coordinator.removedOwners((each) => isMember(cluster.state, each))) {
-      // A node without a lease runs no entities, so it needs no margin.
+      // A node without a lease runs no entities, so it needs no margin. But an app may rely on that margin to finish
+      // its `setup` before the entities start.
       const hasStopped = isOutsideRoster(cluster, node)
-      const stoppedAt = hasStopped ? now : this.#removedNodes.stoppedAt(node, now)
-      this.#execute(coordinator.onNodeRemoved(node, stoppedAt, now))
+      const awaitsSetup = hasStopped && this.#isInSetup
+      if (awaitsSetup) this.#ownersAwaitingSetup.push(node)
+      const stoppedAt = hasStopped && !awaitsSetup ? now : this.#removedNodes.stoppedAt(node, now)
+      const effects = coordinator.onNodeRemoved(node, stoppedAt, now)
+      this.#execute(awaitsSetup ? effects.filter(({ type }) => type !== 'Log') : effects)
     }
     this.#acceptEarlyRegions()
     if (predecessor !== undefined) this.#confirmTakeOver(predecessor)
     // Regions cannot infer from membership alone that this node now coordinates.
     for (const { node } of this.#env.cluster.state.members) this.#announceCoordinator(node)
+  }
+
+  get #isInSetup(): boolean {
+    return appSetups.get(this.#env.cluster.system) === 'Running'
+  }
+
+  /** Ends the margin one retry after `setup`. By then, other nodes in `setup` know of a ready host, and take no shards. */
+  #endMarginAfterSetup(): void {
+    if (this.#isInSetup) return
+    for (const node of this.#ownersAwaitingSetup.splice(0))
+      this.#coordinator?.shortenMargin(node, this.#now() + this.#env.settings.retryMs)
   }
 
   #confirmTakeOver(predecessor: UniqueAddress): void {
@@ -510,6 +528,7 @@ class CoordinatorDriver {
   }
 
   #tick(): void {
+    this.#endMarginAfterSetup()
     this.#execute(this.#coordinator?.tick(this.#now()))
     if (this.#coordinator === undefined) this.#claimRoleIfVacant()
     else this.#announceToUnregistered(this.#coordinator)

@@ -200,8 +200,13 @@ export class Coordinator {
 
   /** Releases a removed node's shards early, because a new process at its address proves that it has stopped. */
   onNodeReplaced(by: UniqueAddress, now: number): readonly CoordinatorEffect[] {
-    this.#lostShards.onNodeReplaced(by, now)
+    this.shortenMargin(by, now)
     return this.tick(now)
+  }
+
+  /** Lets the shards of a removed node at this address be reallocated from `at` on, or sooner if they are due. */
+  shortenMargin(node: UniqueAddress, at: number): void {
+    this.#lostShards.onNodeReplaced(node, at)
   }
 
   /** Returns the stored owners that were removed before this coordinator started. */
