@@ -56,6 +56,7 @@ export class LocalNodes {
         name,
         pid,
         phase: phaseOf(state, status),
+        shards: status?.answer?.types.flatMap(({ shards }) => shards).length ?? 0,
         auctioneers: (pid && this.#auctioneers.get(name)) || [],
         campaigns: (pid && this.#campaigns.get(name)) || [],
         httpPort: this.#settings.ports[i]?.httpPort ?? 0,

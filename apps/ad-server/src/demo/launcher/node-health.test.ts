@@ -12,7 +12,9 @@ it.each([
 ])(
   "phaseOf derives a node's displayed phase (state: %s, isolated: %s, node's report: %j, phase: %s)",
   (state, isIsolated, report, phase) => {
-    expect(phaseOf(state, { name: 'node-1', isIsolated, answer: report })).toBe(phase)
+    expect(phaseOf(state, { name: 'node-1', isIsolated, answer: { types: [], ...report } })).toBe(
+      phase,
+    )
   },
 )
 

@@ -3,6 +3,7 @@ export interface NodeStatus {
   readonly name: string
   readonly isIsolated: boolean
   readonly answer?: {
+    readonly types: readonly { readonly shards: readonly number[] }[]
     readonly isFenced?: boolean
     readonly storeProblem?: string
   }

@@ -130,6 +130,12 @@ describe("the demo's summary of all nodes", () => {
     )
   })
 
+  it("keeps each node's shards and heap, which scripts can read from /events", () => {
+    const [first] = summaryOf(node('node-1', { shards: 7 })).nodes
+
+    expect(first).toMatchObject({ shards: 7, heapBytes: 20_000_000 })
+  })
+
   it('reports the largest replication lag of any node', () => {
     const lagging = node('node-2', { stats: stats({ replicationLagMs: 12, replicaDigest: 'b' }) })
 

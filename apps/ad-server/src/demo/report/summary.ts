@@ -16,6 +16,7 @@ export interface ObservedNode {
   readonly phase: string
   readonly starts: number
   readonly pid?: number | undefined
+  readonly shards?: number
   /** The ids of the sharded actors that run on the node. */
   readonly auctioneers: readonly string[]
   readonly campaigns: readonly string[]
@@ -81,6 +82,9 @@ export interface NodeSummary {
   readonly requestsPerSecond: number
   readonly decisionMs: Quantiles
   readonly indexEntries: number
+  /** The page shows neither `shards` nor `heapBytes`, but a script may read them from `/events`. */
+  readonly shards: number
+  readonly heapBytes: number
   readonly indexEntriesByCampaign: Counts
   readonly auctioneers: readonly string[]
   readonly campaigns: readonly string[]
@@ -203,6 +207,8 @@ function nodeSummaryOf(
     requestsPerSecond: ((stats?.requests ?? 0) - requestsBefore) / seconds,
     decisionMs: quantilesOf([stats?.decisionMs ?? []], [timesBefore]),
     indexEntries: stats?.indexEntries ?? 0,
+    shards: node.shards ?? 0,
+    heapBytes: stats?.heapBytes ?? 0,
     indexEntriesByCampaign: stats?.indexEntriesByCampaign ?? {},
     auctioneers: node.auctioneers,
     campaigns: node.campaigns,
