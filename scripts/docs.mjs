@@ -18,6 +18,7 @@ const [pages, dist] = [join(site, 'pages'), join(site, 'dist')]
 const api = join(root, 'scripts/api-docs/dist')
 
 await setUp()
+await run('the API reference', tools.typedoc, '--options', join(root, 'scripts/api-docs'))
 installSite()
 fs.rmSync(pages, { recursive: true, force: true })
 try {
@@ -25,7 +26,6 @@ try {
 } catch (error) {
   fail(error.message)
 }
-await run('the API reference', tools.typedoc, '--options', join(root, 'scripts/api-docs'))
 const names = JSON.parse(fs.readFileSync(join(api, 'names.json'), 'utf8'))
 fs.writeFileSync(join(pages, 'api-names.md'), apiNamesPage(names))
 await run('the manual', join(site, 'node_modules/vitepress/bin/vitepress.js'), 'build', site)
@@ -53,7 +53,9 @@ function installSite() {
       },
     )
   } catch {
-    fail("npm ci failed in scripts/site; it needs the network, or its packages in npm's cache")
+    fail(
+      "npm ci failed in scripts/site; it needs the network, or its packages in npm's cache. The API reference alone is in scripts/api-docs/dist",
+    )
   }
   fs.writeFileSync(installed, lock)
 }

@@ -1,7 +1,7 @@
 // Collects the site's pages: docs/README.md, and all that can be reached from it by links. A linked source file or
 // folder becomes a page too, so that the site needs no repository beside it.
 import * as fs from 'node:fs'
-import { dirname, extname, join, posix } from 'node:path'
+import { dirname, join, posix } from 'node:path'
 
 const isImage = (path) => /\.(png|svg)$/.test(path)
 
@@ -44,7 +44,8 @@ function contentOf(root, path, linkTo) {
     return head + names.map(row).join('')
   }
   const text = fs.readFileSync(file, 'utf8')
-  if (!path.endsWith('.md')) return `${head}~~~~~~${extname(path).slice(1)}\n${text}~~~~~~\n`
+  // Highlighting these files would take most of the build's time and memory.
+  if (!path.endsWith('.md')) return `${head}~~~~~~\n${text}~~~~~~\n`
   // Code blocks stay as they are. Comments are for the tests of the reference.
   return text.replaceAll(/^ *```[^]*?^ *```$|^<!--.*-->$|\]\(([^)\s]+)\)/gm, (whole, target) =>
     target ? `](${linkTo(target)})` : whole.startsWith('<') ? '' : whole,

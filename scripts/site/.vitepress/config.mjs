@@ -29,6 +29,8 @@ export default {
   description: 'Typed actors, sharded entities and replicated data for Node.js',
   srcDir: 'pages',
   outDir: 'dist',
+  // Otherwise each page would repeat the list of all pages.
+  metaChunk: true,
   // Any other dead link fails the build. The API reference is copied in afterwards.
   ignoreDeadLinks: [/^\/api\//, /^http:\/\/localhost/],
   head: [['link', { rel: 'icon', href: 'data:,' }]],
