@@ -18,7 +18,10 @@ it("every decimal number in the README's Figures section appears in a table of d
   const cells = read('docs/reference/benchmarks.md')
 
   expect(quoted.length).toBeGreaterThan(2)
-  expect(quoted.filter((figure) => !cells.includes(`| ${figure} `)), 'Quote in the README only figures that a table of docs/reference/benchmarks.md has').toEqual([])
+  expect(
+    quoted.filter((figure) => !cells.includes(`| ${figure} `)),
+    'Quote in the README only figures that a table of docs/reference/benchmarks.md has',
+  ).toEqual([])
 })
 
 it('each median ratio in the comparison table of docs/reference/benchmarks.md lies within its stated range', () => {
