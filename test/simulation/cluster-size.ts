@@ -115,7 +115,9 @@ async function runningApp(size: number, seed: number, hasArbiter: boolean) {
   }
 
   const first = cluster.nodes.slice(0, size)
-  for (const node of first) {
+  // A start waits for the join, and the first seed forms the cluster only when most seeds run.
+  if (!hasArbiter) await cluster.run(Promise.all(first.map((node) => node.start())))
+  for (const node of hasArbiter ? first : []) {
     await node.start()
     await clock.advance(random.below(200))
   }
