@@ -1,5 +1,6 @@
 // npm run docs                   builds one site of the manual and the API reference, in scripts/site/dist
 // npm run docs -- --serve PORT   also serves it on this machine; the port is optional
+// npm run docs -- OPTIONS        builds only the API reference, with these options of TypeDoc
 // VitePress has its own lock file in scripts/site, so that other commands do not install it.
 import './lib/node-version.mjs'
 import { execSync } from 'node:child_process'
@@ -10,7 +11,7 @@ import { setUp } from './setup.mjs'
 import { apiNamesPage, writePages } from './site/pages.mjs'
 
 const [flag, port = '7080', ...rest] = process.argv.slice(2)
-if ((flag ?? '--serve') !== '--serve' || !/^\d+$/.test(port) || port > 65_535 || rest.length > 0)
+if (flag === '--serve' && (!/^\d+$/.test(port) || port > 65_535 || rest.length > 0))
   fail('usage: npm run docs [-- --serve [PORT]]', 2)
 
 const site = join(root, 'scripts/site')
@@ -18,7 +19,10 @@ const [pages, dist] = [join(site, 'pages'), join(site, 'dist')]
 const api = join(root, 'scripts/api-docs/dist')
 
 await setUp()
-await run('the API reference', tools.typedoc, '--options', join(root, 'scripts/api-docs'))
+const typedoc = [tools.typedoc, '--options', join(root, 'scripts/api-docs')]
+if (flag !== undefined && flag !== '--serve')
+  process.exit((await runNode([...typedoc, ...process.argv.slice(2)], { cwd: root })).code)
+await run('the API reference', ...typedoc)
 installSite()
 fs.rmSync(pages, { recursive: true, force: true })
 try {

@@ -369,7 +369,7 @@ it.each([
       request(refOf(t.nodes[0]!, Quote, id), { type: 'Get' }, { timeoutMs: 15_000 })
     const getAll = () => t.run(Promise.all('abcdefgh'.split('').map(get)))
     await getAll()
-    for (const worker of workers) await worker.crash()
+    for (const worker of workers) worker.crash()
     await t.clock.advance('30s')
 
     const restarts = Promise.all(workers.map((worker) => worker.restart()))

@@ -230,7 +230,8 @@ function packInstallation(): Buffer {
   const scratch = mkdtempSync(join(tmpdir(), 'troupe-pack-'))
   try {
     const cwd = join(scratch, 'package')
-    for (const path of PACKED.flatMap((name) => pathsUnder(join(source, name)))) {
+    const entries = PACKED.map((name) => join(source, name)).filter((path) => existsSync(path))
+    for (const path of entries.flatMap(pathsUnder)) {
       const copy = join(cwd, relative(source, path))
       mkdirSync(dirname(copy), { recursive: true })
       writeFileSync(copy, readFileSync(path), { mode: statSync(path).mode })
