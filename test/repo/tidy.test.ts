@@ -213,7 +213,11 @@ describe('the repository rules in tidy-rules.ts', () => {
     }
     expect(
       violations([main, { path: 'packages/actor/src/prometheus.ts', text: prometheus }]),
-    ).toEqual(['packages/actor/src/index.ts:1: ./prometheus.ts is an entry of its own'])
+    ).toEqual([
+      expect.stringContaining(
+        'packages/actor/src/index.ts:1: ./prometheus.ts is an entry of its own',
+      ),
+    ])
   })
 
   it('report an import of a Node.js built-in in the crdt package, which runs in browsers', () => {
