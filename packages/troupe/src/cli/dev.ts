@@ -7,7 +7,6 @@ import { hasInspectFlag, inspectorPort } from '../launcher/inspect-flags.ts'
 import { withNodeNames } from '../launcher/member-names.ts'
 import { hasParent } from '../launcher/parent.ts'
 import { printable, printableLines } from '../terminal.ts'
-import { NO_DEFAULTS } from './no-defaults.ts'
 
 interface DevOptions {
   readonly nodes: number
@@ -34,10 +33,10 @@ export async function dev(
   { json, verbose = false, data, store, dotenv, inspect, role, ...flags }: DevOptions,
 ): Promise<void> {
   const inspectPort = flags.inspectPort ?? defaultInspectPort(inspect)
-  let lacksDefaults = false
+  let notice: string | undefined
   const options: FleetOptions = {
     ...flags,
-    onLoaded: ({ hasDefaults }) => void (lacksDefaults = !hasDefaults),
+    onLoaded: (text) => void (notice = text),
     ...(store === undefined ? { data } : { store }),
     ...(role !== undefined && { roles: holdersOf(role) }),
     ...(dotenv && { envFile: '.env' }),
@@ -52,9 +51,9 @@ export async function dev(
     if (json && event.event !== 'log') console.log(printable(JSON.stringify(event)))
     else if (text !== undefined)
       console[json || event.event === 'error' ? 'error' : 'log'](printableLines(text))
-    if (event.event !== 'ready' || !lacksDefaults || hasNamedDefaults) return
+    if (event.event !== 'ready' || notice === undefined || hasNamedDefaults) return
     hasNamedDefaults = true
-    console[json ? 'error' : 'log'](`Note: the ${NO_DEFAULTS}.`)
+    console[json ? 'error' : 'log'](`Note: the ${notice}.`)
   }
   try {
     const cluster = await launch(file, { ...options, watch: true, onEvent, signal })

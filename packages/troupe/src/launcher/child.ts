@@ -14,8 +14,8 @@ import type { TimelineReport } from './timeline-reporter.ts'
 
 export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
   readonly call: RunningNode['callEncoded']
-  /** Resolves with whether the app sets `defaults`. */
-  load(file: string, source: string): Promise<boolean>
+  /** Resolves with the notice for an app without `defaults`. */
+  load(file: string, source: string): Promise<string | undefined>
   /** Resolves with the node's HTTP port once it serves calls. */
   start(config: NodeConfig): Promise<number>
   metrics(): Promise<string>

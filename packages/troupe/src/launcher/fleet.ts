@@ -41,8 +41,8 @@ export interface Slot {
 
 /** The options of `launch`, with one that only `troupe dev` passes. */
 export interface FleetOptions extends LaunchOptions {
-  /** Called for each version of the app that has loaded. */
-  readonly onLoaded?: (app: { readonly hasDefaults: boolean }) => void
+  /** Called for each version of the app that has loaded, with the notice for one without `defaults`. */
+  readonly onLoaded?: (notice: string | undefined) => void
 }
 
 type Variables = Readonly<Record<string, string>>
@@ -116,10 +116,10 @@ export class Fleet {
       child: hasNewVariables ? this.#fork(slot, variables) : this.#takeSpare(slot),
     }))
     try {
-      const [hasDefaults = true] = await Promise.all(
+      const [notice] = await Promise.all(
         fresh.map(({ child }) => child.request(LOAD_MS, 'load', version, this.#source)),
       )
-      this.#options.onLoaded?.({ hasDefaults })
+      this.#options.onLoaded?.(notice)
     } catch (error) {
       await Promise.all(fresh.map(({ child }) => child.kill()))
       throw error
