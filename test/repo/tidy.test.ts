@@ -214,9 +214,7 @@ describe('the repository rules in tidy-rules.ts', () => {
     expect(
       violations([main, { path: 'packages/actor/src/prometheus.ts', text: prometheus }]),
     ).toEqual([
-      expect.stringContaining(
-        'packages/actor/src/index.ts:1: ./prometheus.ts is an entry of its own',
-      ),
+      'packages/actor/src/index.ts:1: ./prometheus.ts is an entry of its own, with optional dependencies; move what you need to another file',
     ])
   })
 
