@@ -119,14 +119,5 @@ function filesOf({ folder, files = ['dist'] }) {
   return files
     .filter((name) => !name.startsWith('!') && !['src', 'README.md'].includes(name))
     .flatMap((name) => under(`${folder}/${name}`))
-    .filter((file) => !/\/dist\/.*\.test(-support)?\./.test(file) && !isLeftOver(file))
-}
-
-/** The compiler does not remove the output of a deleted source file. */
-function isLeftOver(file) {
-  const stem = join(root, file.replace(/\.(js|d\.ts)(\.map)?$/, ''))
-  return (
-    fs.existsSync(`${stem}.d.ts`) &&
-    !fs.existsSync(`${stem.replace(/(.*[\\/])dist([\\/])/, '$1src$2')}.ts`)
-  )
+    .filter((file) => !/\/dist\/.*\.test(-support)?\./.test(file))
 }

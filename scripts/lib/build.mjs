@@ -11,6 +11,7 @@ const BUILD_INFO = '.tsbuild/tsconfig.tsbuildinfo'
  * The types are checked by `npm run check`, which takes several times as long.
  */
 export async function build() {
+  workspaces().forEach(removeStaleOutputs)
   resetIncompleteBuilds()
   if (workspaces().some(isOutdated)) console.error('set-up: building ...')
   const steps = [
@@ -31,6 +32,22 @@ export function resetIncompleteBuilds() {
     const outputs = modulesOf(folder).flatMap((name) => [`${name}.js`, `${name}.d.ts`])
     if (!outputs.every((file) => existsSync(join(folder, 'dist', file))))
       rmSync(join(folder, BUILD_INFO), { force: true })
+  }
+}
+
+/**
+ * The compiler does not remove the output of a deleted source file, so a tarball would include it.
+ * @param {string} folder
+ */
+function removeStaleOutputs(folder) {
+  const dist = join(folder, 'dist')
+  if (!existsSync(dist)) return
+  for (const file of readdirSync(dist, { recursive: true })) {
+    // Only the compiler's output has declarations. A bundle has none, and stays.
+    const name = /^(.+)\.d\.ts$/.exec(file)?.[1]
+    if (name === undefined || existsSync(join(folder, 'src', `${name}.ts`))) continue
+    for (const extension of ['js', 'js.map', 'd.ts.map', 'd.ts'])
+      rmSync(join(dist, `${name}.${extension}`), { force: true })
   }
 }
 

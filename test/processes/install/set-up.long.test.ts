@@ -4,7 +4,9 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -93,6 +95,24 @@ describe('the build step of the setup scripts', () => {
       expect(await succeed(folder, BUILD)).toBe('')
     },
   )
+
+  it('removes the output of a deleted source file, keeps bundles, and rebuilds when the source returns', async () => {
+    const folder = checkout({
+      ...sources,
+      'apps/ad-server/src/deep/old.ts': 'export const two = 2',
+      'apps/ad-server/dist/deep/bundle.js': '',
+    })
+    const app = join(folder, 'apps/ad-server')
+    const outputs = () => readdirSync(join(app, 'dist/deep')).toSorted()
+    symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+    await succeed(folder, BUILD)
+    renameSync(join(app, 'src/deep/old.ts'), join(app, 'old.ts'))
+    await succeed(folder, BUILD)
+    expect(outputs()).toEqual(['bundle.js', 'main.d.ts', 'main.js'])
+    renameSync(join(app, 'old.ts'), join(app, 'src/deep/old.ts'))
+    await succeed(folder, BUILD)
+    expect(outputs()).toEqual(['bundle.js', 'main.d.ts', 'main.js', 'old.d.ts', 'old.js'])
+  })
 
   it.each([
     [
