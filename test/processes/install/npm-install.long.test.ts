@@ -75,7 +75,8 @@ it('the README gives the installed sizes of troupe and of its ad server within 5
   const modules = join(scratch, 'tool/node_modules')
   const folders = ['troupe/apps', 'troupe/lib/apps'].map((folder) => join(modules, folder))
   expectReadmeSize('Two apps', 'MB', megabytesIn(...folders))
-  if (HAS_README_PLATFORM) expectReadmeSize('The app layer', 'MB', megabytesIn(modules))
+  if (HAS_README_PLATFORM)
+    expectReadmeSize('The app layer', 'MB', megabytesIn(modules) - megabytesIn(...folders))
 })
 
 it('a new project and the checkout deny each install script, so that npm warns of none', () => {
