@@ -9,6 +9,7 @@ import {
   writeMajority,
 } from 'troupe/replicator'
 import { testApp } from 'troupe/test'
+import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { defineApp } from '../../kits/app.ts'
 
@@ -378,3 +379,37 @@ it.each([
     await restarts
   },
 )
+
+it('after a crash of its role, a setup that awaits an actor of that role gets one warning, and a reply within 30 s', async () => {
+  type Ping = { type: 'Ping'; replyTo: ActorRef<string> }
+  const Room = EntityType.create('room', () => Behaviors.handle<Ping>({ Ping: () => 'pong' }))
+  const replies: string[] = []
+  const app = defineApp({
+    name: 'chat',
+    entities: { room: { type: Room, role: 'worker' } },
+    async setup(node) {
+      if (node.name !== 'c') return
+      replies.push(
+        await request(refOf(node, Room, 'lobby'), { type: 'Ping' }, { timeoutMs: 30_000 }),
+      )
+    },
+  })
+  const logs = new CapturedLogs()
+  await using t = await testApp(app, {
+    strict: false,
+    logger: logs.logger,
+    roles: { worker: ['c'] },
+  })
+  const warnings = () => logs.records.filter(({ phrase }) => phrase.includes('wait until setup'))
+  await t.nodes[2].crash()
+  await t.clock.advance('30s')
+  expect(warnings()).toEqual([])
+
+  const restart = t.nodes[2].restart()
+  await t.clock.advance('9s')
+  expect(warnings()).toHaveLength(1)
+  await restart
+
+  expect(replies).toEqual(['pong', 'pong'])
+  expect(warnings()).toHaveLength(1)
+})

@@ -47,7 +47,7 @@ type Message =
   | { readonly type: 'RebalanceTick' }
   | { readonly type: 'ResignTimeout' }
 
-/** A message from a registered region to the coordinator coordinator. */
+/** A message from a registered region to the coordinator. */
 type Request = Exclude<RegionMessage, { readonly type: 'Register' | 'TakeOver' | 'TookOver' }>
 
 /** State shared between the coordinator actor and its node's other sharding actors. */
@@ -101,6 +101,7 @@ class CoordinatorDriver {
   #coordinator: Coordinator | undefined
   /** Stopped owners, whose shards wait for the end of this node's `setup`, or for the removal margin. */
   readonly #ownersAwaitingSetup: UniqueAddress[] = []
+  #setupWaitTicks = 0
   #isShutDown = false
   #leaderlessTicks = 0
   /** Until when the resignation waits for running handoffs. Set once this node is leaving. */
@@ -300,9 +301,19 @@ class CoordinatorDriver {
 
   /** Ends the margin one retry after `setup`. By then, other nodes in `setup` know of a ready host, and take no shards. */
   #endMarginAfterSetup(): void {
-    if (this.#isInSetup) return
+    if (this.#isInSetup) return this.#warnIfSetupIsSlow()
     for (const node of this.#ownersAwaitingSetup.splice(0))
       this.#coordinator?.shortenMargin(node, this.#now() + this.#env.settings.retryMs)
+  }
+
+  /** A `setup` that awaits one of the waiting entities fails with a timeout, which does not name this cause. */
+  #warnIfSetupIsSlow(): void {
+    if (this.#ownersAwaitingSetup.length === 0) return
+    if (++this.#setupWaitTicks !== SETUP_WARNING_TICKS) return
+    this.#context.log.warn(
+      { entityType: this.#env.type.name },
+      'shards of a crashed node wait until setup or the removal margin ends. If setup awaits one of their entities, give that request a timeout above the margin, which is 20 s by default',
+    )
   }
 
   #confirmTakeOver(predecessor: UniqueAddress): void {
@@ -386,7 +397,7 @@ class CoordinatorDriver {
 
   // ---- storing shard owners ----
 
-  /** Queues `added`, and writes the next batch unless one is in flight. Only the coordinator coordinator writes. */
+  /** Queues `added`, and writes the next batch unless one is in flight. Only the coordinator writes. */
   #writeHomes(added: readonly HomesToStore[]): void {
     for (const home of added) this.#homesWriter.add(home)
     const homes = this.#coordinator === undefined ? undefined : this.#homesWriter.takeBatch()
@@ -587,3 +598,5 @@ const COLD_START_MS = 30_000
 const RESIGN_RETRIES = 2
 /** The minimum ticks to wait for the oldest node before claiming the coordinator role. */
 const VOLUNTEER_TICKS = 2
+/** The ticks after which shards that wait for `setup` cause a warning. By default, that is before a request times out. */
+const SETUP_WARNING_TICKS = 5
