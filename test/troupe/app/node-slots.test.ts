@@ -401,7 +401,7 @@ it('after a crash of its role, a setup that awaits an actor of that role gets on
     roles: { worker: ['c'] },
   })
   const warnings = () => logs.records.filter(({ phrase }) => phrase.includes('wait until setup'))
-  await t.nodes[2].crash()
+  t.nodes[2].crash()
   await t.clock.advance('30s')
   expect(warnings()).toEqual([])
 
