@@ -17,6 +17,7 @@ export const COMMITS: Record<string, string> = {
   '0.9.0': 'f0f0d8826c09',
   '0.10.0': '795661dfd56c',
   '0.11.0': '1d58935629af',
+  '0.12.0': '7721719903c3',
 }
 
 const EXTENT = process.env['TROUPE_ALL_RELEASES']
