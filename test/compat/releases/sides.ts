@@ -48,7 +48,7 @@ export function patienceOf(release: string): Record<string, string> {
 }
 
 /** What these fields contain depends on timing: counts by reason, and the results of auctions. */
-const VOLATILE = /\.(deadLetters|dropped|noContent|\w+ByReason|entries)$/
+const VOLATILE = /\.(deadLetters|noContent|\w+ByReason|entries)$/
 
 /** The path and type of each value in a JSON document, such as `.nodes[].name: string`. */
 export function fieldsOf(value: unknown, path = ''): string[] {
