@@ -76,7 +76,10 @@ async function openCluster(expect: ExpectStatic) {
       await Promise.all(nodes.map((node) => node.stop('SIGKILL')))
     },
 
-    /** Each node then holds leases of campaigns that run on the others. */
+    /**
+     * Each node then holds leases of campaigns that run on the others. Start the nodes in turn. If two nodes of 0.12.0
+     * start together, one can get every shard that has a campaign, and a rebalance only compares numbers of shards.
+     */
     async campaignsSpreadOver(...nodes: AdProcess[]): Promise<void> {
       const campaignsOn = (node: AdProcess) =>
         node.metric('troupe_sharding_entities(?=.*type="campaign")')
@@ -145,7 +148,7 @@ describe.concurrent(
         expect,
       }) => {
         const cluster = await openCluster(expect)
-        const [victim, survivor] = await Promise.all([cluster.start(killed), cluster.start(other)])
+        const [victim, survivor] = [await cluster.start(killed), await cluster.start(other)]
         await cluster.campaignsSpreadOver(victim, survivor)
         await cluster.kill([victim], isIdle)
         await cluster.expectBalanced(survivor)
@@ -156,7 +159,7 @@ describe.concurrent(
         expect,
       }) => {
         const cluster = await openCluster(expect)
-        const victims = await Promise.all([cluster.start(killed), cluster.start(killed)])
+        const victims = [await cluster.start(killed), await cluster.start(killed)]
         await cluster.campaignsSpreadOver(...victims)
         await cluster.kill(victims, isIdle)
         await cluster.expectBalanced(await cluster.start(other))
