@@ -51,7 +51,6 @@ function end(self: Self<Conversation>, outcome: Outcome): void {
 
 export default defineApp({
   name: 'agent',
-  defaults: '0.11',
   entities: { conversation },
   deps: { model: (): Model => scriptedModel },
   // A demo: each browser is a guest with a random token of its own.

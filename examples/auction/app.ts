@@ -7,7 +7,6 @@ import { ServeIndex } from './serve-index.ts'
 
 export default defineApp({
   name: 'auction',
-  defaults: '0.11',
   entities: {
     // A remembered entity restarts without a message after a crash, so its timer keeps running.
     auctioneer: { type: AuctioneerEntity, rememberEntities: true },

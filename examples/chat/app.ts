@@ -36,7 +36,6 @@ const room = entity('room', {
 
 export default defineApp({
   name: 'chat',
-  defaults: '0.11',
   entities: { room, session },
   authenticate: ({ token }, { client }) => findUser(client, token),
   http: ({ client }) => routes((name) => signIn(client, name)),

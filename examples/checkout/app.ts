@@ -103,7 +103,6 @@ function count(value: number): number {
 
 export default defineApp({
   name: 'checkout',
-  defaults: '0.11',
   entities: { stock, order },
   deps: { payments: demoPayments },
   http: ({ client, deps }) =>

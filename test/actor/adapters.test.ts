@@ -1,6 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Message = { readonly type: 'Text'; readonly text: string } | { readonly type: 'Start' }
 const text = (value: string): Message => ({ type: 'Text', text: value })

@@ -1,7 +1,7 @@
 import { type Behavior, Behaviors } from '@troupe/actor'
 import { failAsk } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 import { realSystem } from './real-system.ts'
 
 const silent = Behaviors.receive(() => Behaviors.same)

@@ -1,7 +1,7 @@
+import { ActorTestKit } from '@troupe/testkit'
 import { getEventListeners } from 'node:events'
 import { ActorError, Behaviors } from '@troupe/actor'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 import { doubling, type Question, question } from './doubling.ts'
 
 describe('an ask with an AbortSignal', () => {

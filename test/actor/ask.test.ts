@@ -1,8 +1,6 @@
-import { type ActorRef, ActorError, askAgain, Behaviors } from '@troupe/actor'
-import { CapturedLogs } from '@troupe/testkit'
+import { ActorError, type ActorRef, ActorSystem, askAgain, Behaviors } from '@troupe/actor'
+import { ActorTestKit, CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 import { doubling, type Question, question } from './doubling.ts'
 
 /** How often reply and timeout race; the full run of the acceptance test is `TROUPE_ASK_RACES=1000000`. */
@@ -285,33 +283,6 @@ describe('an ask', () => {
     const late = heard.catch((error: ActorError) => error.code)
     await kit.clock.advance(1_000)
     expect(await late).toBe('ASK_TIMED_OUT')
-  })
-
-  it("with defaults: '0.9', fails at once when the target throws on the request and stops, unless the target replies on PostStop", async () => {
-    await using kit = ActorTestKit.create({ defaults: '0.9' })
-    const failing = (lastWord: boolean) =>
-      Behaviors.setup<Question>((context) => {
-        context.spawn(Behaviors.empty, 'child')
-        let asker: ActorRef<number> | undefined
-        return Behaviors.receive(
-          async ({ replyTo }) => {
-            asker = replyTo
-            throw new Error('out of paper')
-          },
-          (signal) => {
-            if (lastWord && signal.type === 'PostStop') asker?.tell(-1)
-            return Behaviors.same
-          },
-        )
-      })
-    const ask = (ref: ActorRef<Question>) => ref.ask(question(1), { timeoutMs: 1_000 })
-
-    await expect(ask(kit.spawn(failing(false), 'printer'))).rejects.toMatchObject({
-      code: 'TARGET_TERMINATED',
-      message: "/user/printer failed at Question, and has stopped; see its node's log",
-    })
-    expect(await ask(kit.spawn(failing(true)))).toBe(-1)
-    expect(kit.clock.timers.size).toBe(0)
   })
 
   it('yields to I/O before it rejects a dropped request, so that an immediate retry loop cannot block the event loop', async () => {

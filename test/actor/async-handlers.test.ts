@@ -1,6 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 /** A door that the test opens. */
 class Gate {

@@ -1,8 +1,15 @@
-import { type ActorRef, askAgain, Behaviors, request, Routers, Topic } from '@troupe/actor'
+import {
+  type ActorRef,
+  ActorSystem,
+  askAgain,
+  Behaviors,
+  request,
+  Routers,
+  Topic,
+} from '@troupe/actor'
 import type { SystemCore } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 import { sleep } from './sleep.ts'
 
 type Job = { name: string; ms?: number; data?: unknown; replyTo?: ActorRef<string> }

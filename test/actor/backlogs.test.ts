@@ -1,8 +1,8 @@
 import { Behaviors } from '@troupe/actor'
 import { registerActorMetrics } from '@troupe/actor/prometheus'
+import { ActorTestKit } from '@troupe/testkit'
 import { Registry } from 'prom-client'
 import { expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 import { sleep } from './sleep.ts'
 
 /** An actor that handles `perStep` messages every `stepMs`. */

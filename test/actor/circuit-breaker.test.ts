@@ -6,9 +6,8 @@ import {
   type CircuitBreakerSettings,
   type CircuitCall,
 } from '@troupe/actor'
-import { manualPlatform } from '@troupe/testkit'
+import { ActorTestKit, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 const ok = (): Promise<string> => Promise.resolve('ok')
 const broken = (): Promise<string> => Promise.reject(new Error('out of order'))

@@ -1,5 +1,6 @@
 import {
   type ActorRef,
+  ActorSystem,
   type Behavior,
   Behaviors,
   DeadLetterEvents,
@@ -10,7 +11,6 @@ import {
 import { internal, stopAfterMailbox, SystemMessage, Xoshiro128 } from '@troupe/actor/spi'
 import { manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 import { Ledger, type Numbered } from './ledger.ts'
 import { sized } from '../repo/sized.ts'
 

@@ -1,7 +1,6 @@
 import { Behaviors, SHUTDOWN_PHASES, type ShutdownPhase, type ShutdownTurn } from '@troupe/actor'
-import { manualPlatform } from '@troupe/testkit'
+import { ActorTestKit, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 describe('a coordinated shutdown', () => {
   it('runs the phases in order, regardless of the order in which their tasks were added', async () => {

@@ -1,17 +1,16 @@
 import {
   type ActorRef,
   type ActorSettings,
+  ActorSystem,
   Behaviors,
-  DeadLetterEvents,
   type DeadLetter,
+  DeadLetterEvents,
   type Logger,
   SUPPRESS_DEAD_LETTER,
   SuppressedDeadLetterEvents,
 } from '@troupe/actor'
-import { CapturedLogs, manualPlatform } from '@troupe/testkit'
+import { ActorTestKit, CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it, vi } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 describe('dead letters', () => {
   it('are published, and counted by their reason', async () => {

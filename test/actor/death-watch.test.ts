@@ -1,6 +1,6 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 import { mortal, watching, type Work } from './watcher.ts'
 
 describe('a watching actor', () => {

@@ -1,6 +1,6 @@
 import { type ActorContext, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // DeferredSpec, and what StopSpec and BehaviorSpec say of behaviors that are made when they are needed.
 

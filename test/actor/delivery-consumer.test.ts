@@ -8,8 +8,8 @@ import {
   type SequencedChunk,
   type SequencedMessage,
 } from '@troupe/actor/delivery'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // The producer's side is played by hand.
 

@@ -11,9 +11,8 @@ import {
   type RequestNext,
 } from '@troupe/actor/delivery'
 import { jsonCodec as storedJsonCodec } from '@troupe/persistence'
-import { KeyedRandom, MemoryDisk, type TestProbe } from '@troupe/testkit'
+import { ActorTestKit, KeyedRandom, MemoryDisk, type TestProbe } from '@troupe/testkit'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 const FILE = 'delivery/p.log'
 const PATIENT = { timeout: 60_000 }

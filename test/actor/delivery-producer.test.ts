@@ -8,8 +8,8 @@ import {
   type RequestNext,
   type Sequenced,
 } from '@troupe/actor/delivery'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // The consumer's side is played by hand.
 

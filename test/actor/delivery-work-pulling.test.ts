@@ -18,9 +18,8 @@ import {
   type WorkerStats,
   WorkPullingProducerController,
 } from '@troupe/actor/delivery'
-import { MemoryDisk, type TestProbe } from '@troupe/testkit'
+import { ActorTestKit, MemoryDisk, type TestProbe } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 const WORKERS = ServiceKey.create<ConsumerControllerCommand<string>>('workers')
 

@@ -9,9 +9,8 @@ import {
   type Request,
   type RequestNext,
 } from '@troupe/actor/delivery'
-import type { TestProbe } from '@troupe/testkit'
+import { ActorTestKit, type TestProbe } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 interface Job {
   readonly n: number

@@ -1,10 +1,8 @@
-import { type ActorRef, type Behavior, Behaviors, nodePlatform } from '@troupe/actor'
-import { CapturedLogs } from '@troupe/testkit'
+import { type ActorRef, ActorSystem, type Behavior, Behaviors, nodePlatform } from '@troupe/actor'
+import { ActorTestKit, CapturedLogs } from '@troupe/testkit'
 import { createServer, connect, type AddressInfo } from 'node:net'
 import { once } from 'node:events'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 // DispatcherSelectorSpec and fairness on the event loop: no actor starves another, none the world.
 

@@ -1,7 +1,6 @@
 import { type ActorContext, type ActorRef, Behaviors } from '@troupe/actor'
-import type { TestProbe } from '@troupe/testkit'
+import { ActorTestKit, type TestProbe } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // Defects of mailboxes, timers, watches, refs and types that users of other actor systems reported;
 // see edge-cases-supervision.test.ts.

@@ -5,9 +5,8 @@ import {
   Behaviors,
   SupervisorStrategy,
 } from '@troupe/actor'
-import { manualPlatform } from '@troupe/testkit'
+import { ActorTestKit, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // Defects of stopping that users of other actor systems reported; see edge-cases-supervision.test.ts.
 

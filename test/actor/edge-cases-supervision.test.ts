@@ -5,8 +5,8 @@ import {
   Behaviors,
   SupervisorStrategy,
 } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // Defects that users of other actor systems reported, each as a test that ours does not have it.
 // Where the test is elsewhere, `test/actor/README.md` says where.

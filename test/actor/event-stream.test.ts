@@ -1,7 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors, eventKind, type EventKind } from '@troupe/actor'
 import { type ActorCell, internal } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 const Door: EventKind<string> = eventKind('door')
 

@@ -1,8 +1,6 @@
-import { Behaviors, type Extension } from '@troupe/actor'
-import { CapturedLogs, manualPlatform } from '@troupe/testkit'
+import { ActorSystem, Behaviors, type Extension } from '@troupe/actor'
+import { ActorTestKit, CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 interface Clock {
   readonly hour: number

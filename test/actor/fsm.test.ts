@@ -1,6 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors, type TimerScheduler } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // A finite state machine needs nothing of its own: a state is a function from its data to a behavior.
 

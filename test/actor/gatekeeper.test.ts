@@ -1,7 +1,7 @@
 import { type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
 import { gated, type Gatekeeper } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 /** Keeps messages while it is closed, and hands them over when it opens. */
 class Door implements Gatekeeper<string> {

@@ -1,5 +1,6 @@
 import {
   type ActorRef,
+  ActorSystem,
   Behaviors,
   Receptionist,
   Routers,
@@ -8,10 +9,8 @@ import {
   SupervisorStrategy,
 } from '@troupe/actor'
 import { ReceptionistCore, type RemoteInstance } from '@troupe/actor/spi'
-import { CapturedLogs, manualPlatform } from '@troupe/testkit'
+import { ActorTestKit, CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 import { blanks, type Job, received, sendOneByOne, work, worker } from './workers.ts'
 
 const jobs = ServiceKey.create<Job>('jobs')

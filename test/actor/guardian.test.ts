@@ -1,7 +1,12 @@
-import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import {
+  type ActorRef,
+  ActorSystem,
+  type Behavior,
+  Behaviors,
+  SupervisorStrategy,
+} from '@troupe/actor'
 import { CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 // GuardianStartupSpec, ActorSystemSpec, ActorRefIgnoreSpec.
 

@@ -5,8 +5,8 @@ import {
   type Interceptor,
   SupervisorStrategy,
 } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // InterceptSpec, SupervisionSpec: interceptors and strategies around one behavior.
 

@@ -1,6 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors, type Interceptor } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // InterceptSpec: what stands around a behavior sees everything once, and may change it.
 

@@ -1,7 +1,7 @@
 import { type ActorRef, Behaviors, SupervisorStrategy } from '@troupe/actor'
 import { ActorCell } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 describe('cleanup of actor resources', () => {
   it('an actor that creates a message adapter on each of 1,000 restarts retains only the one adapter that is being watched', async () => {

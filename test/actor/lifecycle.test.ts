@@ -1,7 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors, type SpawnOptions } from '@troupe/actor'
 import { internal, SystemMessage } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Do = (self: { readonly context: import('@troupe/actor').ActorContext<Do> }) => Behavior<Do>
 

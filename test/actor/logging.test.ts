@@ -1,8 +1,6 @@
-import { Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { manualPlatform } from '@troupe/testkit'
+import { ActorSystem, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 describe('context.log', () => {
   it("adds the actor's path to the fields of each line", async () => {

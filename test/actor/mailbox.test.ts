@@ -1,9 +1,9 @@
 import { type ActorRef, type Behavior, Behaviors, nodePlatform } from '@troupe/actor'
 import { internal, SystemMessage } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 /** Goes to and fro between two actors: the one who has it sends it to the other. */
 interface Ball {

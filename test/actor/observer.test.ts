@@ -1,5 +1,6 @@
 import {
   type ActorRef,
+  ActorSystem,
   type Behavior,
   Behaviors,
   type Observer,
@@ -8,7 +9,6 @@ import {
 import { SystemMessage, internal } from '@troupe/actor/spi'
 import { CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 /** A system with an observer, and what that has seen of the actors under /system/t. */
 function fixture(observer: Observer) {

@@ -1,6 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // OrElseSpec, and ReceivePartialSpec: what one behavior leaves unhandled another one may handle.
 

@@ -1,6 +1,6 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 import { sleep } from './sleep.ts'
 
 it.each([

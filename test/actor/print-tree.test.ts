@@ -1,7 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
 import { type ActorCell, internal, printTree } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 /** An actor that has `counts[0]` children, each of which has `counts[1]`, and so on. */
 const parent = (...counts: readonly number[]): Behavior<unknown> =>

@@ -1,7 +1,7 @@
 import { type ActorRef, Behaviors, type SpawnOptions, SupervisorStrategy } from '@troupe/actor'
 import { stopAfterMailbox } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // Priority and control-aware mailboxes, and what becomes of messages in one that is full.
 

@@ -1,9 +1,8 @@
-import { Behaviors } from '@troupe/actor'
+import { ActorSystem, Behaviors } from '@troupe/actor'
 import { registerActorMetrics } from '@troupe/actor/prometheus'
 import { CapturedLogs } from '@troupe/testkit'
 import { Registry } from 'prom-client'
 import { expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 it('the Prometheus dead letter counter lists reasons with a nonzero count before reasons with a count of 0', async () => {
   const system = ActorSystem.create(Behaviors.ignore, 'shop', { logger: new CapturedLogs().logger })

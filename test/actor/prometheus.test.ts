@@ -1,9 +1,14 @@
-import { type ActorRef, Behaviors, CircuitBreaker, SupervisorStrategy } from '@troupe/actor'
+import {
+  type ActorRef,
+  ActorSystem,
+  Behaviors,
+  CircuitBreaker,
+  SupervisorStrategy,
+} from '@troupe/actor'
 import { registerActorMetrics } from '@troupe/actor/prometheus'
 import { CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { Counter, Registry } from 'prom-client'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 function systemOf(name = 'shop') {
   const platform = manualPlatform()

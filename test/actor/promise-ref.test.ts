@@ -1,8 +1,7 @@
-import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
+import { type ActorRef, ActorSystem, type Behavior, Behaviors } from '@troupe/actor'
 import { internal, type PromiseRef, type SystemCore } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 interface Question {
   readonly type: 'Question'

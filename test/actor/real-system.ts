@@ -1,7 +1,6 @@
-import { type ActorSystemOptions, Behaviors } from '@troupe/actor'
+import { ActorSystem, type ActorSystemOptions, Behaviors } from '@troupe/actor'
 import { CapturedLogs } from '@troupe/testkit'
 import { onTestFinished } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 /** A system on the Node.js platform that terminates with the test. */
 export function realSystem(options: ActorSystemOptions = {}) {

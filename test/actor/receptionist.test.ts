@@ -11,9 +11,8 @@ import {
   ServiceKey,
 } from '@troupe/actor'
 import { type LocalServices, ReceptionistCore } from '@troupe/actor/spi'
-import type { TestProbe } from '@troupe/testkit'
+import { ActorTestKit, type TestProbe } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Ping =
   | { readonly type: 'Ping'; readonly replyTo: ActorRef<'Pong'> }

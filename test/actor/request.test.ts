@@ -1,7 +1,7 @@
 import { type ActorRef, type ActorSystem, Behaviors, request } from '@troupe/actor'
 import type { EntityRef } from '@troupe/sharding'
+import { ActorTestKit } from '@troupe/testkit'
 import { expect, expectTypeOf, test } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Command =
   | { readonly type: 'Get'; readonly currency?: string; readonly replyTo: ActorRef<number> }

@@ -1,6 +1,6 @@
 import { type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit, BehaviorTestKit } from '@troupe/testkit'
 import { expect, it } from 'vitest'
-import { ActorTestKit, BehaviorTestKit } from '../kits/actor.ts'
 import { sized } from '../repo/sized.ts'
 import { sleep } from './sleep.ts'
 

@@ -5,8 +5,8 @@ import {
   Behaviors,
   SupervisorStrategy,
 } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // SupervisionSpec: what happens between a failure and the fresh behavior.
 
@@ -356,33 +356,5 @@ describe('the stash across restarts', () => {
 
     expect(heard).toEqual(['a', 'b'])
     expect(kit.deadLetters).toEqual([])
-  })
-
-  it("with defaults: '0.9', passes all its messages to the new behavior if a stash overflow causes the restart", async () => {
-    await using kit = ActorTestKit.create({ defaults: '0.9' })
-    const heard: string[] = []
-    let starts = 0
-    const ref = kit.spawn(
-      Behaviors.supervise(
-        Behaviors.setup<string>((context) => {
-          const isFirst = ++starts === 1
-          const stash = context.stash(3)
-          return Behaviors.receive((message) => {
-            if (isFirst) stash.stash(message)
-            else heard.push(message)
-            return Behaviors.same
-          })
-        }),
-      ).onFailure(SupervisorStrategy.restart()),
-    )
-
-    // The fourth one overflows the stash: that is the failure, and it is the only one lost.
-    for (const message of ['a', 'b', 'c', 'd', 'e']) ref.tell(message)
-    await kit.settle()
-
-    expect(heard).toEqual(['a', 'b', 'c', 'e'])
-    expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
-      code: 'STASH_OVERFLOW',
-    })
   })
 })

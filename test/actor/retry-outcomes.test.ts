@@ -1,7 +1,7 @@
 import { type ActorRef, type Askable, askAgain, Behaviors, request } from '@troupe/actor'
 import { failAsk, type SystemCore, Undelivered } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Get = { type: 'Get'; replyTo: ActorRef<string> }
 type Options = { attempts: number; timeoutMs: number; retryTimeouts?: boolean }

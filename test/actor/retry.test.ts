@@ -1,8 +1,8 @@
+import { ActorTestKit } from '@troupe/testkit'
 import { getEventListeners } from 'node:events'
 import { retry, type RetryOptions } from '@troupe/actor'
 import { actorTest } from '@troupe/testkit/vitest'
 import { expect } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 const options: RetryOptions = { attempts: 4, minMs: 100, maxMs: 300, randomFactor: 0 }
 

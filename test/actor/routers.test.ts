@@ -1,6 +1,6 @@
 import { Behaviors, Routers, RoutingStrategy, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 import { blanks, type Job, received, sendOneByOne, work, worker } from './workers.ts'
 
 const isStop = (message: Job): boolean => message.type === 'Stop'

@@ -11,9 +11,8 @@ import {
   type TopicCommand,
 } from '@troupe/actor'
 import { type LocalServices, ReceptionistCore } from '@troupe/actor/spi'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 /**
  * The receptionist is made so that a cluster can stand behind it. Here the smallest one possible

@@ -1,14 +1,13 @@
 import {
   type ActorRef,
+  ActorSystem,
   type Behavior,
   Behaviors,
   type SpawnCommand,
   SpawnProtocol,
 } from '@troupe/actor'
-import { CapturedLogs, manualPlatform } from '@troupe/testkit'
+import { ActorTestKit, CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 type Greet = { readonly name: string; readonly replyTo: ActorRef<string> }
 

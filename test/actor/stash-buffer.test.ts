@@ -5,8 +5,8 @@ import {
   Behaviors,
   type StashBuffer,
 } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 /** Puts aside what begins with `-`; everything else goes to `handle`, with the stash and `report`. */
 async function stashing(

@@ -1,6 +1,6 @@
 import { type Behavior, Behaviors, type StashBuffer, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 /** Puts everything aside until it is told to open; then reports what comes. */
 const closed = (stash: StashBuffer<string>, report: (what: string) => void): Behavior<string> =>
@@ -59,18 +59,6 @@ describe('a stash', () => {
     await f.tell('open')
 
     expect(f.heard).toEqual(['1', '2'])
-  })
-
-  it("with defaults: '0.9', fails the actor with STASH_OVERFLOW when it overflows, and the stashed messages become dead letters", async () => {
-    await using f = fixture(2, { defaults: '0.9' })
-
-    await f.tell('1', '2', '3')
-
-    expect(f.kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
-      code: 'STASH_OVERFLOW',
-      message: expect.stringContaining('holds 2 messages'),
-    })
-    expect(f.kit.deadLetters.map(({ message }) => message)).toEqual(['1', '2'])
   })
 
   it('turns the remaining unstashed messages into dead letters when a handler throws and the actor stops', async () => {

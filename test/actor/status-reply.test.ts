@@ -1,7 +1,7 @@
 import { type ActorRef, askWithStatus, type Behavior, Behaviors, StatusReply } from '@troupe/actor'
 import { payloadRoundTrip } from '@troupe/cluster/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 interface Withdraw {
   readonly type: 'Withdraw'

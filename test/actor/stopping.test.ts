@@ -1,6 +1,6 @@
 import { type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 // StopSpec, GracefulStopSpec: in which order an actor ends.
 

@@ -1,8 +1,12 @@
-import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { manualPlatform } from '@troupe/testkit'
+import {
+  type ActorRef,
+  ActorSystem,
+  type Behavior,
+  Behaviors,
+  SupervisorStrategy,
+} from '@troupe/actor'
+import { ActorTestKit, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it, vi } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 // SupervisionSpec: several strategies around one behavior, behaviors that wrap themselves again, budgets.
 

@@ -1,6 +1,7 @@
 import {
-  type ActorSystemOptions,
   type ActorRef,
+  ActorSystem,
+  type ActorSystemOptions,
   Behaviors,
   type Logger,
   nodePlatform,
@@ -8,7 +9,6 @@ import {
 import { CapturedLogs, ManualClock, manualPlatform } from '@troupe/testkit'
 import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 function systemOf(guardian = Behaviors.empty, options: { readonly logger?: Logger } = {}) {
   const platform = manualPlatform()

@@ -1,5 +1,6 @@
 import {
   type ActorRef,
+  ActorSystem,
   type Behavior,
   Behaviors,
   type DeadLetter,
@@ -9,7 +10,6 @@ import {
 } from '@troupe/actor'
 import { CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 // Serialization check mode, and what an observer must not change.
 

@@ -7,9 +7,8 @@ import {
   type TimerTask,
 } from '@troupe/actor'
 import { TimerWheel } from '@troupe/actor/spi'
-import { type ManualPlatform, manualPlatform } from '@troupe/testkit'
+import { ActorTestKit, type ManualPlatform, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Message =
   | { readonly type: 'Act'; readonly times: number }

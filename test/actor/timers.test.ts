@@ -1,8 +1,6 @@
-import { type ActorContext, type Behavior, Behaviors, type Clock } from '@troupe/actor'
-import { HeapTimers, manualPlatform } from '@troupe/testkit'
+import { type ActorContext, ActorSystem, type Behavior, Behaviors, type Clock } from '@troupe/actor'
+import { ActorTestKit, HeapTimers, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 type Message = string | ((context: ActorContext<Message>) => unknown)
 
@@ -145,20 +143,15 @@ describe('a timer', () => {
   })
 
   it.each([
-    ['a negative delay', (c: ActorContext<Message>) => c.timers.startSingleTimer('k', 'x', -1)],
     [
       'a delay of NaN',
       (c: ActorContext<Message>) => c.timers.startSingleTimer('k', 'x', Number.NaN),
     ],
     ['an interval of 0', (c: ActorContext<Message>) => c.timers.startTimerAtFixedRate('k', 'x', 0)],
-    [
-      'a negative initial delay',
-      (c: ActorContext<Message>) => c.timers.startTimerWithFixedDelay('k', 'x', 10, -5),
-    ],
   ])(
-    'without `defaults`, is not started, and a RangeError is thrown, for an invalid delay or interval: %s',
+    'is not started, and a RangeError is thrown, for an invalid delay or interval: %s',
     async (_, start) => {
-      await using f = fixture({ defaults: undefined })
+      await using f = fixture()
       const outcome: unknown[] = []
       await f.act((context) => {
         try {

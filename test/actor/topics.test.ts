@@ -1,5 +1,6 @@
 import {
   type ActorRef,
+  ActorSystem,
   Behaviors,
   Receptionist,
   ServiceKey,
@@ -8,10 +9,8 @@ import {
   type TopicCommand,
   type TopicStats,
 } from '@troupe/actor'
-import { CapturedLogs, manualPlatform } from '@troupe/testkit'
+import { ActorTestKit, CapturedLogs, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 const publish = <M>(topic: ActorRef<TopicCommand<M>>, message: NoInfer<M>): void =>
   topic.tell({ type: 'Publish', message })

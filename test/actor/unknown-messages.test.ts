@@ -1,6 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
+import { ActorTestKit, BehaviorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit, BehaviorTestKit } from '../kits/actor.ts'
 
 type Command =
   | { readonly type: 'Get'; readonly replyTo: ActorRef<number> }

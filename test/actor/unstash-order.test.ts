@@ -1,6 +1,6 @@
 import { Behaviors } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 describe.each([
   ['plain', {}],

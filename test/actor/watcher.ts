@@ -1,5 +1,5 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import { ActorTestKit } from '../kits/actor.ts'
+import { ActorTestKit } from '@troupe/testkit'
 
 export type Work = (context: ActorContext<Work | string>) => unknown
 

@@ -1,7 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
 import { type ActorCell, internal } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 import { mortal, watcher, watching, type Work } from './watcher.ts'
 
 // WatchSpec, DeathWatchSpec: watches of children, of many, of each other.

@@ -1,12 +1,11 @@
 import { gzipSync } from 'node:zlib'
-import { type Client, entity, refOf, request } from 'troupe'
+import { type Client, defineApp, entity, refOf, request } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { CatalogActor } from '../../apps/ad-server/src/actors/catalog-actor.ts'
 import app from '../../apps/ad-server/src/app.ts'
 import { validated } from '../../apps/ad-server/src/catalog/changes.ts'
 import { realTime } from '../../apps/ad-server/src/scenario-clock.ts'
-import { defineApp } from '../kits/app.ts'
 import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 
 const fileOf = (...ids: string[]) => validated(scenarioOf(...ids.map((id) => campaignOf(id))))

@@ -124,7 +124,7 @@ const SIDES = {
   troupe: {
     app: `import { defineApp, entity } from 'troupe'
 const counter = entity('counter', { state: 0, methods: { add: (self) => ++self.state } })
-export default defineApp({ name: 'counters', defaults: '0.11', entities: { counter } })`,
+export default defineApp({ name: 'counters', entities: { counter } })`,
     test: `import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import app from './app.ts'

@@ -23,7 +23,7 @@ const Cart = EntityType.create<{ type: 'Add'; replyTo: ActorRef<number> }>('cart
   let count = 0
   return Behaviors.handle({ Add: () => ++count })
 })
-const app = defineApp({ name: 'shop', defaults: '0.11', entities: { cart: Cart } })
+const app = defineApp({ name: 'shop', entities: { cart: Cart } })
 
 /** Both nodes run in this process, on real sockets. The second joins just before the first stops, and takes its shards. */
 async function leave(count: number): Promise<Figure> {

@@ -22,7 +22,6 @@ const order = entity('order', {
 })
 const app = defineApp({
   name: 'pauses',
-  defaults: '0.11',
   entities: { order },
   // The default of five minutes would only lengthen the wait for the takeover.
   settings: { replicator: { keysMax: 2_000_000, pruneAfterMs: 5_000 } },

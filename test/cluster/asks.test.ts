@@ -1,7 +1,6 @@
 import { type ActorError, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { linkEventsOf } from './link-observer.ts'
 
 interface Question {

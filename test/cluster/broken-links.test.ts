@@ -1,7 +1,7 @@
 import { Behaviors } from '@troupe/actor'
 import { type LinkEvent, LinkEvents, localClusterSettings } from '@troupe/cluster'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { counterOn } from './counter.ts'
 import { associationOf, linkEventsOf } from './link-observer.ts'
 

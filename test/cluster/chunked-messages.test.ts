@@ -6,8 +6,8 @@ import {
   ProducerController,
   type RequestNext,
 } from '@troupe/actor/delivery'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { counterOn } from './counter.ts'
 
 /** How long a small message waits behind a report of 200 kB on a link of 100 kB a second. */

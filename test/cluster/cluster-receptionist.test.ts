@@ -1,7 +1,6 @@
 import { type ActorRef, Behaviors, type Listing, Receptionist, ServiceKey } from '@troupe/actor'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Ping =
   | { readonly type: 'Ping'; readonly replyTo: ActorRef<string> }

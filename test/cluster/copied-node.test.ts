@@ -1,10 +1,8 @@
-import { Behaviors, nodePlatform, type Random } from '@troupe/actor'
+import { ActorSystem, Behaviors, nodePlatform, type Random } from '@troupe/actor'
 import { Cluster } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 /** Draws the uid that somebody else has drawn, as the copy of a machine does that was started before. */
 function copied(random: Random, uid: string): Random {

@@ -1,7 +1,6 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { expect } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { watcherOn } from './watcher.ts'
 
 /** Counts what it hears on `node`; `ref`: as `from` knows it. */

@@ -1,6 +1,6 @@
 import { bootstrapSeeds, Discovery, dnsDiscovery, type NameServers } from '@troupe/cluster'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { oldestFirst } from './ages.ts'
 
 const absent = (): Promise<never> =>

@@ -1,6 +1,6 @@
 import { type ActorRef, eventKind } from '@troupe/actor'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { type Order, speakerOn, watcherOn } from './watcher.ts'
 
 const Orders = eventKind<Order>('orders')

@@ -6,8 +6,8 @@ import {
   RoutingStrategy,
   ServiceKey,
 } from '@troupe/actor'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Job = { readonly type: 'Job'; readonly key: string }
 const jobs = ServiceKey.create<Job>('jobs')

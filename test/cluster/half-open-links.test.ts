@@ -1,5 +1,5 @@
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { counterOn } from './counter.ts'
 import { linkEventsOf } from './link-observer.ts'
 import { speakerOn, watcherOn } from './watcher.ts'

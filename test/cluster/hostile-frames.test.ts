@@ -1,7 +1,6 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { FrameMutator } from './frame-mutator.ts'
 import { type Claim, RawLink, type RawLinkOptions } from './raw-link.ts'
 

@@ -1,6 +1,6 @@
 import { Behaviors } from '@troupe/actor'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 interface Numbered {
   readonly from: string

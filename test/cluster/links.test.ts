@@ -1,8 +1,8 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
 import { type Protocol } from '@troupe/cluster/spi'
 import { record, uint } from '@troupe/crdt/wire'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { counterOn, replacementInProgress } from './counter.ts'
 import { speakerOn } from './watcher.ts'
 

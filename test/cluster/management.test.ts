@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { get, type Server } from 'node:http'
-import { type ActorRef, Behaviors } from '@troupe/actor'
+import { type ActorRef, ActorSystem, Behaviors } from '@troupe/actor'
 import {
   Cluster,
   ClusterSingleton,
@@ -10,7 +10,6 @@ import {
 } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 
 const answering = Behaviors.receive<{ readonly replyTo: ActorRef<'here'> }>(({ replyTo }) => {
   replyTo.tell('here')

@@ -1,7 +1,6 @@
 import { localClusterSettings } from '@troupe/cluster'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 const answersOf = (nodes: readonly SimulatedNode[]): boolean[] =>
   nodes.map(({ cluster }) => cluster.allReadRows)

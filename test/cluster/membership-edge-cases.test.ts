@@ -1,10 +1,9 @@
 import { record, string, uint } from '@troupe/crdt/wire'
 import { localClusterSettings } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 import { heartbeatProtocol } from '../../packages/cluster/src/membership/messages.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 const lettersOf = ({ cluster }: SimulatedNode): string =>
   cluster.state.members.map(({ node, status }) => `${node.address[0]}:${status}`).join(' ')

@@ -1,6 +1,6 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 describe('a node that resumes after a process pause longer than the stall limit', () => {
   it('handles a remote message only after the cluster has confirmed that the node is still a member', async () => {

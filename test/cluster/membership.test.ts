@@ -1,9 +1,8 @@
 import { Behaviors } from '@troupe/actor'
 import { type ClusterEvent, type ClusterSettings, localClusterSettings } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { oldestFirst } from './ages.ts'
 import { speakerOn, watcherOn } from './watcher.ts'
 

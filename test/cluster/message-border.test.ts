@@ -3,9 +3,8 @@ import type { MessageType, StandardSchema } from '@troupe/cluster'
 import { registerWireValue } from '@troupe/cluster/spi'
 import { encodeState, GCounter, LWWMap, mergeState, ORMap, ORSet } from '@troupe/crdt'
 import { CapturedLogs } from '@troupe/testkit'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 interface Order {
   readonly type: string

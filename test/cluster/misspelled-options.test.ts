@@ -1,3 +1,4 @@
+import { TestCluster } from '@troupe/testkit/cluster'
 import { createServer } from 'node:http'
 import { Behaviors, closeWithSystem, Routers, ServiceKey } from '@troupe/actor'
 import {
@@ -11,7 +12,6 @@ import { memoryStore, Persistence } from '@troupe/persistence'
 import type { Shards } from '@troupe/sharding'
 import { type Deliverable, ShardingProducerController } from '@troupe/sharding/delivery'
 import { expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 const key = ServiceKey.create<ConsumerControllerCommand<unknown>>('workers')
 /** As it comes from a file or from JavaScript: the compiler knows no names. */

@@ -1,7 +1,6 @@
 import { type ActorRef, Behaviors, Topic, type TopicCommand } from '@troupe/actor'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 /** A topic of one name on every node, and what its subscribers heard: the node and the message. */
 async function topics() {

@@ -1,6 +1,6 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { replacementInProgress } from './counter.ts'
 import { speakerOn, watcherOn } from './watcher.ts'
 

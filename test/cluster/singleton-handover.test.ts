@@ -9,10 +9,9 @@ import type { ActorCell } from '@troupe/actor/spi'
 import { type ClusterSettings, ClusterSingleton, localClusterSettings } from '@troupe/cluster'
 import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persistence'
 import { CapturedLogs } from '@troupe/testkit'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 import { sleep as sleepOn } from '../actor/sleep.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 interface Job {
   readonly n: number

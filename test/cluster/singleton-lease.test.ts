@@ -1,6 +1,5 @@
-import { MemoryLeases } from '@troupe/testkit/cluster'
+import { MemoryLeases, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { SingletonWatch } from './singleton-watch.ts'
 
 /** Nodes whose singleton needs a lease; `taken`: somebody else has it at first. */

@@ -1,8 +1,7 @@
 import { type ActorError, type ActorRef, Behaviors } from '@troupe/actor'
 import { ClusterSingleton } from '@troupe/cluster'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 describe('an ask to a singleton', () => {
   type Question = { readonly type: 'Fail' | 'Ponder'; readonly replyTo: ActorRef<string> }

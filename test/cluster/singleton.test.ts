@@ -7,9 +7,8 @@ import {
 } from '@troupe/actor'
 import { ClusterSingleton, type SingletonOptions } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
-import type { SimulatedNode, TestClusterOptions } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { type Order, SingletonWatch } from './singleton-watch.ts'
 
 async function singletons(

@@ -1,8 +1,7 @@
 import { Behaviors } from '@troupe/actor'
 import type { ClusterEvent, DowningReport } from '@troupe/cluster'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 /** The decisions that `node` makes from now on. */
 function decisionsOf(node: SimulatedNode): DowningReport[] {

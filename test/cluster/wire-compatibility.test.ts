@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import {
+  ActorSystem,
   Behaviors,
   type DeadLetter,
   DeadLetterEvents,
@@ -11,7 +12,6 @@ import {
 import { Cluster, localClusterSettings } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 import {
   CLUSTER,
   EVERYTHING,

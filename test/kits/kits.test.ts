@@ -1,57 +1,20 @@
-import { featureFlagsOf } from '@troupe/actor/spi'
+import { defineApp } from 'troupe'
 import { afterEach, expect, it, vi } from 'vitest'
 import { sourcesIn } from '../repo/repository.ts'
 import { seedList } from '../simulation/seeds.ts'
-import { defineApp } from './app.ts'
-import { NEWEST_DEFAULTS } from './defaults.ts'
 import { checkSimulation, simulateApp } from './simulator.ts'
 
 afterEach(() => void vi.unstubAllEnvs())
 
-/** Apps that tests copy into a project, or that users read. They cannot import the constant. */
-const STANDALONE =
-  /^(examples\/[^/]+\/app|packages\/troupe\/template\/app|apps\/ad-server\/src\/app|test\/(processes\/support\/.*-sample|troupe\/edge\/app|simulation\/cluster-size-app))\.ts$/
-/** These test released programs, users' own calls, or speed in comparison with older releases. */
-const AS_RELEASED =
-  /^test\/(acceptance|bench|compat|kits|repo)\/|\/\.|\/(checks-fail|define-app|actor\/types)\.test\.ts$|\/(runtime-node|failing-actors)\.ts$/
-const sources = sourcesIn(['apps', 'examples', 'packages/troupe/template', 'test'])
-
-/** Leaves out the programs that a test has as text. */
-const importsOf = (text: string) => text.split(/^(?:const|export|function|it|describe)\b/m)[0]!
-
-it('NEWEST_DEFAULTS is the last value that the runtime accepts', () => {
-  expect(
-    () => featureFlagsOf('unknown'),
-    'Update NEWEST_DEFAULTS in test/kits/defaults.ts',
-  ).toThrow(`'${NEWEST_DEFAULTS}' or omitted`)
-})
-
-it('the template, the examples, the ad server and the sample apps of tests set the newest defaults', () => {
-  const apps = sources.filter(({ path }) => STANDALONE.test(path))
-  expect(apps.length).toBeGreaterThan(15)
-  const older = apps.filter(({ text }) => !text.includes(`defaults: '${NEWEST_DEFAULTS}'`))
-  expect(
-    older.map(({ path }) => path),
-    `Set defaults: '${NEWEST_DEFAULTS}' in these apps`,
-  ).toEqual([])
-})
-
-it('tests import the kits, defineApp and the simulator from test/kits', () => {
-  const names =
-    /^import \{[^}]*(?<!type )\b(ActorSystem|ActorTestKit|BehaviorTestKit|TestCluster|defineApp)\b[^}]*\} from '@?troupe/m
+it('the simulations import the simulator from test/kits', () => {
   const simulator =
     /^import \{[^}]*\b(simulation|runSimulation|checkSimulation|simulateApp)\b[^}]*\} from '@?troupe/m
-  const found = sources.filter(
-    ({ path, text }) =>
-      path.startsWith('test/') &&
-      !AS_RELEASED.test(path) &&
-      !STANDALONE.test(path) &&
-      (names.test(importsOf(text)) ||
-        (path.startsWith('test/simulation/') && simulator.test(text))),
-  )
+  const sources = sourcesIn(['test/simulation'])
+
+  expect(sources.length).toBeGreaterThan(50)
   expect(
-    found.map(({ path }) => path),
-    'In these files, import defineApp, ActorSystem, the test kits and the simulator from test/kits/, which adds the newest defaults; see test/README.md',
+    sources.filter(({ text }) => simulator.test(text)).map(({ path }) => path),
+    'In these files, import the simulator from test/kits/; see test/README.md',
   ).toEqual([])
 })
 

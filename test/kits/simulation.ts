@@ -14,11 +14,12 @@ export function simulation(
   { failedSeeds = [], ...options }: Options,
   body: Parameters<typeof testkit.simulation>[2],
 ): void {
-  using _ = fromFirstSeed(options.seeds)
+  const { seeds, replays: _replays, shrinkRunsMax: _shrinkRunsMax, ...world } = options
+  using _ = fromFirstSeed(seeds)
   testkit.simulation(name, asInProduction(options), body)
   for (const seed of failedSeeds)
     it(`${name}: seed ${seed}`, async () => {
-      const { error } = await runSimulation(seed, options, body)
+      const { error } = await runSimulation(seed, world, body)
       if (error !== undefined) throw error
     })
 }

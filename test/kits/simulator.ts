@@ -1,14 +1,13 @@
-/** Simulations with the newest `defaults`, half of their seeds on the arbiter, and new seeds in a deep run. */
+/** Simulations that run half of their seeds on the arbiter, and new seeds in a deep run. */
 import * as simulator from '@troupe/testkit/simulator'
 import * as apps from 'troupe/test'
 import { arbiter, fromFirstSeed } from '../simulation/seeds.ts'
-import { withNewest } from './defaults.ts'
 
 /** A simulation of downing passes `arbiter: false`. */
 export function asInProduction<Options extends simulator.SimulationOptions>(
   options: Options,
 ): Options {
-  return withNewest({ arbiter, ...options })
+  return { arbiter, ...options }
 }
 
 export const runSimulation: typeof simulator.runSimulation = (seed, options, ...rest) =>

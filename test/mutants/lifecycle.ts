@@ -68,7 +68,7 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: a singleton waits for its results until it is stopped by force',
     file: 'packages/cluster/src/singleton/singleton-manager-actor.ts',
-    search: 'hasWork && leftMs > 0',
+    search: 'hasWork && this.#now() < this.#pipeDeadline',
     replacement: 'hasWork',
     tests: ['test/sharding/resources'],
   },

@@ -8,8 +8,7 @@ import {
   Persistence,
   type PersistenceOptions,
 } from '@troupe/persistence'
-import type { ActorTestKitOptions } from '@troupe/testkit'
-import { ActorTestKit } from '../kits/actor.ts'
+import { ActorTestKit, type ActorTestKitOptions } from '@troupe/testkit'
 
 export type Command =
   | { readonly type: 'Deposit'; readonly amount: number; readonly replyTo: ActorRef<number> }

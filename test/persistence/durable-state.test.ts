@@ -1,7 +1,7 @@
 import { type Behavior, Behaviors, type Signal, SupervisorStrategy } from '@troupe/actor'
 import { memoryStore, Persistence, type StoreCall, type StoreFault } from '@troupe/persistence'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 import { account, type Account, type Command, persistentKit } from './account.ts'
 
 /** Fails the calls of that kind, in their order, until there is nothing left in the list. */

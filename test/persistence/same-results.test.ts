@@ -1,12 +1,11 @@
 /** A stored actor gives the same results with and without `pipelining`. */
 import { CapturedLogs } from '@troupe/testkit'
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import { type ActorContext, type Behavior, Behaviors, SupervisorStrategy } from 'troupe/actor'
 import { DurableState, Effect, EventSourced } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 type Command = { type: 'Write' } | number | 'Lock' | 'Unlock' | 'Watch' | 'Passivate' | 'Stop'
 interface State {
@@ -18,7 +17,6 @@ interface Scenario {
   onRecovered?: (start: number) => unknown
   watchesInSetup?: boolean
   leaves?: boolean
-  defaults?: '0.9'
 }
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 const failThrice = (start: number): void => {
@@ -32,7 +30,7 @@ describe.each(
     ),
   ),
 )('a persistent actor ($host, $kind, pipelining: $pipelining)', ({ kind, host, pipelining }) => {
-  async function run({ commands, onRecovered, watchesInSetup, leaves, defaults }: Scenario) {
+  async function run({ commands, onRecovered, watchesInSetup, leaves }: Scenario) {
     const seen = { stored: [] as number[], atSignal: [] as number[][], startedAt: [] as number[] }
     const watch = (context: ActorContext<Command>): void =>
       context.watch(context.spawn(Behaviors.stopped))
@@ -76,7 +74,6 @@ describe.each(
     const Single = actor<Command>('single', () => behavior(), { singleton: true })
     const app = defineApp({
       name: 'lists',
-      defaults,
       entities: { sharded: Sharded },
       actors: host === 'sharded' ? [] : [Single],
     })
@@ -109,11 +106,10 @@ describe.each(
     expect((await run(scenario)).stored).toEqual([1, 2, 3])
   })
 
-  it("batches its writes while a command is stashed, provided that pipelining is on and `defaults: '0.9'` is not set", async () => {
+  it('runs writes with a callback one at a time while a command is stashed', async () => {
     const writes = Array.from({ length: 500 }, () => ({ type: 'Write' }) as const)
     const commands: Command[] = ['Lock', 1, ...writes, 'Unlock', 2]
-    expect((await run({ commands })).stored).toEqual(pipelining ? [1, 2] : [])
-    expect((await run({ commands, defaults: '0.9' })).stored).toEqual([])
+    expect((await run({ commands })).stored).toEqual([])
   })
 
   it('passes onSignal a state that includes all commands queued before the signal', async () => {
@@ -129,15 +125,14 @@ describe.each(
 
   it('restarts with a growing backoff while an async onRecovered rejects', async () => {
     const onRecovered = (start: number) => sleep(1).then(() => failThrice(start - 2))
-    const { stored, startedAt } = await run({ commands: [1, 2], onRecovered, defaults: '0.9' })
+    const { stored, startedAt } = await run({ commands: [1, 2], onRecovered })
     expect(stored).toEqual([1, 2])
     expect(startedAt).toHaveLength(6)
     expect(startedAt[5]! - startedAt[4]!).toBeGreaterThanOrEqual(1_600)
   })
 
-  it("waits for an async onRecovered before it handles commands if `defaults: '0.9'` is set, and not otherwise", async () => {
+  it('waits for an async onRecovered before it handles commands', async () => {
     const scenario = { commands: [1], onRecovered: () => sleep(28_000) }
-    expect((await run(scenario)).stored).toEqual([1])
-    expect((await run({ ...scenario, defaults: '0.9' })).stored).toEqual([])
+    expect((await run(scenario)).stored).toEqual([])
   })
 })

@@ -1,3 +1,4 @@
+import { TestCluster } from '@troupe/testkit/cluster'
 import { runInNewContext } from 'node:vm'
 import type { ActorRef } from '@troupe/actor'
 import {
@@ -11,7 +12,6 @@ import {
   Persistence,
 } from '@troupe/persistence'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { account, persistentKit } from './account.ts'
 
 type Add = { item: unknown; replyTo: ActorRef<number> }

@@ -6,9 +6,8 @@ import {
 } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
 import { MemoryStore } from '@troupe/testkit'
-import type { SimulatedNode, TestClusterOptions } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { dataOf } from './fixture.ts'
 
 const Stock = BoundedCounterKey.create('stock')

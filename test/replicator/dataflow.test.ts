@@ -1,8 +1,8 @@
 import { Derive, type DistributedData, GCounterKey, GSetKey, ORSetKey } from '@troupe/replicator'
 import type { TestCluster } from '@troupe/testkit/cluster'
+import { defineApp } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 
 interface Ad {

@@ -13,9 +13,8 @@ import {
 } from '@troupe/replicator'
 import { type BoundedCounter, encodeState, type LWWMap, type PNCounterMap } from '@troupe/crdt'
 import { MemoryStore } from '@troupe/testkit'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { dataOf, replicatedCluster } from './fixture.ts'
 import { three } from './machines.ts'
 

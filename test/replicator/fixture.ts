@@ -1,7 +1,6 @@
 import { DistributedData, type ReplicatorSettings } from '@troupe/replicator'
-import type { SimulatedNode, TestClusterOptions } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
 import { vi } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 // Minutes of a cluster take a second of a machine that has nothing else to do.
 vi.setConfig({ testTimeout: 30_000 })

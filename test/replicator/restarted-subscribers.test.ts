@@ -9,8 +9,8 @@ import {
   type TopicCommand,
 } from '@troupe/actor'
 import { DistributedData, ORSetKey, Replicate } from '@troupe/replicator'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { expect, it, onTestFinished } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Ref = ActorRef<unknown>
 const Blocked = ORSetKey.create<string>('blocked')

@@ -1,11 +1,10 @@
-import { Behaviors } from '@troupe/actor'
+import { ActorSystem, Behaviors } from '@troupe/actor'
 import type { Protocol } from '@troupe/cluster/spi'
 import type { Codec } from '@troupe/crdt/wire'
 import type { LWWMap } from '@troupe/crdt'
 import { DistributedData, GCounterKey, LWWMapKey, writeAll } from '@troupe/replicator'
 import { manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 
 const Prices = LWWMapKey.create<string, number>('prices')

@@ -6,9 +6,8 @@ import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persiste
 import { ClusterSharding, EntityType, type StartOptions } from '@troupe/sharding'
 import { ShardingConsumerController, ShardingProducerController } from '@troupe/sharding/delivery'
 import { CapturedLogs } from '@troupe/testkit'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 const range = (length: number) => Array.from({ length }, (_, i) => i)
 

@@ -1,12 +1,11 @@
 /** Remembered entities and daemon workers, when their assignment to shards changes. */
 import { CapturedLogs } from '@troupe/testkit'
-import { refOf } from 'troupe'
+import { defineApp, refOf } from 'troupe'
 import { Behaviors } from 'troupe/actor'
 import { ORSetKey, writeAll } from 'troupe/replicator'
 import { EntityType, ShardedDaemonProcess } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 const IDS = Array.from({ length: 20 }, (_, i) => `customer${i % 5}:${i}`).toSorted()
 const byCustomer = { shardBy: (id: string) => id.split(':')[0]! }

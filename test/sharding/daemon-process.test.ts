@@ -1,9 +1,8 @@
 import { Behaviors } from '@troupe/actor'
 import { localClusterSettings } from '@troupe/cluster'
 import { ShardedDaemonProcess } from '@troupe/sharding'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { InstanceLog } from './instance-log.ts'
 
 /** Nodes that run the workers of one daemon process, watched from above. */

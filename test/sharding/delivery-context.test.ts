@@ -1,13 +1,12 @@
+import { TestCluster } from '@troupe/testkit/cluster'
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { Behaviors, type Observer } from '@troupe/actor'
+import { ActorSystem, Behaviors, type Observer } from '@troupe/actor'
 import { type Delivery, DiskProducerQueue, jsonCodec } from '@troupe/actor/delivery'
 import { Cluster } from '@troupe/cluster'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { ShardingConsumerController, ShardingProducerController } from '@troupe/sharding/delivery'
 import { CapturedLogs } from '@troupe/testkit'
 import { afterAll, expect, it } from 'vitest'
-import { ActorSystem } from '../kits/actor-system.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 const tenant = new AsyncLocalStorage<unknown>()
 afterAll(() => tenant.disable())

@@ -2,9 +2,8 @@ import { Behaviors } from '@troupe/actor'
 import { localClusterSettings } from '@troupe/cluster'
 import { ClusterSharding, EntityType, type Shards, type StartOptions } from '@troupe/sharding'
 import { CapturedLogs } from '@troupe/testkit'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 const MISPLACED =
   'another node mapped an entity to a different shard, so it may run twice. Use the same shardBy and spread on all nodes'

@@ -7,9 +7,8 @@ import {
   DeadLetterEvents,
 } from '@troupe/actor'
 import { ClusterSharding, EntityRef, EntityType } from '@troupe/sharding'
-import type { Duration, SimulatedNode } from '@troupe/testkit/cluster'
+import { type Duration, type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 interface Greet {
   readonly type: 'Greet'

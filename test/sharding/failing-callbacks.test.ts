@@ -1,8 +1,8 @@
 import { Behaviors } from '@troupe/actor'
 import { ClusterSingleton } from '@troupe/cluster'
 import { type AllocationStrategy, ClusterSharding, EntityType } from '@troupe/sharding'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { ShardedCluster } from './sharded-cluster.ts'
 
 function fail(): never {

@@ -3,9 +3,9 @@ import { localClusterSettings } from '@troupe/cluster'
 import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persistence'
 import { ClusterSharding, EntityType, type StartOptions } from '@troupe/sharding'
 import { CapturedLogs } from '@troupe/testkit'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { sleep } from '../actor/sleep.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Job = { readonly n: number; readonly replyTo?: ActorRef<string> }
 type Sleep = (ms: number) => Promise<void>

@@ -1,10 +1,9 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
 import { DistributedData, LWWMapKey, writeAll } from '@troupe/replicator'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { appSetups } from '@troupe/cluster/spi'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { sized } from '../repo/sized.ts'
 
 const Products = LWWMapKey.create<string, string>('products')

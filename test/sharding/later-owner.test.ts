@@ -2,8 +2,8 @@ import type { ActorRef } from '@troupe/actor'
 import { localClusterSettings } from '@troupe/cluster'
 import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persistence'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 interface Add {
   readonly amount: number

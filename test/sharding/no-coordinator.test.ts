@@ -1,8 +1,8 @@
 import { Behaviors } from '@troupe/actor'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { CapturedLogs } from '@troupe/testkit'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { ShardedCluster, type ShardedClusterOptions } from './sharded-cluster.ts'
 
 /** What the regions of all nodes have logged of a coordinator that does not answer, each phrase once. */

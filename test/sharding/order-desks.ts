@@ -10,8 +10,7 @@ import {
   type ShardingProducerCommand,
   type ShardingProducerOptions,
 } from '@troupe/sharding/delivery'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
-import { TestCluster } from '../kits/cluster.ts'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 
 /** What travels reliably. A desk fails with one that is torn. */
 export interface Order {

@@ -2,9 +2,9 @@ import { type ActorRef, type ActorSystemBase, Behaviors, request } from '@troupe
 import { ClusterSingleton } from '@troupe/cluster'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { CapturedLogs } from '@troupe/testkit'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { sleep } from '../actor/sleep.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Command =
   | { readonly type: 'Fail' }

@@ -1,8 +1,8 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
 import { localClusterSettings } from '@troupe/cluster'
 import { ClusterSharding, EntityType, type Shards } from '@troupe/sharding'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 interface Where {
   readonly type: 'Where'

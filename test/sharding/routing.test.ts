@@ -8,8 +8,8 @@ import {
   shardOf,
   type StartOptions,
 } from '@troupe/sharding'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 import { ShardedCluster } from './sharded-cluster.ts'
 
 const ids = Array.from({ length: 60 }, (_, i) => `account-${i}`)

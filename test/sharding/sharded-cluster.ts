@@ -10,8 +10,7 @@ import {
   type StartOptions,
 } from '@troupe/sharding'
 import { MemoryStore } from '@troupe/testkit'
-import type { SimulatedNode, TestClusterOptions } from '@troupe/testkit/cluster'
-import { TestCluster } from '../kits/cluster.ts'
+import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
 import { DropLog } from './drop-log.ts'
 import { InstanceLog } from './instance-log.ts'
 import { Books, type LedgerCommand, ledgerOn, type LedgerReply } from './ledger.ts'

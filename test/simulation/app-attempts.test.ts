@@ -1,10 +1,9 @@
 import type { SystemCore } from '@troupe/actor/spi'
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 import { simulateApp } from '../kits/simulator.ts'
 import { seeds } from './seeds.ts'
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
-import { entity, UserError } from 'troupe'
+import { defineApp, entity, UserError } from 'troupe'
 import type { SimulateAppOptions } from 'troupe/test'
-import { defineApp } from '../kits/app.ts'
 import { simulateBoth } from './simulate-both.ts'
 
 const account = entity('account', {

@@ -1,6 +1,5 @@
 /** The app of `app-data.ts`. Release 2 adds an index. */
-import { entity, type NodeContext } from 'troupe'
-import { defineApp } from '../kits/app.ts'
+import { defineApp, entity, type NodeContext } from 'troupe'
 import { INDEXES, INITIAL_STATE } from './app-data-model.ts'
 import { type Outside, type Step, transact } from './app-data-steps.ts'
 import { ATTEMPTS, TIMEOUT_MS } from './app-data-tasks.ts'

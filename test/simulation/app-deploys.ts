@@ -1,8 +1,7 @@
 /** Four releases of one app are deployed and rolled back under faults, while clients change and find its entities. */
-import { entity, type Self } from 'troupe'
+import { defineApp, entity, type Self } from 'troupe'
 import type { SimulateAppOptions } from 'troupe/test'
 import { expect } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 import { complaints } from '../troupe/app/watched-store.ts'
 import { simulateBoth } from './simulate-both.ts'
 

@@ -8,7 +8,7 @@
  * | `app-live-sockets.ts` | The sockets and their faults |
  */
 import assert from 'node:assert/strict'
-import type { App } from 'troupe'
+import { type App, defineApp } from 'troupe'
 import type { Random } from 'troupe/actor'
 import { memoryStore, type PersistenceStore } from 'troupe/persistence'
 import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
@@ -26,7 +26,6 @@ import { whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { injectFaults } from '../../packages/troupe/src/test/inject-faults.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { checkSimulation } from '../kits/simulator.ts'
-import { defineApp } from '../kits/app.ts'
 import { Checks, type Client, type Reading, type Rooms } from './app-live-clients.ts'
 import { History, roomOf, ROOMS, type Step, USERS } from './app-live-history.ts'
 import { Device } from './app-live-sockets.ts'

@@ -1,6 +1,6 @@
 /** Bursts of calls on nodes whose budget holds a few entities and a few calls, under node, network and store faults. */
 import assert from 'node:assert/strict'
-import { type App, entity, type Self } from 'troupe'
+import { type App, defineApp, entity, type Self } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
 import type { EntityCall } from '../../packages/troupe/src/client/handles.ts'
@@ -9,7 +9,6 @@ import { whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { injectFaults } from '../../packages/troupe/src/test/inject-faults.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { checkSimulation } from '../kits/simulator.ts'
-import { defineApp } from '../kits/app.ts'
 import { Device } from './app-live-sockets.ts'
 import { arbiter } from './seeds.ts'
 

@@ -1,7 +1,6 @@
-import { actor, type App, entity, type NodeContext, refOf } from 'troupe'
+import { actor, type App, defineApp, entity, type NodeContext, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 import { simulateApp } from '../kits/simulator.ts'
 import { seeds } from './seeds.ts'
 

@@ -1,8 +1,7 @@
-import { actor, type App, type NodeContext, refOf } from 'troupe'
+import { actor, type App, defineApp, type NodeContext, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { ClusterSingleton } from 'troupe/cluster'
 import { expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 import { seeds } from './seeds.ts'
 import { simulateBoth } from './simulate-both.ts'
 

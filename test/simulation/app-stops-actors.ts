@@ -1,5 +1,5 @@
 /** The app of `app-stops`. Each job says how to work on it, and the actors report each step to the ledger. */
-import { actor, entity, UserError } from 'troupe'
+import { actor, defineApp, entity, UserError } from 'troupe'
 import {
   type ActorContext,
   type ActorRef,
@@ -11,7 +11,6 @@ import {
 } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
-import { defineApp } from '../kits/app.ts'
 import { sleep } from '../troupe/app/watched-store.ts'
 import { current, type Instance, type Job } from './app-stops-ledger.ts'
 

@@ -1,6 +1,6 @@
 /** Pages whose users change, on slow links, with replayed call ids and stepping clocks, under node and socket faults. */
 import assert from 'node:assert/strict'
-import { type App, entity } from 'troupe'
+import { type App, defineApp, entity } from 'troupe'
 import { connect } from 'troupe/client'
 import { memoryStore } from 'troupe/persistence'
 import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
@@ -11,7 +11,6 @@ import { whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { injectFaults } from '../../packages/troupe/src/test/inject-faults.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { checkSimulation } from '../kits/simulator.ts'
-import { defineApp } from '../kits/app.ts'
 import { Device } from './app-live-sockets.ts'
 import { arbiter } from './seeds.ts'
 

@@ -1,6 +1,5 @@
 /** The app of `app-work.ts`. Each entity records in its state what was applied, so only commits count. */
-import { entity, UserError } from 'troupe'
-import { defineApp } from '../kits/app.ts'
+import { defineApp, entity, UserError } from 'troupe'
 
 /** The world outside the app, as one node sees it. */
 export interface Outside {

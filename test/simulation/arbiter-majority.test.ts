@@ -1,13 +1,12 @@
 /** Majority writes and reads on the arbiter, while the network and the store fail and heal at random moments. */
 import assert from 'node:assert/strict'
-import type { App } from 'troupe'
+import { type App, defineApp } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { GSetKey, readMajority, writeMajority } from 'troupe/replicator'
 import type { Simulation } from 'troupe/testkit/simulation'
 import { harness, whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { simulation } from '../kits/simulation.ts'
-import { defineApp } from '../kits/app.ts'
 import { seeds } from './seeds.ts'
 
 const app = defineApp({ name: 'orders', entities: {} }) as unknown as App

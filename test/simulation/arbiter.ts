@@ -2,9 +2,8 @@ import { type ActorRef, Behaviors, type Logger } from '@troupe/actor'
 import { type Arbiter, ClusterSingleton } from '@troupe/cluster'
 import { DistributedData } from '@troupe/replicator'
 import { ClusterSharding, EntityType, type Shards } from '@troupe/sharding'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { expect } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Message = { type: 'Work' } | { type: 'Who'; replyTo: ActorRef<string> }
 

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest'
-import { NEWEST_DEFAULTS } from '../kits/defaults.ts'
 import { useSeed } from '../kits/simulation.ts'
 import { checkSimulation } from '../kits/simulator.ts'
 import { CHURN, churn } from './churn.ts'
@@ -7,7 +6,6 @@ import { HAS_USUAL_SEEDS, seedList, seeds } from './seeds.ts'
 
 /** The seeds of even a short run must reach each of these, or the checks would pass for want of anything to check. */
 const SITUATIONS = [
-  ...['0.10', NEWEST_DEFAULTS].map((defaults) => `defaults ${defaults}`),
   ...['local', 'majority', 'all'].map((level) => `confirmed at ${level}`),
   ...['SIGTERM', 'SIGKILL'].flatMap((signal) => [
     `${signal} to a ready node`,

@@ -1,10 +1,9 @@
 /** An app with durable keys runs on the arbiter and its node slots, while its processes come and go at random. */
-import type { App } from 'troupe'
+import { type App, defineApp } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import type { SimulatedNode } from 'troupe/testkit/cluster'
 import type { Simulation, SimulationOptions } from 'troupe/testkit/simulation'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
-import { defineApp } from '../kits/app.ts'
 import { Clients, DURABLE_KEYS, EXPIRE_AFTER_MS } from './churn-clients.ts'
 import { Fleet, MINUTE, type ProbedNode, SECOND } from './churn-fleet.ts'
 import { Ledger } from './churn-ledger.ts'
@@ -24,7 +23,7 @@ const CHECKED_MIN = { 'confirmed at majority': 20, 'ready check': 3, 'settled ch
 
 /** Runs one seed, and adds to `reached` how often each situation occurred. */
 export async function churn(world: Simulation, reached: Map<string, number>): Promise<void> {
-  const { cluster, clock, seed } = world
+  const { cluster, clock } = world
   const random = world.random('episodes')
   const reach = (situation: string) =>
     void reached.set(situation, (reached.get(situation) ?? 0) + 1)
@@ -34,12 +33,10 @@ export async function churn(world: Simulation, reached: Map<string, number>): Pr
   await Promise.all(world.nodes.map((machine) => machine.stop()))
   const app = defineApp({
     name: 'churn',
-    ...(seed % 4 === 0 && { defaults: '0.10' }),
     durableKeys: DURABLE_KEYS,
     settings: { replicator: { expireAfterMs: EXPIRE_AFTER_MS } },
     setup: (node) => void fleet.probe(node as unknown as ProbedNode),
   }) as unknown as App
-  reach(`defaults ${app.defaults}`)
   const fleet: Fleet = new Fleet(world, (machine) =>
     machines[world.nodes.indexOf(machine)]!.replace({ app }),
   )

@@ -17,7 +17,6 @@ const counter = entity('counter', { state: 0, methods: { add: (self) => ++self.s
 
 export default defineApp({
   name: 'sized',
-  defaults: '0.11',
   entities: { counter },
   actors: [Single],
   async setup({ data }) {

@@ -1,3 +1,4 @@
+import { TestCluster } from '@troupe/testkit/cluster'
 import { type App, refOf } from 'troupe'
 import { askAgain } from 'troupe/actor'
 import type { Arbiter } from 'troupe/cluster'
@@ -7,7 +8,6 @@ import { expect } from 'vitest'
 import { LINK_SETTINGS } from '../../packages/troupe/src/node/running-node.ts'
 import { withMethods } from '../../packages/troupe/src/store/open-store.ts'
 import { virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
-import { TestCluster } from '../kits/cluster.ts'
 import app, { ENTITIES, KEYS, type Ping, Single } from './cluster-size-app.ts'
 
 const IDLE_SECONDS = 10

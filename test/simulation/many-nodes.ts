@@ -1,4 +1,4 @@
-import { TestCluster } from '../kits/cluster.ts'
+import { TestCluster } from '@troupe/testkit/cluster'
 
 /** What a cluster of many nodes took. */
 export interface Crowded {

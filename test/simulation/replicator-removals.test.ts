@@ -13,7 +13,7 @@ import { RUNS_MUTANTS, seeds } from './seeds.ts'
 // Without the arbiter, no node is downed here: members change by crashes and restarts only.
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
 /** The options under which the regression seeds failed. */
-const AS_FOUND = { ...WORLD, arbiter: false, defaults: undefined }
+const AS_FOUND = { ...WORLD, arbiter: false }
 
 simulation(
   'the removal of a map entry, once acknowledged by a majority, is never undone by older puts',

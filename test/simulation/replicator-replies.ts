@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { timerTask } from '@troupe/actor/spi'
 import { replicatorOf } from '@troupe/replicator/spi'
-import { actor, type App, Behaviors, type NodeContext } from 'troupe'
+import { actor, type App, Behaviors, defineApp, type NodeContext } from 'troupe'
 import { SHUTDOWN_PHASES } from 'troupe/actor'
 import type { GSet } from 'troupe/crdt'
 import { memoryStore } from 'troupe/persistence'
@@ -23,19 +23,16 @@ import {
 import type { Simulation } from 'troupe/testkit/simulator'
 import { harness, whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
-import { defineApp } from '../kits/app.ts'
-
-export type Defaults = '0.10' | '0.11'
 
 const KEYS = [GSetKey.create<string>('memory'), GSetKey.create<string>('durable')] as const
 const Flags = LWWMapKey.create<string, string>('flags')
 /** The time that a reply may take beyond its timeout, for the store. */
 const SLACK_MS = 1_000
 
-export const worldOf = (defaults: Defaults) => ({
-  ...clusterOptions({ nodes: 4, arbiter: true }, defineApp({ name: 'replies', defaults }) as App),
+export const WORLD = {
+  ...clusterOptions({ nodes: 4, arbiter: true }, defineApp({ name: 'replies' }) as App),
   virtualTimeMax: '1h' as const,
-})
+}
 
 interface Process {
   readonly node: NodeContext
@@ -148,18 +145,17 @@ function holds({ node }: Process, key: string, id: string): boolean {
   )
 }
 
-function appOf(defaults: Defaults, ledger: Ledger, world: Simulation): App {
+function appOf(ledger: Ledger, world: Simulation): App {
   const random = world.random('app')
   const processOf = ({ system }: NodeContext) =>
     ledger.processes.find(({ node }) => node.system === system)!
   const burst = (node: NodeContext, timeoutMs?: number) =>
     Promise.all([1, 2, 3].map(() => ledger.call(processOf(node), timeoutMs)))
   const checkPhase = ({ data, name }: NodeContext) => {
-    if (defaults === '0.11' && !data.isComplete) ledger.fault('app code ran before the sync', name)
+    if (!data.isComplete) ledger.fault('app code ran before the sync', name)
   }
   return defineApp({
     name: 'replies',
-    defaults,
     durableKeys: ['durable'],
     deps: {
       async load(node: NodeContext) {
@@ -190,7 +186,7 @@ function appOf(defaults: Defaults, ledger: Ledger, world: Simulation): App {
     async setup(node) {
       checkPhase(node)
       const wait = { timeoutMs: [300, 5_000][random.below(2)]! }
-      const isPlain = defaults === '0.11' && random.below(2) === 0
+      const isPlain = random.below(2) === 0
       await Promise.all([
         burst(node),
         node.data.update(
@@ -203,10 +199,10 @@ function appOf(defaults: Defaults, ledger: Ledger, world: Simulation): App {
   }) as unknown as App
 }
 
-export async function repliesAreTrue(world: Simulation, defaults: Defaults) {
+export async function repliesAreTrue(world: Simulation) {
   const { cluster, clock } = world
   const ledger = new Ledger(world)
-  const app = appOf(defaults, ledger, world)
+  const app = appOf(ledger, world)
   const backend = await virtualBackend(app, cluster, memoryStore(), {})
   await whenAllReady(backend)
   const t = harness(app, backend)

@@ -1,6 +1,6 @@
 import { DistributedData, GCounterKey } from '@troupe/replicator'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 /** `npm run acceptance -- newcomer` has a hundred thousand. */
 const KEYS = Number(process.env['TROUPE_REPLICATED_KEYS'] ?? 1_000)

@@ -1,7 +1,6 @@
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import { Behaviors } from 'troupe/actor'
 import { expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 import { seeds } from './seeds.ts'
 import { simulateBoth } from './simulate-both.ts'
 

@@ -1,7 +1,7 @@
 import { encodeState, type ORSet } from '@troupe/crdt'
 import { ORSetKey, PNCounterMapKey, writeAll } from '@troupe/replicator'
+import { defineApp } from 'troupe'
 import { expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 import { simulateApp } from '../kits/simulator.ts'
 import { seeds } from './seeds.ts'
 

@@ -1,7 +1,6 @@
 import { type ActorRef, Behaviors, nodePlatform } from '@troupe/actor'
-import { ManualClock, MemoryDisk } from '@troupe/testkit'
+import { ActorTestKit, ManualClock, MemoryDisk } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Ask = { readonly type: 'Ask'; readonly replyTo: ActorRef<Answer> }
 type Answer = { readonly type: 'Answer'; readonly value: number } | { readonly type: 'Refused' }

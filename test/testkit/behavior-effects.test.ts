@@ -1,7 +1,12 @@
 import { type ActorContext, type ActorRef, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { type Effect, type EffectType, TestInbox, type TimerScheduled } from '@troupe/testkit'
+import {
+  BehaviorTestKit,
+  type Effect,
+  type EffectType,
+  TestInbox,
+  type TimerScheduled,
+} from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { BehaviorTestKit } from '../kits/actor.ts'
 
 type Message = 'tick' | 'gone' | 'late' | { readonly do: (context: ActorContext<Message>) => void }
 

@@ -1,7 +1,6 @@
 import { type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { KeyedRandom } from '@troupe/testkit'
+import { ActorTestKit, BehaviorTestKit, KeyedRandom } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit, BehaviorTestKit } from '../kits/actor.ts'
 
 type Command =
   | { readonly type: 'Note'; readonly id: number }

@@ -1,7 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { TestInbox } from '@troupe/testkit'
+import { BehaviorTestKit, TestInbox } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { BehaviorTestKit } from '../kits/actor.ts'
 
 type Account =
   | { readonly type: 'Deposit'; readonly amount: number }

@@ -19,7 +19,7 @@ import { actorMatchers } from '../../packages/testkit/src/vitest-matchers.ts'
 type Message = { type: string }
 const [A, B] = [{ type: 'A' }, { type: 'B' }]
 const visit = entity('visit', { state: 0, methods: { set: (self) => (self.state = 1) } })
-const app = defineApp({ name: 'checks', defaults: '0.9', entities: { visit } })
+const app = defineApp({ name: 'checks', entities: { visit } })
 
 /** The probe has received A if the check is to hold, and otherwise B. */
 const onKit =

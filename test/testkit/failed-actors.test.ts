@@ -1,7 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Question = { readonly type: 'Question'; readonly replyTo?: ActorRef<string> }
 
@@ -40,8 +40,8 @@ describe('the timeout error of a test in which an actor has thrown', () => {
     expect(String(error)).toContain('actors that have failed:\n  a/system/buggy: a bug of mine')
   })
 
-  it("has the actor's error as its cause when an ask times out, even if supervision resumed the actor", async () => {
-    await using cluster = await TestCluster.start({ nodes: 1, defaults: '0.9' })
+  it("has the actor's error as its cause when an ask fails, even if supervision resumed the actor", async () => {
+    await using cluster = await TestCluster.start({ nodes: 1 })
     const { system } = cluster.nodes[0]
     const stubborn = Behaviors.supervise(buggy).onFailure(SupervisorStrategy.resume)
     const ref = system.systemActorOf(stubborn, 'stubborn')
@@ -50,6 +50,6 @@ describe('the timeout error of a test in which an actor has thrown', () => {
 
     const error = await failureOf(cluster.run(question(1_000)))
 
-    expect(error).toMatchObject({ code: 'ASK_TIMED_OUT', cause: bug })
+    expect(error).toMatchObject({ code: 'HANDLER_FAILED', cause: bug })
   })
 })

@@ -3,9 +3,8 @@ import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persiste
 import { DistributedData, GCounterKey } from '@troupe/replicator'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { CapturedLogs } from '@troupe/testkit'
-import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 const HOUR = 3_600_000
 const WEEK = 168 * HOUR

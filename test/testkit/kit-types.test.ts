@@ -1,5 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import {
+  BehaviorTestKit,
   type Effect,
   type EffectOf,
   TestInbox,
@@ -8,7 +9,6 @@ import {
 } from '@troupe/testkit'
 import { type ActorFixtures, actorTest } from '@troupe/testkit/vitest'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { BehaviorTestKit } from '../kits/actor.ts'
 
 type Enter = { readonly type: 'Enter'; readonly plate: string; readonly replyTo: ActorRef<Reply> }
 type Leave = { readonly type: 'Leave'; readonly plate: string }

@@ -1,6 +1,6 @@
 import { type Behavior, Behaviors, nodePlatform } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Level = 'info' | 'warn' | 'error'
 

@@ -1,7 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { ManualClock } from '@troupe/testkit'
+import { ActorTestKit, ManualClock } from '@troupe/testkit'
 import { describe, expect, it, vi } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 describe('ManualClock', () => {
   it('advances from timer to timer, and finishes each async handler before the next timer fires', async () => {

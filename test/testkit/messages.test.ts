@@ -1,4 +1,5 @@
-import { entity, UserError } from 'troupe'
+import { TestCluster } from '@troupe/testkit/cluster'
+import { defineApp, entity, UserError } from 'troupe'
 import { type ActorRef, type Behavior, Behaviors } from 'troupe/actor'
 import { tracerOf } from '@troupe/actor/spi'
 import { ClusterSingleton } from 'troupe/cluster'
@@ -7,8 +8,6 @@ import { testApp } from 'troupe/test'
 import type { MessageTools, SimulatedNode } from 'troupe/testkit/cluster'
 import { runSimulation } from 'troupe/testkit/simulator'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Command =
   | { type: 'Ping'; replyTo: ActorRef<string> }

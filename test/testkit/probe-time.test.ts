@@ -1,7 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors, nodePlatform } from '@troupe/actor'
-import { TestKitError } from '@troupe/testkit'
+import { ActorTestKit, TestKitError } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Message = { readonly type: 'Number'; readonly value: number }
 const number = (value: number): Message => ({ type: 'Number', value })

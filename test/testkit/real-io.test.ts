@@ -7,10 +7,9 @@ import tls from 'node:tls'
 import { Behaviors } from '@troupe/actor'
 import { World } from '@troupe/testkit/cluster'
 import { checkSimulation } from '@troupe/testkit/simulator'
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 import { certificateAuthority } from '../processes/support/test-certificates.ts'
 
 const host = '127.0.0.1'
@@ -96,13 +95,7 @@ describe.each([false, true])('real I/O in a simulation (virtualGlobals: %s)', (v
       const request = await connect()
       await checkSimulation(
         name,
-        // With other defaults, the pause of a mock behind a captured fetch takes virtual time.
-        {
-          nodes: 1,
-          seeds: 1,
-          virtualGlobals,
-          ...(name.includes('captured') && { defaults: '0.9' }),
-        },
+        { nodes: 1, seeds: 1, virtualGlobals },
         async ({ nodes: [{ system }], clock }) => {
           const now = () => (virtualGlobals ? Date.now() : clock.now)
           const replies: unknown[] = []

@@ -1,3 +1,4 @@
+import { TestCluster } from '@troupe/testkit/cluster'
 import {
   generateKeyPair,
   generateKeyPairSync,
@@ -21,7 +22,6 @@ import { Worker } from 'node:worker_threads'
 import { brotliCompress, createGzip, gunzip, gzip, gzipSync } from 'node:zlib'
 import { Behaviors } from '@troupe/actor'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 /** Runs `work` on a node. Resolves with its outcome and the virtual time that it took. */
 async function onNode(work: () => Promise<unknown>) {

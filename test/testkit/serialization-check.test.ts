@@ -1,9 +1,8 @@
 import { type ActorRef, Behaviors, type DeadLetter } from '@troupe/actor'
 import { GCounter } from '@troupe/crdt'
 import { EntityRef } from '@troupe/sharding'
-import { checkSerialization } from '@troupe/testkit'
+import { ActorTestKit, checkSerialization } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 class Money {
   readonly cents: number

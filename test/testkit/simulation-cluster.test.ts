@@ -1,7 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import { SimulatedNode, World } from '@troupe/testkit/cluster'
+import { SimulatedNode, TestCluster, World } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Greeting = { readonly type: 'Greet'; readonly replyTo: ActorRef<string> }
 

@@ -1,9 +1,8 @@
 import type { Link } from '@troupe/actor'
 import { KeyedRandom } from '@troupe/testkit'
-import { World } from '@troupe/testkit/cluster'
+import { TestCluster, World } from '@troupe/testkit/cluster'
 import { type FaultKind, faults, type FaultPlan } from '@troupe/testkit/simulation'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 /** A link from `a` to `b` that has opened, and what both ends hear with the moment in which they do. */
 async function link(world = new World(1)) {

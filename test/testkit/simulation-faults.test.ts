@@ -1,7 +1,7 @@
 import { KeyedRandom } from '@troupe/testkit'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { type Fault, type FaultPlan, faults } from '@troupe/testkit/simulation'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 const nodes = ['a', 'b', 'c', 'd', 'e']
 const plans = Array.from({ length: 200 }, (_, seed) =>

@@ -1,7 +1,7 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
+import { TestCluster } from '@troupe/testkit/cluster'
 import { runSimulation } from '@troupe/testkit/simulation'
 import { describe, expect, it } from 'vitest'
-import { TestCluster } from '../kits/cluster.ts'
 
 /** In which order three actors that are all busy handle two messages each. */
 async function order(seed: number, drawsTurns: boolean): Promise<string> {

@@ -1,7 +1,6 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import { TestKitError, type TestProbe } from '@troupe/testkit'
+import { ActorTestKit, TestKitError, type TestProbe } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Message =
   | { readonly type: 'Number'; readonly value: number }

@@ -1,8 +1,7 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import type { TestProbe } from '@troupe/testkit'
+import { ActorTestKit, type TestProbe } from '@troupe/testkit'
 import { actorTest } from '@troupe/testkit/vitest'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
 
 type Answer = { readonly type: 'Answer'; readonly value: number }
 const answer = (value: number): Answer => ({ type: 'Answer', value })

@@ -1,9 +1,8 @@
-import { actor, refOf, start } from 'troupe'
+import { actor, defineApp, refOf, start } from 'troupe'
 import { Behaviors, nodePlatform } from 'troupe/actor'
 import { memoryStore } from 'troupe/persistence'
 import { CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 describe("an app's actors with slow handlers", () => {
   it('yield to the event loop after at most two 0.5 ms messages under sustained load', async () => {

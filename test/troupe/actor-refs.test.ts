@@ -1,9 +1,8 @@
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import { type ActorContext, type ActorRef, type Askable, Behaviors, request } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 it('a Set treats refs to the same actor or message adapter as one element, even if they arrive in separate messages', async () => {
   type Toggle = { member: ActorRef<never>; replyTo: ActorRef<number> }

@@ -1,5 +1,5 @@
 import { downingSuspended } from '@troupe/cluster/spi'
-import { actor } from 'troupe'
+import { actor, defineApp } from 'troupe'
 import { Behaviors, SupervisorStrategy } from 'troupe/actor'
 import { ShardedDaemonProcess } from 'troupe/sharding'
 import { type Inspection, testApp } from 'troupe/test'
@@ -15,7 +15,6 @@ import { Monitor } from '../../packages/troupe/src/node/monitor.ts'
 import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
 import { shownJson } from '../../packages/troupe/src/node/shown-json.ts'
 import { keyReport } from '../../packages/troupe/src/server/gateway/actor-routes.ts'
-import { defineApp } from '../kits/app.ts'
 import sample, { votes } from '../processes/support/actors-sample.ts'
 
 /** The sample, with the monitors that its servers would start. */
@@ -61,17 +60,14 @@ async function started(settings = {}, parts = {}, options = {}) {
 }
 
 describe('actor diagnostics', () => {
-  it.each([
-    ['0.10', 'HANDLER_FAILED'],
-    ['0.9', 'CALL_TIMED_OUT'],
-  ])(
-    "with defaults: '%s', troupe ask fails with %s when the actor's handler throws",
-    async (defaults, code) => {
-      await using t = await started({}, { defaults })
-      await expect(t.ask('voting', 'Throw')).rejects.toMatchObject({ name: 'TroupeError', code })
-      expect(t.errors.splice(0)).toHaveLength(1)
-    },
-  )
+  it("troupe ask fails with HANDLER_FAILED when the actor's handler throws", async () => {
+    await using t = await started()
+    await expect(t.ask('voting', 'Throw')).rejects.toMatchObject({
+      name: 'TroupeError',
+      code: 'HANDLER_FAILED',
+    })
+    expect(t.errors.splice(0)).toHaveLength(1)
+  })
 
   it('the status warnings name an actor that stopped after a failure, and the node that ran it', async () => {
     const failing = Behaviors.receive(() => Promise.reject(new Error('bad')))

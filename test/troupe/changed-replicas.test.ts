@@ -1,3 +1,4 @@
+import { defineApp } from 'troupe'
 import { LWWMapKey, ORSetKey } from 'troupe/replicator'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
@@ -5,7 +6,6 @@ import { verdictOf } from '../../packages/troupe/src/client/actor-reports.ts'
 import type { Replica } from '../../packages/troupe/src/client/node-reports.ts'
 import { Monitor } from '../../packages/troupe/src/node/monitor.ts'
 import { keyReport } from '../../packages/troupe/src/server/gateway/actor-routes.ts'
-import { defineApp } from '../kits/app.ts'
 
 const Cart = LWWMapKey.create<string, { count: number }>('cart')
 const Lines = ORSetKey.create<{ count: number }>('lines')

@@ -1,5 +1,7 @@
+import { ActorSystem } from '@troupe/actor'
 import { traceMessages } from '@troupe/actor/spi'
-import { actor } from 'troupe'
+import { ActorTestKit } from '@troupe/testkit'
+import { actor, defineApp } from 'troupe'
 import {
   type ActorContext,
   type ActorRef,
@@ -15,9 +17,6 @@ import { MessageRecorder } from '../../packages/troupe/src/entity/timeline/messa
 import { Timeline } from '../../packages/troupe/src/entity/timeline/timeline.ts'
 import { actorsReport } from '../../packages/troupe/src/node/actor-tools.ts'
 import { Monitor } from '../../packages/troupe/src/node/monitor.ts'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
-import { defineApp } from '../kits/app.ts'
 
 /** Runs `start` in its setup, and then ignores messages. */
 const starting = (start: (context: ActorContext<string>) => unknown): Behavior<string> =>

@@ -1,7 +1,6 @@
-import { actor, type ActorRef, Behaviors, EntityType, refOf, request } from 'troupe'
+import { actor, type ActorRef, Behaviors, defineApp, EntityType, refOf, request } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 type Take = { type: 'Take'; amount: number; replyTo: ActorRef<string> }
 

@@ -5,16 +5,15 @@ import {
   type ActorRef,
   type Behavior,
   Behaviors,
+  defineApp,
   entity,
   EntityType,
   refOf,
   request,
-  SupervisorStrategy,
 } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
-import { defineApp } from '../kits/app.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const range = (count: number) => Array.from({ length: count }, (_, i) => i)
@@ -236,44 +235,8 @@ describe('the report of unfinished actor messages that are dropped when a node l
   })
 })
 
-it.each(['sharded', 'singleton', 'local'])(
-  "without defaults, a %s actor's child with one waiting message does not delay a leave if its backoff outlasts the stop",
-  async (kind) => {
-    const failing = Behaviors.setup<string>(() => {
-      throw new Error('the upstream is down')
-    })
-    const link = Behaviors.supervise(failing).onFailure(
-      SupervisorStrategy.restartWithBackoff({ minMs: 10_000, maxMs: 30_000 }),
-    )
-    let starts = 0
-    const create = () =>
-      Behaviors.setup<string>((context) => {
-        starts++
-        context.spawn(link).tell('subscribe')
-        return Behaviors.ignore
-      })
-    const device = EntityType.create('device', create)
-    const actors =
-      kind === 'sharded' ? [] : [actor('hub', create, { singleton: kind === 'singleton' })]
-    await using t = await testApp(
-      defineApp({ name: 'plant', defaults: undefined, entities: { device }, actors }),
-      {
-        nodes: 1,
-        logger: new CapturedLogs().logger,
-      },
-    )
-    if (kind === 'sharded') t.client.device('1').tell('start')
-    await t.clock.advance(500)
-    expect(starts).toBe(1)
-    const beganAt = t.clock.now()
-    await t.nodes[0].leave()
-    // The last node first gives all its sharded actors a second to finish.
-    expect(t.clock.now() - beganAt).toBeLessThan(kind === 'sharded' ? 1_500 : 500)
-  },
-)
-
 describe("the disposal of a node's dependencies", () => {
-  function appWith(defaults: '0.9' | '0.10', events: string[], hanging?: string) {
+  function appWith(events: string[], hanging?: string) {
     const create = (name: string) => () => ({
       async [Symbol.asyncDispose]() {
         events.push(`${name} begins`)
@@ -283,21 +246,19 @@ describe("the disposal of a node's dependencies", () => {
     })
     return defineApp({
       name: 'deps',
-      defaults,
       deps: { db: create('db'), plain: () => 1, audit: create('audit') },
     })
   }
   const IN_REVERSE = ['audit begins', 'audit ends', 'db begins', 'db ends']
 
   it.each([
-    ['0.10', undefined, IN_REVERSE],
-    ['0.10', 'audit', ['audit begins', 'db begins', 'db ends']],
-    ['0.9', undefined, ['db begins', 'audit begins', 'db ends', 'audit ends']],
+    [undefined, IN_REVERSE],
+    ['audit', ['audit begins', 'db begins', 'db ends']],
   ] as const)(
-    "runs in reverse order with defaults: '0.10', and concurrently with '0.9' (defaults: %s, dependency that hangs: %s, events: %j)",
-    async (defaults, hanging, expected) => {
+    'runs in reverse order (dependency that hangs: %s, events: %j)',
+    async (hanging, expected) => {
       const events: string[] = []
-      await using t = await testApp(appWith(defaults, events, hanging), {
+      await using t = await testApp(appWith(events, hanging), {
         nodes: 1,
         disposeDeps: false,
         logger: new CapturedLogs().logger,
@@ -307,12 +268,11 @@ describe("the disposal of a node's dependencies", () => {
     },
   )
 
-  it("with defaults: '0.10', each hanging disposer times out after 5 seconds", async () => {
+  it('each hanging disposer times out after 5 seconds', async () => {
     const job = entity('job', { state: 0, methods: {}, tasks: { work: { run: async () => {} } } })
     const hanging = () => ({ [Symbol.asyncDispose]: () => new Promise<void>(() => {}) })
     const app = defineApp({
       name: 'deps',
-      defaults: '0.10',
       entities: { job },
       deps: { a: hanging, b: hanging, c: hanging },
     })
@@ -323,15 +283,15 @@ describe("the disposal of a node's dependencies", () => {
     })
     const { reports } = t.nodes[0].system.coordinatedShutdown
     await t.nodes[0].leave()
-    expect(reports.find(({ phase }) => phase === 'before-actor-system-terminate')).toMatchObject({
+    expect(reports.find(({ phase }) => phase === 'cluster-exiting')).toMatchObject({
       tookMs: expect.closeTo(15_000, -2),
       failed: ['c', 'b', 'a'],
     })
   })
 
-  it("runs in reverse order with defaults: '0.10' when the test stops", async () => {
+  it('runs in reverse order when the test stops', async () => {
     const events: string[] = []
-    const t = await testApp(appWith('0.10', events), { nodes: 2 })
+    const t = await testApp(appWith(events), { nodes: 2 })
     await t.nodes[1].leave()
     events.length = 0
     await t.stop()
@@ -352,7 +312,7 @@ describe('a request with retryTimeouts: false', () => {
         actor('desk', behavior, { singleton: true }),
       ]
       await using t = await testApp(
-        defineApp({ name: 'shop', defaults: '0.9', entities: { cart: Cart }, actors: [Desk] }),
+        defineApp({ name: 'shop', entities: { cart: Cart }, actors: [Desk] }),
       )
       const results = new Set<string>()
       for (const i of range(220)) {
@@ -373,39 +333,33 @@ describe('a request with retryTimeouts: false', () => {
     },
   )
 
-  it.each([
-    ['0.10', 'OUTCOME_UNKNOWN'],
-    ['0.9', 'ASK_TIMED_OUT'],
-  ] as const)(
-    "fails without a retry when its reply is dropped because the link's buffer is full (defineApp defaults version: %s, code: %s)",
-    async (defaults, code) => {
-      const waiting: ActorRef<string>[] = []
-      const Doc = actor<Get>(
-        'doc',
-        () =>
-          Behaviors.receive(({ replyTo }) => {
-            if (waiting.push(replyTo) === 200)
-              for (const each of waiting) each.tell('x'.repeat(200_000))
-            return Behaviors.same
-          }),
-        { singleton: true },
-      )
-      await using t = await testApp(defineApp({ name: 'docs', defaults, actors: [Doc] }), {
-        nodes: 2,
-        logger: new CapturedLogs().logger,
-      })
-      const replies = await Promise.all(
-        range(200).map(() =>
-          request(refOf(t.nodes[1], Doc), { type: 'Get' }, RETRIES).catch((error) => error),
-        ),
-      )
-      const errors = replies.filter((reply) => typeof reply !== 'string')
-      expect([...new Set(errors.map((error) => error.code))]).toEqual([code])
-      expect(errors[0].message.includes('linkBytesMax')).toBe(defaults === '0.10')
-      await t.clock.advance('15s')
-      expect(waiting).toHaveLength(200)
-    },
-  )
+  it("fails without a retry when its reply is dropped because the link's buffer is full", async () => {
+    const waiting: ActorRef<string>[] = []
+    const Doc = actor<Get>(
+      'doc',
+      () =>
+        Behaviors.receive(({ replyTo }) => {
+          if (waiting.push(replyTo) === 200)
+            for (const each of waiting) each.tell('x'.repeat(200_000))
+          return Behaviors.same
+        }),
+      { singleton: true },
+    )
+    await using t = await testApp(defineApp({ name: 'docs', actors: [Doc] }), {
+      nodes: 2,
+      logger: new CapturedLogs().logger,
+    })
+    const replies = await Promise.all(
+      range(200).map(() =>
+        request(refOf(t.nodes[1], Doc), { type: 'Get' }, RETRIES).catch((error) => error),
+      ),
+    )
+    const errors = replies.filter((reply) => typeof reply !== 'string')
+    expect([...new Set(errors.map((error) => error.code))]).toEqual(['OUTCOME_UNKNOWN'])
+    expect(errors[0].message).toContain('linkBytesMax')
+    await t.clock.advance('15s')
+    expect(waiting).toHaveLength(200)
+  })
 })
 
 it('a cluster that stops with open watches after prepareForFullShutdown logs no warning', async () => {

@@ -1,7 +1,7 @@
+import { TestCluster } from '@troupe/testkit/cluster'
+import { defineApp } from 'troupe'
 import { type Harness, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { defineApp } from '../kits/app.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 function printed() {
   const lines: string[] = []
@@ -57,9 +57,9 @@ const AT_THE_END: Record<string, Misuse> = {
 describe.each(Object.entries({ ...LISTED, ...AT_THE_END }))(
   'the warning about an ineffective test check ("%s")',
   (words, misuse) => {
-    async function run(defaults: '0.9' | undefined, isWrong: boolean) {
+    async function run(isWrong: boolean) {
       const lines = printed()
-      const t = await testApp(defineApp({ name: 'checks', defaults }), {
+      const t = await testApp(defineApp({ name: 'checks' }), {
         nodes: 2,
         strict: 'warnings',
       })
@@ -74,13 +74,12 @@ describe.each(Object.entries({ ...LISTED, ...AT_THE_END }))(
     }
     const lines = [expect.stringContaining(words)]
 
-    it('is printed once, and can fail the test only if the app sets `defaults`', async () => {
-      expect(await run('0.9', true)).toEqual({ lines, fails: words in LISTED })
-      expect(await run(undefined, true)).toEqual({ lines, fails: false })
+    it('is printed once, and fails the test unless it comes at the end', async () => {
+      expect(await run(true)).toEqual({ lines, fails: words in LISTED })
     })
 
     it('is not printed when the test uses the check correctly', async () => {
-      expect(await run('0.9', false)).toEqual({ lines: [], fails: false })
+      expect(await run(false)).toEqual({ lines: [], fails: false })
     })
   },
 )
@@ -100,7 +99,7 @@ it("TestCluster warns, with the test's source location, about a partition that c
 
 it('simulateApp prints no warning when random partition faults have no effect on a single node', async () => {
   const lines = printed()
-  await simulateApp(defineApp({ name: 'checks', defaults: '0.9' }), { nodes: 1, seeds: 3 }, (t) =>
+  await simulateApp(defineApp({ name: 'checks' }), { nodes: 1, seeds: 3 }, (t) =>
     t.faults({ duration: '10s', kinds: ['Partition', 'Swizzle'] }),
   )
   expect(lines).toEqual([])

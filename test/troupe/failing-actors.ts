@@ -104,7 +104,7 @@ type Control =
 const HANDLER_TIMEOUT_MS = 100
 
 /** The actors of `cells` run on the node with the role `host`. */
-export function failingActors(defaults: '0.9' | '0.10', cells: readonly Cell[] = CELLS) {
+export function failingActors(cells: readonly Cell[] = CELLS) {
   const repaired = new Set<string>()
 
   function worker({ name, kind, fault, supervisor }: Cell, epoch = 0): Behavior<Command> {
@@ -202,7 +202,6 @@ export function failingActors(defaults: '0.9' | '0.10', cells: readonly Cell[] =
 
   const app = defineApp({
     name: 'failing',
-    defaults,
     entities: { sharded: { type: Sharded, role: 'host' } },
     actors: [...actors.values(), Controller],
   })

@@ -4,11 +4,11 @@ import { CELLS, expectedOf, failingActors, KINDS } from './failing-actors.ts'
 
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
 
-describe.each(KINDS)("the failure handling of a %s actor under defaults: '0.10'", (kind) => {
+describe.each(KINDS)('the failure handling of a %s actor', (kind) => {
   const cells = CELLS.filter((cell) => cell.kind === kind)
 
   async function check(caller: 0 | 1) {
-    const { app, run } = failingActors('0.10', cells)
+    const { app, run } = failingActors(cells)
     await using t = await testApp(app, { nodes: 2, roles: { host: ['a'] }, strict: false, logger })
     const results = await t.run(
       Promise.all(cells.map((cell) => run(t.nodes[caller], cell, 10_000))),

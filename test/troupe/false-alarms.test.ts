@@ -4,18 +4,26 @@ import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as realSleep } from 'node:timers/promises'
 import { CapturedLogs } from '@troupe/testkit'
-import { type ActorRef, actor, Behaviors, entity, EntityType, refOf, request } from 'troupe'
+import {
+  actor,
+  type ActorRef,
+  Behaviors,
+  defineApp,
+  entity,
+  EntityType,
+  refOf,
+  request,
+} from 'troupe'
 import { Effect, EventSourced, Persistence } from 'troupe/persistence'
 import { exploreApp, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 const { logger } = new CapturedLogs()
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
 describe("a test's error list (t.errors) for a reminder that sends a request to an actor", () => {
   type Open = { type: 'Open'; replyTo: ActorRef<string> }
-  function lockers(flaw?: 'mute' | 'throw' | 'own code', defaults: '0.9' | '0.10' = '0.10') {
+  function lockers(flaw?: 'mute' | 'throw' | 'own code') {
     const Locker = EntityType.create<Open>('locker', () =>
       Behaviors.handle({
         Open() {
@@ -36,7 +44,7 @@ describe("a test's error list (t.errors) for a reminder that sends a request to 
         },
       },
     })
-    return defineApp({ name: 'lockers', defaults, entities: { locker: Locker, rental } })
+    return defineApp({ name: 'lockers', entities: { locker: Locker, rental } })
   }
 
   /** Drops the first request, and returns the codes in `t.errors` a minute later. */
@@ -59,14 +67,13 @@ describe("a test's error list (t.errors) for a reminder that sends a request to 
   })
 
   it.each([
-    [undefined, '0.10', []],
-    [undefined, '0.9', ['ASK_TIMED_OUT']],
-    ['mute', '0.10', ['ASK_TIMED_OUT']],
-    ['throw', '0.10', ['HANDLER_FAILED']],
+    [undefined, []],
+    ['mute', ['ASK_TIMED_OUT']],
+    ['throw', ['HANDLER_FAILED']],
   ] as const)(
-    "with defaults: '0.10', omits the timeout of a dropped request unless the actor has a bug (actor's bug: %s, defineApp defaults version: %s, codes in t.errors: %j)",
-    async (flaw, defaults, codes) => {
-      expect(await errorsAfterDrop(lockers(flaw, defaults))).toEqual(codes)
+    "omits the timeout of a dropped request unless the actor has a bug (actor's bug: %s, codes in t.errors: %j)",
+    async (flaw, codes) => {
+      expect(await errorsAfterDrop(lockers(flaw))).toEqual(codes)
     },
   )
 
@@ -117,7 +124,7 @@ describe("a test's error list (t.errors) for a reminder that sends a request to 
 describe('an unsupervised persistent actor under injected store faults', () => {
   type Add = { type: 'Add'; replyTo: ActorRef<number> }
   let isJammed = false
-  function counters(defaults: '0.9' | '0.10', flaw?: 'handler' | 'load') {
+  function counters(flaw?: 'handler' | 'load') {
     const Counter = EntityType.create<Add>('counter', ({ id, epoch }) =>
       EventSourced.behavior<Add, number, number>({
         id: `counter|${id}`,
@@ -133,35 +140,29 @@ describe('an unsupervised persistent actor under injected store faults', () => {
         },
       }),
     )
-    return defineApp({ name: 'counters', defaults, entities: { counter: Counter } })
+    return defineApp({ name: 'counters', entities: { counter: Counter } })
   }
 
-  it.each([
-    ['0.10', []],
-    ['0.9', ['WRITE_FAILED', 'RECOVERY_FAILED']],
-  ] as const)(
-    "adds store failures to t.errors with defaults: '0.9', but not '0.10' (defineApp defaults version: %s, codes in t.errors: %j)",
-    async (defaults, codes) => {
-      isJammed = false
-      await using t = await testApp(counters(defaults), { logger, arbiter: false })
-      const add = () => request(t.client.counter('a'), { type: 'Add' })
-      await add()
-      t.store.fail()
-      // Enough failures to open the circuit breaker.
-      for (let i = 0; i < 12; i++) await expect(add()).rejects.toThrow()
-      t.store.heal()
-      await t.clock.advance('30s')
+  it('adds no store failure to t.errors', async () => {
+    isJammed = false
+    await using t = await testApp(counters(), { logger, arbiter: false })
+    const add = () => request(t.client.counter('a'), { type: 'Add' })
+    await add()
+    t.store.fail()
+    // Enough failures to open the circuit breaker.
+    for (let i = 0; i < 12; i++) await expect(add()).rejects.toThrow()
+    t.store.heal()
+    await t.clock.advance('30s')
 
-      expect(await add()).toBeGreaterThan(1)
-      expect(t.errors.splice(0).map((error) => Reflect.get(error, 'code'))).toEqual(codes)
-    },
-  )
+    expect(await add()).toBeGreaterThan(1)
+    expect(t.errors).toEqual([])
+  })
 
   it.each(['handler', 'load'] as const)(
     'still adds an exception from its own code to t.errors (thrown in: %s)',
     async (flaw) => {
       isJammed = false
-      await using t = await testApp(counters('0.10', flaw), { logger })
+      await using t = await testApp(counters(flaw), { logger })
       const add = () => request(t.client.counter('a'), { type: 'Add' })
       await add()
       await t.restart()
@@ -178,9 +179,9 @@ describe('faults() of a simulation', () => {
   const item = entity('item', { state: 0, methods: { add: (self) => ++self.state } })
 
   /** Returns in how many seeds a node's circuit breaker is still open when `faults()` resolves. */
-  async function seedsWithOpenBreaker(defaults: '0.9' | '0.10') {
+  async function seedsWithOpenBreaker() {
     let count = 0
-    const app = defineApp({ name: 'items', defaults, entities: { item } })
+    const app = defineApp({ name: 'items', entities: { item } })
     await simulateApp(app, { seeds: 3, nodes: 1, logger }, async (t) => {
       const faults = t.faults({ duration: '3s', count: 0 })
       for (let i = 0; i < 100; i++) {
@@ -196,12 +197,8 @@ describe('faults() of a simulation', () => {
     return count
   }
 
-  it("resolves only after the store's circuit breaker has closed, under defaults: '0.10'", async () => {
-    expect(await seedsWithOpenBreaker('0.10')).toBe(0)
-  })
-
-  it("may resolve while the store's circuit breaker is still open, under defaults: '0.9'", async () => {
-    expect(await seedsWithOpenBreaker('0.9')).toBeGreaterThan(0)
+  it("resolves only after the store's circuit breaker has closed", async () => {
+    expect(await seedsWithOpenBreaker()).toBe(0)
   })
 })
 
@@ -209,7 +206,6 @@ describe('a mock HTTP server that an actor under testApp calls with the real fet
   type Get = (body?: string) => Promise<Response>
   /** Runs `work` in a handler, and returns its result with the virtual time that it took. */
   async function inActor(
-    defaults: '0.9' | '0.10' | undefined,
     mock: RequestListener,
     work: (get: Get) => Promise<string>,
     stepMs = 10_000,
@@ -229,7 +225,7 @@ describe('a mock HTTP server that an actor under testApp calls with the real fet
         return Behaviors.same
       }),
     )
-    const app = defineApp({ name: 'shop', defaults, actors: [worker] })
+    const app = defineApp({ name: 'shop', actors: [worker] })
     await using t = await testApp(app, { nodes: 1 })
     refOf(t.nodes[0], worker).tell('Run')
     for (let ms = 0; ms < 10_000; ms += stepMs) await t.clock.advance(stepMs)
@@ -248,41 +244,32 @@ describe('a mock HTTP server that an actor under testApp calls with the real fet
     })()
   const slow: RequestListener = (_, response) => void setTimeout(() => response.end('420'), 200)
 
-  describe.each([undefined, '0.10'] as const)(
-    'with the defineApp defaults version %s',
-    (defaults) => {
-      it.each([10_000, 700])(
-        'streams its response on virtual time (clock step: %i ms)',
-        async (stepMs) => {
-          expect(await inActor(defaults, streaming, read, stepMs)).toEqual(['0123456789', 5_000])
-        },
-      )
-
-      it("lets the actor's 100 ms timeout fire first if the server delays its response by 200 ms", async () => {
-        expect(await inActor(defaults, slow, readOrDefault)).toEqual(['default', 100])
-      })
-
-      it('transfers large bodies without advancing virtual time, even while a timer in the server is pending', async () => {
-        const guarded: RequestListener = (sent, response) => {
-          setTimeout(() => response.destroy(), 5_000)
-          sent.resume().on('end', () => response.end('x'.repeat(3e6)))
-        }
-        const size = async (get: Get) => `${(await (await get('x'.repeat(3e6))).text()).length}`
-        expect(await inActor(defaults, guarded, size)).toEqual(['3000000', 0])
-      })
-
-      it('responds without advancing virtual time if the server cancels the timer that it started', async () => {
-        const guarded: RequestListener = (_, response) => {
-          clearTimeout(setTimeout(() => response.destroy(), 1_000))
-          response.end('420')
-        }
-        expect(await inActor(defaults, guarded, readOrDefault)).toEqual(['420', 0])
-      })
+  it.each([10_000, 700])(
+    'streams its response on virtual time (clock step: %i ms)',
+    async (stepMs) => {
+      expect(await inActor(streaming, read, stepMs)).toEqual(['0123456789', 5_000])
     },
   )
 
-  it("uses real timers under defaults: '0.9', and responds without advancing virtual time", async () => {
-    expect(await inActor('0.9', slow, readOrDefault)).toEqual(['420', 0])
+  it("lets the actor's 100 ms timeout fire first if the server delays its response by 200 ms", async () => {
+    expect(await inActor(slow, readOrDefault)).toEqual(['default', 100])
+  })
+
+  it('transfers large bodies without advancing virtual time, even while a timer in the server is pending', async () => {
+    const guarded: RequestListener = (sent, response) => {
+      setTimeout(() => response.destroy(), 5_000)
+      sent.resume().on('end', () => response.end('x'.repeat(3e6)))
+    }
+    const size = async (get: Get) => `${(await (await get('x'.repeat(3e6))).text()).length}`
+    expect(await inActor(guarded, size)).toEqual(['3000000', 0])
+  })
+
+  it('responds without advancing virtual time if the server cancels the timer that it started', async () => {
+    const guarded: RequestListener = (_, response) => {
+      clearTimeout(setTimeout(() => response.destroy(), 1_000))
+      response.end('420')
+    }
+    expect(await inActor(guarded, readOrDefault)).toEqual(['420', 0])
   })
 })
 

@@ -1,12 +1,11 @@
 /** Each kind of actor, with accepted work in each place, through each graceful stop. */
 import { CapturedLogs } from '@troupe/testkit'
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import { type ActorRef, type Behavior, Behaviors, request, Routers } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType, type ShardAllocation, type ShardHost } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 type Job = { type: 'Job' | 'Done'; id: number }
 type Place = (done: (id: number) => void) => Behavior<Job>
@@ -149,7 +148,7 @@ const STOPS = [
   ['sharded', 'idle passivation'],
 ]
 
-async function run(kind: string, stop: string, place: Place, defaults?: '0.9') {
+async function run(kind: string, stop: string, place: Place) {
   const done: number[] = []
   const logs = new CapturedLogs()
   let passivate = (): void => {}
@@ -185,7 +184,6 @@ async function run(kind: string, stop: string, place: Place, defaults?: '0.9') {
   }
   const app = defineApp({
     name: 'stops',
-    defaults,
     entities: { sharded: { type: Sharded, settings, allocation: () => allocation }, mail: Mail },
     actors: kind === 'sharded' ? [] : [Listed],
   })
@@ -234,13 +232,13 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
     ['a new child for each message', childPerJob],
     ['a message exchange with a child', exchanging],
   ])(
-    "with defaults: '0.9', also finishes follow-up work that arises during the stop (source of the work: %s)",
+    'also finishes follow-up work that arises during the stop (source of the work: %s)',
     async (_, place) => {
-      expect(await run(kind, stop, place, '0.9')).toMatchObject({ done: IDS, warnings: [] })
+      expect(await run(kind, stop, place)).toMatchObject({ done: IDS, warnings: [] })
     },
   )
 
-  it("with defaults: '0.9', completes within 9 seconds even if a child polls endlessly", async () => {
+  it('completes within 9 seconds even if a child polls endlessly', async () => {
     const polling: Place = () =>
       Behaviors.receive((job, context) => {
         if (job.id === 0)
@@ -251,10 +249,9 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
           )
         return Behaviors.same
       })
-    const { warnings, stopMs } = await run(kind, stop, below(polling), '0.9')
+    const { warnings, stopMs } = await run(kind, stop, below(polling))
     expect(warnings).toEqual([expect.stringContaining('Unless that work is a poll')])
     expect(stopMs).toBeLessThan(9_000)
-    expect((await run(kind, stop, below(polling))).stopMs).toBeLessThan(2_000)
   })
 
   it("logs a warning when a child's backlog is too long to finish", async () => {

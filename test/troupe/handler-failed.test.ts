@@ -3,6 +3,7 @@ import {
   type ActorRef,
   type Behavior,
   Behaviors,
+  defineApp,
   entity,
   EntityType,
   LWWMapKey,
@@ -15,7 +16,6 @@ import { type ActorContext, Routers, RoutingStrategy } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
@@ -334,55 +334,45 @@ describe('the restart of an actor()', () => {
     expect(await reply).toBe('ok')
   })
 
-  it.each([
-    ['0.10', 1],
-    ['0.9', 8],
-  ] as const)(
-    "with defaults: '0.10', happens only once when eight watched children fail together (defineApp defaults version: %s, restarts: %d)",
-    async (defaults, restarts) => {
-      let starts = 0
-      const Feeds = actor<Command>('feeds', () =>
-        Behaviors.setup((context) => {
-          starts++
-          const children = range(8).map(() => context.spawn(picky))
-          for (const each of children) context.watch(each)
-          return Behaviors.receive(
-            (message) => (children.forEach((each) => each.tell(message)), Behaviors.same),
-          )
-        }),
-      )
-      await using t = await start({ defaults, actors: [Feeds] })
-      refOf(t.nodes[0], Feeds).tell(bad())
-      await t.clock.advance('40s')
-      expect(starts - 1).toBe(restarts)
-    },
-  )
+  it('happens only once when eight watched children fail together', async () => {
+    let starts = 0
+    const Feeds = actor<Command>('feeds', () =>
+      Behaviors.setup((context) => {
+        starts++
+        const children = range(8).map(() => context.spawn(picky))
+        for (const each of children) context.watch(each)
+        return Behaviors.receive(
+          (message) => (children.forEach((each) => each.tell(message)), Behaviors.same),
+        )
+      }),
+    )
+    await using t = await start({ actors: [Feeds] })
+    refOf(t.nodes[0], Feeds).tell(bad())
+    await t.clock.advance('40s')
+    expect(starts - 1).toBe(1)
+  })
 })
 
 describe('an actor() that has stopped permanently', () => {
-  const limited = Behaviors.supervise(picky).onFailure(SupervisorStrategy.restart({ limit: 1 }))
   const stopping = Behaviors.receive<Command>(() => Behaviors.stopped)
   const firstFails = (count = 0) =>
     Behaviors.receive<Command>(() => (count++ === 0 ? fail() : Behaviors.stopped))
 
-  it.each<[string, '0.9' | '0.10', Behavior<Command>, number]>([
-    ['that has exceeded its restart limit', '0.9', limited, 1],
-    ['whose routees have failed', '0.9', Routers.pool(2, picky), 1],
+  it.each<[string, Behavior<Command>, number]>([
     [
       'supervised with the stop strategy',
-      '0.10',
       Behaviors.supervise(picky).onFailure(SupervisorStrategy.stop),
       1,
     ],
-    ['whose last routee has stopped itself', '0.10', Routers.pool(2, firstFails()), 0],
-    ['that has stopped itself', '0.10', stopping, 0],
-    ['whose routees have stopped themselves', '0.10', Routers.pool(2, stopping), 0],
+    ['whose last routee has stopped itself', Routers.pool(2, firstFails()), 0],
+    ['that has stopped itself', stopping, 0],
+    ['whose routees have stopped themselves', Routers.pool(2, stopping), 0],
   ])(
-    'logs "actor has stopped after a failure" only if a failure caused the stop (an actor %s, defineApp defaults version: %s)',
-    async (_, defaults, behavior, lines) => {
+    'logs "actor has stopped after a failure" only if a failure caused the stop (an actor %s)',
+    async (_, behavior, lines) => {
       const error = vi.spyOn(logger as { error(fields: object, phrase: string): void }, 'error')
       const Lost = actor('lost', () => behavior)
-      await using t = await start({ defaults, actors: [Lost] })
+      await using t = await start({ actors: [Lost] })
       const ref = refOf(t.nodes[0], Lost)
       for (const _each of range(2)) ref.tell({ type: 'Bad' })
       await t.clock.advance('10s')
@@ -473,7 +463,7 @@ describe('an entity() handle used as a value', () => {
   const parts = { entities: { account }, actors: [Till] }
 
   it("is rejected in arguments, state and replicated data, with advice to use the entity's id instead", async () => {
-    await using t = await start({ ...parts, defaults: undefined })
+    await using t = await start(parts)
     const [node] = t.nodes
     const handle = refOf(node, account, 'a')
     await expect(handle.take({ handle })).rejects.toThrow(`.handle is ${CURE}`)
@@ -490,20 +480,39 @@ describe('an entity() handle used as a value', () => {
   })
 
   it.each([
-    ['0.9', 0, 'paid', 0],
-    ['0.10', 0, 'paid', 1],
-    ['0.9', 1, 'NOT_SERIALIZABLE', 1],
+    [0, 'paid'],
+    [1, 'NOT_SERIALIZABLE'],
   ] as const)(
-    "is rejected in a message to another node, but not on the same node (defineApp defaults version: %s, sender's node index: %d, result: %s, entries in t.errors: %d)",
-    async (defaults, from, result, errors) => {
-      await using t = await start({ ...parts, defaults }, { nodes: 2, strict: 'all' })
+    "is rejected in a message to another node, and fails the test on the same node too (sender's node index: %d, result: %s)",
+    async (from, result) => {
+      await using t = await start(parts, { nodes: 2, strict: 'all' })
       const node = t.nodes[from]
       expect(
         await codeOf(request(refOf(node, Till), { type: 'Pay', payer: refOf(node, account, 'a') })),
       ).toBe(result)
-      expect(t.errors.splice(0).map(({ message }) => message)).toEqual(
-        range(errors).map(() => expect.stringContaining(CURE)),
-      )
+      expect(t.errors.splice(0).map(({ message }) => message)).toEqual([
+        expect.stringContaining(CURE),
+      ])
     },
   )
+})
+
+it("queued requests fail with NOT_DELIVERED if a persistent actor's onRecovered throws", async () => {
+  let starts = 0
+  const desk = EntityType.create('desk', () =>
+    DurableState.behavior<{ type: 'Get'; replyTo: ActorRef<number> }, number>({
+      id: 'desk|1',
+      empty: 0,
+      onRecovered() {
+        if (++starts === 1) throw new Error('not ready')
+      },
+      onCommand: (count, { replyTo }) => Effect.reply(replyTo, count),
+    }),
+  )
+  const app = defineApp({ name: 'shop', entities: { desk } })
+  await using t = await testApp(app, { nodes: 1, strict: false })
+  const get = () =>
+    request(refOf(t.nodes[0], desk, '1'), { type: 'Get' }).catch((error: unknown) => error)
+  const refused = { code: 'NOT_DELIVERED' }
+  expect(await t.run(Promise.all([get(), get()]))).toMatchObject([refused, refused])
 })

@@ -1,9 +1,11 @@
+import { ActorTestKit, BehaviorTestKit } from '@troupe/testkit'
 import * as troupe from 'troupe'
 import {
   actor,
   type ActorRef,
   type Behavior,
   Behaviors,
+  defineApp,
   EntityType,
   GCounterKey,
   refOf,
@@ -15,8 +17,6 @@ import * as replicatorLayer from 'troupe/replicator'
 import * as shardingLayer from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { ActorTestKit, BehaviorTestKit } from '../kits/actor.ts'
-import { defineApp } from '../kits/app.ts'
 
 type Echo = { type: 'Echo'; value: unknown; replyTo: ActorRef<unknown> }
 const echo = Behaviors.handle<Echo>({ Echo: ({ value }) => value })
@@ -178,24 +178,17 @@ describe('a reply of undefined', () => {
     await expect(probe.expectNoMessage()).rejects.toThrow('undefined')
   })
 
-  it.each([
-    ['0.10', 1],
-    ['0.9', 0],
-  ] as const)(
-    "is dropped with a warning if replyTo is an ordinary actor's ref (defineApp defaults version: %s, entries in t.errors: %d)",
-    async (defaults, errors) => {
-      const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
-      const Sink = actor<void>('sink', () => Behaviors.ignore)
-      await using t = await testApp(
-        defineApp({ name: 'pings', defaults, actors: [Pinged, Sink] }),
-        { nodes: 1 },
-      )
-      refOf(t.nodes[0], Pinged).tell({ type: 'Ping', replyTo: refOf(t.nodes[0], Sink) })
-      await t.clock.advance('1s')
-      expect(printed.mock.calls).toEqual([[expect.stringContaining('a mailbox cannot carry it')]])
-      expect(t.errors.splice(0)).toHaveLength(errors)
-    },
-  )
+  it("is dropped with a warning if replyTo is an ordinary actor's ref", async () => {
+    const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+    const Sink = actor<void>('sink', () => Behaviors.ignore)
+    await using t = await testApp(defineApp({ name: 'pings', actors: [Pinged, Sink] }), {
+      nodes: 1,
+    })
+    refOf(t.nodes[0], Pinged).tell({ type: 'Ping', replyTo: refOf(t.nodes[0], Sink) })
+    await t.clock.advance('1s')
+    expect(printed.mock.calls).toEqual([[expect.stringContaining('a mailbox cannot carry it')]])
+    expect(t.errors.splice(0)).toHaveLength(1)
+  })
 })
 
 describe('the main entry point of the troupe package', () => {
@@ -231,22 +224,22 @@ describe('the main entry point of the troupe package', () => {
     expect(t.nodes[0].data.read(Views)?.value).toBe(1)
   })
 
-  it.each([
-    ['0.9', ['id', 'typeName', 'shard', 'epoch', 'passivate']],
-    ['0.10', ['id', 'typeName', 'shard', 'epoch', 'passivate', 'data']],
-  ] as const)(
-    "provides an EntityType whose context has an enumerable `data` field only with defaults: '0.10' (defineApp defaults version: %s, fields: %j)",
-    async (defaults, fields) => {
-      const Page = EntityType.create<{ type: 'Fields'; replyTo: ActorRef<string[]> }>(
-        'page',
-        (entity) =>
-          Behaviors.handle({ Fields: () => (entity.data.isComplete ? Object.keys(entity) : []) }),
-      )
-      await using t = await testApp(
-        defineApp({ name: 'pages', defaults, entities: { page: Page } }),
-        { nodes: 1 },
-      )
-      expect(await request(t.client.page('a'), { type: 'Fields' })).toEqual(fields)
-    },
-  )
+  it('provides an EntityType whose context has an enumerable `data` field', async () => {
+    const Page = EntityType.create<{ type: 'Fields'; replyTo: ActorRef<string[]> }>(
+      'page',
+      (entity) =>
+        Behaviors.handle({ Fields: () => (entity.data.isComplete ? Object.keys(entity) : []) }),
+    )
+    await using t = await testApp(defineApp({ name: 'pages', entities: { page: Page } }), {
+      nodes: 1,
+    })
+    expect(await request(t.client.page('a'), { type: 'Fields' })).toEqual([
+      'id',
+      'typeName',
+      'shard',
+      'epoch',
+      'passivate',
+      'data',
+    ])
+  })
 })

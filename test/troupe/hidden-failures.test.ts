@@ -1,9 +1,8 @@
-import { actor } from 'troupe'
+import { ActorTestKit } from '@troupe/testkit'
+import { actor, defineApp } from 'troupe'
 import { type ActorContext, type Behavior, Behaviors } from 'troupe/actor'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { defineApp } from '../kits/app.ts'
 
 const broken = (): never => {
   throw new Error('no such row')

@@ -1,7 +1,9 @@
 /** The table of docs/reference/guarantees.md#order: each pair of ways from a worker to each kind of actor. */
+import { ActorSystem } from '@troupe/actor'
+import { ActorTestKit } from '@troupe/testkit'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorCell } from '@troupe/actor/spi'
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import {
   type ActorContext,
   type ActorRef,
@@ -13,9 +15,6 @@ import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
-import { defineApp } from '../kits/app.ts'
 
 const WAYS = ['tell', 'adapter', 'reply', 'refOf', 'Terminated'] as const
 type Way = (typeof WAYS)[number]
@@ -34,7 +33,7 @@ type Work = {
 type Command = Got | { type: 'Begin'; ways: Way[]; worker: ActorRef<Work> }
 
 /** Returns the pairs that arrived out of order, with the worker on the receiver's node and on the other one. */
-async function reordered(kind: string, defaults: '0.9' | undefined): Promise<string[]> {
+async function reordered(kind: string): Promise<string[]> {
   const arrived: number[] = []
   const handle = (command: Command, context: ActorContext<Command>): void => {
     if (command.type === 'Got') return void arrived.push(command.index)
@@ -89,7 +88,6 @@ async function reordered(kind: string, defaults: '0.9' | undefined): Promise<str
   )
   const app = defineApp({
     name: 'order',
-    defaults,
     entities: { sharded: Sharded },
     actors: [Listed, Starter],
   })
@@ -119,12 +117,8 @@ async function reordered(kind: string, defaults: '0.9' | undefined): Promise<str
 describe.each(['local', 'sharded', 'singleton', 'stored', 'pipelined'])(
   'message ordering at a %s actor',
   (kind) => {
-    it("with defaults: '0.9', is preserved across tells, message adapters, ask replies and Terminated", async () => {
-      expect(await reordered(kind, '0.9')).toEqual([])
-    })
-
-    it('lets a later tell overtake a context.ask reply when the app sets no `defaults`', async () => {
-      expect(await reordered(kind, undefined)).toContain('reply then tell')
+    it('is preserved across tells, message adapters, ask replies and Terminated', async () => {
+      expect(await reordered(kind)).toEqual([])
     })
   },
 )
@@ -152,7 +146,7 @@ const asker = (
   })
 
 it('context.ask delivers exactly one result per call: a reply, a timeout error, or the value from a custom Askable', async () => {
-  await using kit = ActorTestKit.create({ defaults: '0.9' })
+  await using kit = ActorTestKit.create()
   const ref = kit.spawn(echo)
   const own: Askable<ActorRef<number>> = {
     ask: async (create, options) => [await ref.ask(create, options)] as never,
@@ -167,7 +161,6 @@ it('context.ask delivers exactly one result per call: a reply, a timeout error, 
 it('the reply to context.ask is handled in the trace context of the actor that asked', async () => {
   const trace = new AsyncLocalStorage<unknown>()
   const system = ActorSystem.create(Behaviors.empty, 'traced', {
-    defaults: '0.9',
     observer: {
       told: () => trace.getStore(),
       handling: (_message, _actor, carried, run) => trace.run(carried, run),

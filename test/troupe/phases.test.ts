@@ -1,9 +1,8 @@
 // Each operation of an app, in each phase of its node's life. Node c runs the operations.
 import { inspect } from 'node:util'
-import { actor, Behaviors, EntityType, type NodeContext, refOf, writeAll } from 'troupe'
+import { actor, Behaviors, defineApp, EntityType, type NodeContext, refOf, writeAll } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 import { Doomed, Flags, Marks, type Result, targets } from './phase-operations.ts'
 
 const STARTS = ['factory', 'actor()', 'setup', 'http', 'singleton', 'sharded actor'] as const
@@ -14,7 +13,7 @@ type Situation = 'beside two members' | 'in a cold start' | 'after an eviction'
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
 
 /** Returns the operations that were not right, each with what happened instead. */
-async function exceptionsOf(phase: Phase, situation: Situation, defaults: '0.10' | '0.11') {
+async function exceptionsOf(phase: Phase, situation: Situation) {
   const arrived = new Set<string>()
   const dropped: string[] = []
   const results = new Map<string, Result | 'no reply'>()
@@ -54,7 +53,6 @@ async function exceptionsOf(phase: Phase, situation: Situation, defaults: '0.10'
   const Late = EntityType.create<string>('late', () => startsIn('sharded actor', nodes.get('c')!))
   const app = defineApp({
     name: 'phases',
-    defaults,
     durableKeys: isCold ? ['flags', 'marks'] : [],
     entities: { ...entities, late: { type: Late, role: 'late', rememberEntities: true } },
     actors: [
@@ -164,37 +162,15 @@ const EXCEPTIONS: Record<Situation, Partial<Record<Phase, object>>> = {
   },
 }
 
-describe.each(Object.keys(EXCEPTIONS) as Situation[])(
-  "an app with defaults: '0.11', %s",
-  (situation) => {
-    const check = async (phase: Phase) =>
-      expect(await exceptionsOf(phase, situation, '0.11')).toEqual(
-        EXCEPTIONS[situation][phase] ?? {},
-      )
-    const TITLE =
-      'gets a right result, an error or a dead letter for each operation in the phase: %s'
+describe.each(Object.keys(EXCEPTIONS) as Situation[])('an app %s', (situation) => {
+  const check = async (phase: Phase) =>
+    expect(await exceptionsOf(phase, situation)).toEqual(EXCEPTIONS[situation][phase] ?? {})
+  const TITLE = 'gets a right result, an error or a dead letter for each operation in the phase: %s'
 
-    it.for(['setup', 'disposer'] as const)(TITLE, check)
-    it.for([...STARTS, ...STOPS].filter((phase) => phase !== 'setup' && phase !== 'disposer'))(
-      TITLE,
-      { tags: 'long' },
-      check,
-    )
-  },
-)
-
-describe("an app with defaults: '0.10'", () => {
-  it('gets right quorums in setup, but reads an empty replica and knows no services', async () => {
-    expect(await exceptionsOf('setup', 'beside two members', '0.10')).toEqual({
-      ...all('wrong', 'read', 'subscribe', 'readLocal', 'find a service'),
-      ...all('dead letter', ...LOCAL_TELLS),
-      'ask a group router': 'error',
-    })
-  })
-
-  it('gets an error for each write of a disposer', async () => {
-    expect(await exceptionsOf('disposer', 'beside two members', '0.10')).toMatchObject(
-      all('error', ...QUORUMS, 'writeLocal', 'readFirst', 'delete'),
-    )
-  })
+  it.for(['setup', 'disposer'] as const)(TITLE, check)
+  it.for([...STARTS, ...STOPS].filter((phase) => phase !== 'setup' && phase !== 'disposer'))(
+    TITLE,
+    { tags: 'long' },
+    check,
+  )
 })

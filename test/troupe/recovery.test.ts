@@ -1,6 +1,7 @@
+import { TestCluster } from '@troupe/testkit/cluster'
 import { rosters } from '@troupe/testkit/spi'
 import { pino } from 'pino'
-import { actor, entity, refOf } from 'troupe'
+import { actor, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, type Logger, request } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { GCounterKey, readMajority } from 'troupe/replicator'
@@ -9,8 +10,6 @@ import { exploreApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
 import { servedOf } from '../../packages/troupe/src/server/gateway/node-backend.ts'
-import { defineApp } from '../kits/app.ts'
-import { TestCluster } from '../kits/cluster.ts'
 
 type Job = { type: string; ms?: number; replyTo?: ActorRef<string> }
 let ran: string[] = []

@@ -1,7 +1,7 @@
 import { GCounterKey } from '@troupe/replicator'
+import { defineApp } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 const appWith = (replicator: object) =>
   defineApp({ name: 'cache', entities: {}, durableKeys: ['cache-*'], settings: { replicator } })

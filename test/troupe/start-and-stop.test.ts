@@ -1,9 +1,9 @@
 // The wait of a starting node for its cluster, and the disposal of its dependencies before the leave.
 import {
   actor,
-  type App,
   Behaviors,
   BoundedCounterKey,
+  defineApp,
   entity,
   EntityType,
   GCounterKey,
@@ -16,7 +16,6 @@ import {
 import { decrementOnDemand, grantOnDemand } from 'troupe/replicator'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 const Views = GCounterKey.create('views')
 const Flags = LWWMapKey.create<string, string>('flags')
@@ -56,7 +55,7 @@ function reporting(started: string[]) {
   })
 }
 
-describe("a starting node with defaults: '0.11'", () => {
+describe('a starting node', () => {
   it('fails with the cause if it cannot join, has run no actor, and then tries again', async () => {
     const started: string[] = []
     const { logger, linesOf } = recorder()
@@ -150,19 +149,14 @@ describe("a starting node with defaults: '0.11'", () => {
   })
 })
 
-it.for([
-  ['0.10', true],
-  ['0.11', true],
-  ['0.11', false],
-] as const)(
-  'testApp resolves only when new sharded actors stay on their node (defaults: %s, rememberEntities: %s)',
-  async ([defaults, rememberEntities]) => {
+it.for([true, false])(
+  'testApp resolves only when new sharded actors stay on their node (rememberEntities: %s)',
+  async (rememberEntities) => {
     for (let seed = 1; seed <= 4; seed++) {
       let starts = 0
       const type = EntityType.create<string>('gate', () => (starts++, Behaviors.ignore))
       const app = defineApp({
         name: 'site',
-        defaults,
         entities: { gate: { type, rememberEntities } },
       })
       await using t = await testApp(app, { seed })
@@ -175,7 +169,7 @@ it.for([
 )
 
 it(
-  "under real: true and defaults: '0.11', a node that waits for its cluster blocks no other start, and can crash",
+  'under real: true, a node that waits for its cluster blocks no other start, and can crash',
   { tags: 'long' },
   async () => {
     const { logger } = recorder()
@@ -192,7 +186,7 @@ it(
   },
 )
 
-describe.each([undefined, '0.11'] as const)('a starting node with the defaults %s', (defaults) => {
+describe('the app code of a starting node', () => {
   it('serves a watch that setup awaits in a cold start', async () => {
     const config = entity('config', {
       state: 5,
@@ -202,7 +196,6 @@ describe.each([undefined, '0.11'] as const)('a starting node with the defaults %
     const limits: number[] = []
     const app = defineApp({
       name: 'site',
-      defaults,
       entities: { config },
       async setup({ client }) {
         for await (const limit of client.config.watch('main').limit()) if (limits.push(limit)) break
@@ -223,7 +216,7 @@ describe.each([undefined, '0.11'] as const)('a starting node with the defaults %
       replies.push(type)
     }
     const { logger } = recorder()
-    await using t = await testApp(defineApp({ name: 'site', defaults, deps: { fill } }), { logger })
+    await using t = await testApp(defineApp({ name: 'site', deps: { fill } }), { logger })
     await t.nodes[2].leave()
     await t.nodes[0].data.update(Flags, (flags) => flags.put('gifts', 'on'))
     replies.length = seen.length = 0
@@ -240,50 +233,30 @@ describe.each([undefined, '0.11'] as const)('a starting node with the defaults %
 })
 
 describe('a stopping node', () => {
-  function flushing(defaults: App['defaults'], replies: string[], options: object = {}) {
+  function flushing(replies: string[], options: object = {}) {
     const flush = async ({ data }: NodeContext) =>
       void replies.push((await data.update(Views, (views) => views.increment(7))).type)
     const views = (node: NodeContext) => ({ [Symbol.asyncDispose]: () => flush(node) })
-    return defineApp({ name: 'site', defaults, deps: { views }, ...options })
+    return defineApp({ name: 'site', deps: { views }, ...options })
   }
 
-  it.for([false, true])(
-    "fails a disposer's write with a warning under '0.10' (the key is durable: %s)",
-    async (isDurable) => {
-      const replies: string[] = []
-      const { logger, linesOf } = recorder()
-      const app = flushing('0.10', replies, { durableKeys: isDurable ? ['views'] : [] })
-      await using t = await testApp(app, { logger, disposeDeps: false })
-      await t.nodes[2].leave()
+  it("stores a disposer's durable write on the last node", async () => {
+    const replies: string[] = []
+    const app = flushing(replies, { durableKeys: ['views'] })
+    await using t = await testApp(app, {
+      nodes: 1,
+      disposeDeps: false,
+      logger: recorder().logger,
+    })
+    await t.nodes[0].leave()
+    await t.nodes[0].restart()
 
-      expect(replies).toEqual(['UpdateTimeout'])
-      expect(linesOf('replicated write may be lost')).toMatchObject([{ fields: { key: 'views' } }])
-    },
-  )
-
-  it.for([
-    [undefined, 'UpdateTimeout', undefined],
-    ['0.11', 'UpdateSuccess', 7],
-  ] as const)(
-    "replies to a disposer's durable write on the last node, with the defaults %s: %s",
-    async ([defaults, reply, stored]) => {
-      const replies: string[] = []
-      const app = flushing(defaults, replies, { durableKeys: ['views'] })
-      await using t = await testApp(app, {
-        nodes: 1,
-        disposeDeps: false,
-        logger: recorder().logger,
-      })
-      await t.nodes[0].leave()
-      await t.nodes[0].restart()
-
-      expect([replies, t.nodes[0].data.read(Views)?.value]).toEqual([[reply], stored])
-    },
-  )
+    expect([replies, t.nodes[0].data.read(Views)?.value]).toEqual([['UpdateSuccess'], 7])
+  })
 
   it('gives a disposer that hangs 5 s, and then runs the next one, sends the last writes and leaves', async () => {
     const { logger, linesOf } = recorder()
-    const { deps } = flushing('0.11', [])
+    const { deps } = flushing([])
     const stuck = () => ({ [Symbol.asyncDispose]: () => new Promise<void>(() => {}) })
     const app = defineApp({ name: 'site', deps: { views: deps!.views, stuck } })
     await using t = await testApp(app, { logger, disposeDeps: false })

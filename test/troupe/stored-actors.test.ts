@@ -1,5 +1,7 @@
+import { ActorSystem } from '@troupe/actor'
 import { traceMessages } from '@troupe/actor/spi'
-import { actor, refOf } from 'troupe'
+import { ActorTestKit } from '@troupe/testkit'
+import { actor, defineApp, refOf } from 'troupe'
 import { type ActorRef, type Behavior, Behaviors, request, SupervisorStrategy } from 'troupe/actor'
 import { DurableState, Effect, EventSourced, memoryStore, Persistence } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
@@ -10,9 +12,6 @@ import { MessageRecorder } from '../../packages/troupe/src/entity/timeline/messa
 import { Timeline } from '../../packages/troupe/src/entity/timeline/timeline.ts'
 import { actorsReport } from '../../packages/troupe/src/node/actor-tools.ts'
 import { Monitor } from '../../packages/troupe/src/node/monitor.ts'
-import { ActorTestKit } from '../kits/actor.ts'
-import { ActorSystem } from '../kits/actor-system.ts'
-import { defineApp } from '../kits/app.ts'
 
 interface Command {
   readonly type: 'Add' | 'Get' | 'Delete'

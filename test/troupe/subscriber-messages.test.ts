@@ -1,4 +1,4 @@
-import { actor } from 'troupe'
+import { actor, defineApp } from 'troupe'
 import { Behaviors } from 'troupe/actor'
 import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
 import {
@@ -11,7 +11,6 @@ import {
 import { testApp } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
 import { MessageRecorder } from '../../packages/troupe/src/entity/timeline/message-recorder.ts'
-import { defineApp } from '../kits/app.ts'
 
 const Prices = LWWMapKey.create<string, number>('prices')
 const Views = GCounterKey.create('views')

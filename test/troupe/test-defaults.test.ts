@@ -1,24 +1,24 @@
-import { entity } from 'troupe'
+import { TestCluster } from '@troupe/testkit/cluster'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { actor, Behaviors, defineApp, entity } from 'troupe'
 import { exploreApp, simulateApp, testApp } from 'troupe/test'
-import { describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../kits/app.ts'
-import { TestCluster } from '../kits/cluster.ts'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
-const base = { name: 'shop', defaults: '0.9' } as const
+const base = { name: 'shop' } as const
 const downing = { strategy: 'KeepMajority' } as const
 
 describe('the cluster arbiter in tests', () => {
   it.each([
     [{}, {}, true],
     [{}, { real: true }, true],
-    [{ defaults: undefined }, {}, false],
     [{}, { arbiter: false }, false],
     [{}, { cluster: { downing } }, false],
     [{}, { cluster: { acceptablePauseMs: 1_000 } }, false],
     [{ settings: { cluster: { seeds: [] } } }, {}, false],
     [{ settings: { cluster: { seeds: [] } } }, { arbiter: true }, true],
   ])(
-    'is on by default under testApp if the app sets `defaults` and no other membership settings (app: %j, testApp options: %j, arbiter on: %s)',
+    'is on by default under testApp if the app has no other membership settings (app: %j, testApp options: %j, arbiter on: %s)',
     async (app, options, isOn) => {
       await using t = await testApp(defineApp({ ...base, ...app }), { nodes: 1, ...options })
       expect(t.nodes[0].cluster.settings.arbiter !== undefined).toBe(isOn)
@@ -28,14 +28,13 @@ describe('the cluster arbiter in tests', () => {
   it.each([
     [{}, true],
     [{ settings: () => ({ roles: ['api'] }) }, true],
-    [{ defaults: undefined }, false],
     [{ arbiter: false }, false],
     [{ settings: () => ({ downing }) }, false],
     [{ seedNodes: async () => ['a:2551'] }, false],
   ])(
-    'is on by default in a TestCluster with `defaults`, unless downing or seed nodes are set (options: %o, arbiter on: %s)',
+    'is on by default in a TestCluster, unless downing or seed nodes are set (options: %o, arbiter on: %s)',
     async (options, isOn) => {
-      await using t = await TestCluster.start({ nodes: 2, defaults: '0.9', ...options })
+      await using t = await TestCluster.start({ nodes: 2, ...options })
       expect(t.nodes[1].cluster.settings.arbiter !== undefined).toBe(isOn)
     },
   )
@@ -103,7 +102,6 @@ describe('the disposeDeps option of the test harness', () => {
     const [{ app, ends }, own] = [shop(), openPool()]
     await (await testApp(app, { nodes: 1, deps: { own } })).stop()
     await (await testApp(app, { nodes: 1, disposeDeps: false })).stop()
-    await (await testApp(defineApp({ ...app, defaults: undefined }), { nodes: 1 })).stop()
     expect([ends(), own.ends]).toEqual([[0], 0])
   })
 
@@ -115,8 +113,8 @@ describe('the disposeDeps option of the test harness', () => {
     }
     await (await testApp(defineApp({ ...base, deps }))).stop()
     expect(printed.mock.calls.flat()).toEqual([
-      expect.stringContaining('of throws failed'),
       expect.stringContaining('of hangs did not finish'),
+      expect.stringContaining('of throws failed'),
     ])
   })
 })
@@ -140,3 +138,49 @@ it('a testApp keeps its virtual clock when the testApp of an earlier, timed-out 
   await ended
   expect(Date).toBe(realDate)
 })
+
+it('a test prints a handled MessageAdaptionFailure', async () => {
+  using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+  const Ignoring = actor('ignoring', () =>
+    Behaviors.setup((context) => {
+      context.messageAdapter((text: string) => JSON.parse(text)).tell('{')
+      return Behaviors.receive(
+        () => Behaviors.same,
+        () => Behaviors.same,
+      )
+    }),
+  )
+  const app = defineApp({ name: 'app', actors: [Ignoring] })
+  await using t = await testApp(app, { nodes: 1, strict: false })
+  await t.clock.advance('1s')
+
+  expect(
+    printed.mock.calls.filter(([text]) => /message conversion failed/.test(text)),
+  ).toHaveLength(1)
+})
+
+it('virtual time passes while a real database waits for a lock', async () => {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
+  const [[database]] = await Promise.all([once(server, 'connection'), once(client, 'connect')])
+  onTestFinished(() => void (client.destroy(), database.destroy(), server.close()))
+  const row = entity('row', {
+    state: 0,
+    methods: {
+      async lock() {
+        // The holder of the lock needs virtual time.
+        setTimeout(() => database.write('granted'), 5)
+        client.write('lock')
+        return String(await once(client, 'data'))
+      },
+    },
+  })
+  await using t = await testApp(defineApp({ name: 'app', entities: { row } }), { nodes: 1 })
+
+  using warn = vi.spyOn(process, 'emitWarning')
+
+  expect(await t.client.row('1').lock()).toBe('granted')
+  // Otherwise, virtual time would stand still until the kit gives up on the socket.
+  expect(warn).not.toHaveBeenCalled()
+}, 15_000)

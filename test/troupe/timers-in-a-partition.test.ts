@@ -1,7 +1,6 @@
-import { Behaviors, EntityType } from 'troupe'
+import { Behaviors, defineApp, EntityType } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
-import { defineApp } from '../kits/app.ts'
 
 it.each([2, 4, 6])(
   'a handoff keeps its timers if a partition hides the backlog from the next host, %d ms into a leave',

@@ -16,7 +16,6 @@ export function adCounterApp(rounds: readonly Round[]): App {
   const active = rounds.map((round) => ({ key: activeAdsOf(round), from: adsWithContracts(round) }))
   return defineApp({
     name: 'ad-counter',
-    defaults: '0.11',
     entities: {},
     edge: { read: [...active, ...counters], write: counters, authorize: () => true },
     setup: ({ data }) => rounds.forEach((round) => enforceLimit(data, round)),

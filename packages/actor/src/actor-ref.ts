@@ -35,7 +35,7 @@ export interface ActorRef<in M> {
    *
    * Rejects with ASK_TIMED_OUT after `timeoutMs` (required, > 0), or earlier with:
    * - TARGET_TERMINATED: the actor is known to have stopped.
-   * - HANDLER_FAILED: its handler threw or timed out, and may have had an effect. Needs `defaults: '0.10'`.
+   * - HANDLER_FAILED: its handler threw or timed out, and may have had an effect.
    * - MAILBOX_FULL: its mailbox or stash is full.
    * - NO_ROUTEES: it is a group router without routees.
    * - NOT_SERIALIZABLE, MESSAGE_TOO_LARGE: the message cannot be sent to its node.

@@ -10,8 +10,6 @@ import type { Observer } from './telemetry/observer.ts'
 
 /** Options for `ActorSystem.create`. Each has a default. */
 export interface ActorSystemOptions {
-  /** Turns on the defaults of that release. Set it in a new program; see docs/upgrading.md#defaults. */
-  readonly defaults?: '0.9' | '0.10' | '0.11' | undefined
   /** Provides the clock, timers, random numbers and disk. Default: those of this process. */
   readonly platform?: Platform
   /** Where logs go. Default: pino at level `info` to standard output. */

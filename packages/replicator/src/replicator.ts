@@ -736,7 +736,7 @@ const SETTINGS_DIFFER = {
     'areNeighbours differs between two nodes; replication may take seconds. Use the same symmetric function on all nodes',
 } as const
 const TOO_LATE =
-  "replicated write may be lost, because this node has left the cluster. Unless the node was downed, write earlier: in a shutdown task of the phase service-stop, or in a disposer with defaults: '0.11'"
+  'replicated write may be lost, because this node has left the cluster. Unless the node was downed, write earlier: in a shutdown task of the phase service-stop, or in a disposer'
 const NO_QUORUM = { type: 'Shortfall', reason: 'NotEnoughReplicas' } as const
 const Probe = LWWRegisterKey.create<number>('troupe/probe')
 const PROBED = writeAll({ timeoutMs: 5_000 })

@@ -2,7 +2,6 @@ import {
   type ActorRef,
   type ActorSettings,
   ActorSystem,
-  type ActorSystemOptions,
   type Behavior,
   Behaviors,
   type DeadLetter,
@@ -14,7 +13,13 @@ import {
   type UnhandledMessage,
   UnhandledMessageEvents,
 } from '@troupe/actor'
-import { ActorCell, internal, type SystemCore, SystemMessage } from '@troupe/actor/spi'
+import {
+  ActorCell,
+  checkKnownOptions,
+  internal,
+  type SystemCore,
+  SystemMessage,
+} from '@troupe/actor/spi'
 import {
   CapturedLogs,
   checkLogs,
@@ -32,8 +37,6 @@ import { TestProbe } from './test-probe.ts'
 
 /** The options of `ActorTestKit.create`. */
 export interface ActorTestKitOptions extends ManualPlatformOptions {
-  /** Enables the given release's defaults, as in `defineApp`. */
-  readonly defaults?: ActorSystemOptions['defaults']
   /** The name of the system. Default `test`. */
   readonly name?: string
   /** The system's platform. Pass `nodePlatform()` to test real files and sockets. Default: manual time. */
@@ -52,6 +55,18 @@ export interface ActorTestKitOptions extends ManualPlatformOptions {
    * local-only messages, such as those containing a behavior. Default false.
    */
   readonly serializeMessages?: boolean | ((message: unknown) => boolean)
+}
+
+const OPTIONS: Readonly<Record<keyof ActorTestKitOptions, true>> = {
+  name: true,
+  platform: true,
+  settings: true,
+  waitMs: true,
+  shutdownMs: true,
+  serializeMessages: true,
+  clock: true,
+  seed: true,
+  disk: true,
 }
 
 /**
@@ -82,11 +97,11 @@ export class ActorTestKit implements AsyncDisposable {
   #probes = 0
 
   private constructor(options: ActorTestKitOptions) {
+    checkKnownOptions(options, OPTIONS)
     const platform = options.platform ?? manualPlatform(options)
     this.logs = new CapturedLogs()
     this.#check = checkOf(options.serializeMessages ?? false)
     this.system = ActorSystem.create(Behaviors.empty, options.name ?? 'test', {
-      defaults: options.defaults,
       platform,
       logger: this.logs.logger,
       ...(this.#check === undefined ? {} : { messageCheck: this.#check }),

@@ -1,9 +1,8 @@
-import { type ActorRef, Behaviors, type Observer } from '@troupe/actor'
+import { type ActorRef, ActorSystem, Behaviors, type Observer } from '@troupe/actor'
 import { Cluster, ClusterSingleton, localClusterSettings } from '@troupe/cluster'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { CapturedLogs } from '@troupe/testkit'
 import { expect, it, onTestFinished } from 'vitest'
-import { ActorSystem } from '../../kits/actor-system.ts'
 
 it('messages keep their own trace context while they are buffered for a shard or a singleton', async () => {
   let trace: unknown

@@ -1,5 +1,5 @@
 import { networkInterfaces } from 'node:os'
-import { Behaviors } from '@troupe/actor'
+import { ActorSystem, Behaviors } from '@troupe/actor'
 import {
   bootstrapSeeds,
   Cluster,
@@ -9,7 +9,6 @@ import {
 } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { ActorSystem } from '../../kits/actor-system.ts'
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ address }) => address === '::1'),

@@ -1,5 +1,6 @@
 import {
   type ActorRef,
+  ActorSystem,
   Behaviors,
   type Link,
   type Network,
@@ -12,7 +13,6 @@ import { webSocketNetwork } from '@troupe/cluster/spi'
 import { ByteReader } from '@troupe/crdt/wire'
 import { CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from '../../kits/actor-system.ts'
 import { freePorts, type RealNode, startNode, until, upMembers } from '../support/real-nodes.ts'
 
 interface Numbered {

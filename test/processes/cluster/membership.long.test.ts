@@ -1,4 +1,4 @@
-import { Behaviors } from '@troupe/actor'
+import { ActorSystem, Behaviors } from '@troupe/actor'
 import {
   bootstrapSeeds,
   Cluster,
@@ -8,7 +8,6 @@ import {
 } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
 import { afterEach, describe, expect, it } from 'vitest'
-import { ActorSystem } from '../../kits/actor-system.ts'
 import { NodeProcess } from '../support/node-process.ts'
 import {
   freePorts,

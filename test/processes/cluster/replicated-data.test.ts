@@ -1,4 +1,4 @@
-import { Behaviors, type Logger, nodePlatform } from '@troupe/actor'
+import { ActorSystem, Behaviors, type Logger, nodePlatform } from '@troupe/actor'
 import { Cluster, localClusterSettings } from '@troupe/cluster'
 import {
   DistributedData,
@@ -8,7 +8,6 @@ import {
   writeMajority,
 } from '@troupe/replicator'
 import { afterEach, expect, it } from 'vitest'
-import { ActorSystem } from '../../kits/actor-system.ts'
 
 const Prices = LWWMapKey.create<string, string>('prices')
 const running: ActorSystem[] = []

@@ -7,6 +7,7 @@ import {
   actor,
   type ActorRef,
   Behaviors,
+  defineApp,
   entity,
   GCounterKey,
   LWWMapKey,
@@ -15,7 +16,6 @@ import {
 } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { ALERTS, hasPrometheus, Recording, startPrometheus } from '../support/prometheus.ts'
 import { sampleFolder, troupeStart } from '../support/troupe-command.ts'
@@ -212,7 +212,6 @@ function simulatedApp(bugs: ReadonlySet<Bug>) {
   const bounded = actor<Job>('bounded', worker, { mailboxCapacity: 5 })
   const app = defineApp({
     name: 'shop',
-    defaults: '0.10',
     entities: { order: { type: order, role: 'worker' } },
     actors: [unbounded, bounded],
     settings: { replicator: { keysMax: 50, windowBytes: 1_024, messageBytesMax: 1_024 } },

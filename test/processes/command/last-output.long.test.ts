@@ -38,20 +38,17 @@ async function traceAndStop(head: string, collect: (body: string) => Promise<unk
   })
   await once(collector.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => collector.close().closeAllConnections())
-  await using node = await troupeStart(
-    project(head, "defaults: '0.10', http: () => (_, reply) => reply.end()"),
-    {
-      NODE_OPTIONS: '--import ./tracing.mjs',
-      OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
-      OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
-      OTEL_EXPORTER_OTLP_TIMEOUT: '3600000',
-      OTEL_BSP_EXPORT_TIMEOUT: '3600000',
-      OTEL_BSP_SCHEDULE_DELAY: '3600000',
-      OTEL_NODE_RESOURCE_DETECTORS: 'none',
-      OTEL_METRICS_EXPORTER: 'none',
-      OTEL_LOGS_EXPORTER: 'none',
-    },
-  )
+  await using node = await troupeStart(project(head, 'http: () => (_, reply) => reply.end()'), {
+    NODE_OPTIONS: '--import ./tracing.mjs',
+    OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
+    OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
+    OTEL_EXPORTER_OTLP_TIMEOUT: '3600000',
+    OTEL_BSP_EXPORT_TIMEOUT: '3600000',
+    OTEL_BSP_SCHEDULE_DELAY: '3600000',
+    OTEL_NODE_RESOURCE_DETECTORS: 'none',
+    OTEL_METRICS_EXPORTER: 'none',
+    OTEL_LOGS_EXPORTER: 'none',
+  })
   await fetch(`${node.url}/last-order`, { headers: { connection: 'close' } })
   return await node.stop()
 }
@@ -76,12 +73,6 @@ it.each(['', OPEN_HANDLE])(
     expect(code).toBe(0)
   },
 )
-
-it("with defaults: '0.9', a stopped node with an open handle exits without running beforeExit listeners", async () => {
-  const head = `${OPEN_HANDLE}; process.on('beforeExit', () => process.exit(3))`
-  await using node = await troupeStart(project(head, "defaults: '0.9'"))
-  expect((await node.stop()).code).toBe(0)
-})
 
 /** Starts a node that logs more than a pipe holds and then stops. Resolves when the stop has ended. */
 async function logAndStop() {

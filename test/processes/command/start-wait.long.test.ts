@@ -1,3 +1,4 @@
+import { ActorSystem } from '@troupe/actor'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
@@ -7,7 +8,6 @@ import { Behaviors } from 'troupe/actor'
 import { Cluster } from 'troupe/cluster'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { LINK_SETTINGS } from '../../../packages/troupe/src/node/running-node.ts'
-import { ActorSystem } from '../../kits/actor-system.ts'
 import { troupe } from '../support/troupe-command.ts'
 
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
@@ -25,7 +25,7 @@ async function waitsFor(reason: string, parts: string, flags: string[], line?: s
   const app = `import { actor, Behaviors, defineApp } from 'troupe'
     const never = () => new Promise(() => {})
     const actors = [actor('first', () => (console.log('actor started'), Behaviors.ignore))]
-    export default defineApp({ name: 'site', defaults: '0.11', actors, ${parts} })`
+    export default defineApp({ name: 'site', actors, ${parts} })`
   writeFileSync(join(folder, 'app.ts'), app)
   const { server, port } = await listening()
   await once(server.close(), 'close')

@@ -5,11 +5,10 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { entity, start } from 'troupe'
+import { defineApp, entity, start } from 'troupe'
 import type { Observer } from 'troupe/actor'
 import { testApp } from 'troupe/test'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 const counter = entity('counter', {
   state: 0,

@@ -1,9 +1,8 @@
 import { pino } from 'pino'
-import { entity, start } from 'troupe'
+import { defineApp, entity, start } from 'troupe'
 import { expect, it } from 'vitest'
 import { openStore, withMethods } from '../../../packages/troupe/src/store/open-store.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
-import { defineApp } from '../../kits/app.ts'
 import { all } from '../../troupe/app/conformance/backend.ts'
 import { imported, itemsIn, programs, sql, useStores } from '../support/transfers.ts'
 

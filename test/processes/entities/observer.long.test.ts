@@ -1,9 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { entity, start } from 'troupe'
+import { defineApp, entity, start } from 'troupe'
 import { expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 it("Observer.told sees a send inside task.commit as a message of type Call, with the task's name as its method", async () => {
   const store = mkdtempSync(join(tmpdir(), 'troupe-observer-'))

@@ -2,10 +2,9 @@ import { once } from 'node:events'
 import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import Fastify from 'fastify'
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { connect } from 'troupe/client'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { all } from '../../troupe/app/conformance/backend.ts'
 
 const card = entity('card', {

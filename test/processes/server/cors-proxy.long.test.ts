@@ -6,11 +6,10 @@ import { nodePlatform } from '@troupe/actor'
 import { memoryStore } from '@troupe/persistence'
 import { CapturedLogs } from '@troupe/testkit'
 import type { Browser } from 'playwright-core'
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Backend, gateway } from '../../../packages/troupe/src/server/gateway/http-gateway.ts'
 import { startNode } from '../../../packages/troupe/src/node/start.ts'
-import { defineApp } from '../../kits/app.ts'
 import { chromiumPath, launchChromium } from '../support/chromium.ts'
 
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 })

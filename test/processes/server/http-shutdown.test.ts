@@ -8,12 +8,10 @@ import {
   type ServerResponse,
 } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
-import { Behaviors, closeWithSystem } from '@troupe/actor'
-import { CapturedLogs } from '@troupe/testkit'
+import { ActorSystem, Behaviors, closeWithSystem } from '@troupe/actor'
+import { ActorTestKit, CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
-import { ActorTestKit } from '../../kits/actor.ts'
-import { ActorSystem } from '../../kits/actor-system.ts'
 
 const PHASE = 'service-requests-done'
 

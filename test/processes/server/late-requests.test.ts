@@ -5,12 +5,11 @@ import { text } from 'node:stream/consumers'
 import { nodePlatform } from '@troupe/actor'
 import { memoryStore } from '@troupe/persistence'
 import { CapturedLogs } from '@troupe/testkit'
-import { entity, type HttpListener, TroupeError } from 'troupe'
+import { defineApp, entity, type HttpListener, TroupeError } from 'troupe'
 import { connect } from 'troupe/client'
 import { expect, it, onTestFinished } from 'vitest'
 import { type Backend, gateway } from '../../../packages/troupe/src/server/gateway/http-gateway.ts'
 import { startNode } from '../../../packages/troupe/src/node/start.ts'
-import { defineApp } from '../../kits/app.ts'
 
 const account = entity('account', {
   state: { cents: 0 },

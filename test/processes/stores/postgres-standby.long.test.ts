@@ -1,11 +1,10 @@
 import { pino } from 'pino'
-import { entity, start } from 'troupe'
+import { defineApp, entity, start } from 'troupe'
 import { postgresStore } from 'troupe/persistence/postgres'
 import { postgresStore as keyStore } from 'troupe/replicator/postgres'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { PostgresRecords } from '../../../packages/troupe/src/store/coordination/postgres-records.ts'
 import { openStore } from '../../../packages/troupe/src/store/open-store.ts'
-import { defineApp } from '../../kits/app.ts'
 import { postgresCopies, sql, until } from '../support/postgres-copies.ts'
 import { postgresPrograms } from '../support/postgres-server.ts'
 import { succeed, troupe } from '../support/troupe-command.ts'
@@ -15,7 +14,7 @@ const player = entity('player', {
   indexes: { byScore: (state) => [state.score] },
   methods: { win: (self) => ++self.state.score },
 })
-const app = defineApp({ name: 'game', defaults: '0.11', entities: { player } })
+const app = defineApp({ name: 'game', entities: { player } })
 const programs = postgresPrograms()
 const PORT = 5432
 

@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pino } from 'pino'
-import { entity, start, storeLeases } from 'troupe'
+import { defineApp, entity, start, storeLeases } from 'troupe'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { postgresCopies, sql, until } from '../support/postgres-copies.ts'
 import { postgresPrograms } from '../support/postgres-server.ts'
 

@@ -38,7 +38,6 @@ const voting = actor<Command>('voting', ({ data }) =>
 
 export default defineApp({
   name: 'poll',
-  defaults: '0.11',
   entities: {
     gauge: EntityType.create<Command>('gauge', counter),
     stored: entity('stored', { state: 0, methods: { add: (self) => ++self.state } }),

@@ -33,7 +33,6 @@ const order = entity('order', {
 
 const shop = defineApp({
   name: 'shop',
-  defaults: '0.11',
   entities: { order },
   durableKeys: ['visits'],
   http: (node) => async (incoming, response) => {
@@ -55,7 +54,6 @@ const lobby = actor<Add>('lobby', counter, { singleton: true })
 
 const chat = defineApp({
   name: 'chat',
-  defaults: '0.11',
   entities: { room },
   actors: [lobby],
   http: (node) => async (incoming, response) => {
@@ -73,7 +71,6 @@ let blocks = 0
 /** Each request to `/add` stores a megabyte of replicated data. `/clear` deletes it all, and collects the garbage. */
 const hoard = defineApp({
   name: 'hoard',
-  defaults: '0.11',
   http: (node) => async (incoming, response) => {
     for (let i = 0; incoming.url === '/add' && i < 2; i++) {
       const text = Buffer.alloc(BLOCK_BYTES, 'x').toString()

@@ -7,7 +7,6 @@ const MAJORITY = { consistency: writeMajority({ timeoutMs: 20_000 }) }
 
 export default defineApp({
   name: 'shop',
-  defaults: '0.11',
   durableKeys: ['flag', 'count'],
   deps: {
     // A factory runs once the node has its slot, and before it joins.

@@ -4,10 +4,9 @@
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { type ActorRef, Behaviors } from '@troupe/actor'
+import { type ActorRef, ActorSystem, Behaviors } from '@troupe/actor'
 import { Cluster, localClusterSettings } from '@troupe/cluster'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
-import { ActorSystem } from '../../kits/actor-system.ts'
 import type { CrowdOrder, CrowdReport } from './crowd.ts'
 
 setFlagsFromString('--expose-gc')

@@ -52,7 +52,6 @@ const order = entity('order', {
 
 export default defineApp({
   name: 'debugging',
-  defaults: '0.11',
   entities: { stock, order },
   http: (node) => (_request, response) => response.end(node.name),
 })

@@ -1,9 +1,8 @@
-import { Behaviors } from '@troupe/actor'
+import { ActorSystem, Behaviors } from '@troupe/actor'
 import { Cluster, localClusterSettings } from '@troupe/cluster'
 import { DistributedData, LWWMapKey } from '@troupe/replicator'
 import { lmdbStore } from '@troupe/replicator/lmdb'
 import { CapturedLogs } from '@troupe/testkit'
-import { ActorSystem } from '../../kits/actor-system.ts'
 
 export const Kept = LWWMapKey.create<string, number | string>('kept')
 

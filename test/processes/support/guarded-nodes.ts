@@ -1,10 +1,9 @@
 import { randomUUID } from 'node:crypto'
 import { pino } from 'pino'
 import { join } from 'node:path'
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import type { Execution } from '../../../packages/troupe/src/crash-guard/guard.ts'
 import { startNode } from '../../../packages/troupe/src/node/start.ts'
-import { defineApp } from '../../kits/app.ts'
 import { root } from '../../repo/repository.ts'
 import { program } from './troupe-command.ts'
 

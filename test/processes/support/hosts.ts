@@ -24,7 +24,7 @@ export function writeApp(folder: string): void {
       queries: { get: (self) => self.state },
       access: { get: () => true },
     })
-    export default defineApp({ name: 'shop', defaults: '0.11', entities: { counter }, authenticate: () => ({ id: 'ann' }) })`
+    export default defineApp({ name: 'shop', entities: { counter }, authenticate: () => ({ id: 'ann' }) })`
   writeFileSync(join(folder, 'app.ts'), app)
 }
 

@@ -49,7 +49,6 @@ const vault = entity('vault', { state: 0, methods: { open: () => 'secret' } })
 
 export default defineApp({
   name: 'live',
-  defaults: '0.11',
   entities: { room, vault },
   authenticate({ token }) {
     if (token === 'broken') throw new Error('secret')

@@ -56,7 +56,6 @@ const Sharded = EntityType.create<Message>('sharded', ({ id }) => reporting(id))
 
 export default defineApp({
   name: 'network',
-  defaults: '0.11',
   entities: { sharded: Sharded },
   actors: [Singleton],
   deps: {

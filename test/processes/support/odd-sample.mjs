@@ -29,7 +29,6 @@ function chat(socket) {
 
 const app = defineApp({
   name: 'odd',
-  defaults: '0.11',
   entities: { room },
   authenticate: ({ token }) => ({ id: token }),
   edge: { read: [PNCounterKey.create('vues/é')], authorize: () => true },

@@ -2,10 +2,9 @@
  * `persistent-counters.ts PATH`: tells its parent what each of 32 persistent actors has found in the
  * store, and then lets them count until it is killed, and tells each number that was confirmed.
  */
-import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
+import { type ActorRef, ActorSystem, type Behavior, Behaviors } from '@troupe/actor'
 import { DurableState, Effect, EventSourced, Persistence } from '@troupe/persistence'
 import { lmdbStore } from '@troupe/persistence/lmdb'
-import { ActorSystem } from '../../kits/actor-system.ts'
 
 type Command = { readonly by: number; readonly replyTo: ActorRef<number> }
 

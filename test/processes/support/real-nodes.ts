@@ -1,9 +1,15 @@
-import { type ActorRef, type Behavior, Behaviors, type Network, nodePlatform } from '@troupe/actor'
+import {
+  type ActorRef,
+  ActorSystem,
+  type Behavior,
+  Behaviors,
+  type Network,
+  nodePlatform,
+} from '@troupe/actor'
 import { internal, type LocalRef } from '@troupe/actor/spi'
 import { Cluster, type ClusterSettings, localClusterSettings } from '@troupe/cluster'
 import { freePorts } from '../../../apps/ad-server/src/demo/launcher/http-ports.ts'
 import { CapturedLogs } from '@troupe/testkit'
-import { ActorSystem } from '../../kits/actor-system.ts'
 
 /** A node of this process that talks over real WebSockets. */
 export interface RealNode extends AsyncDisposable {

@@ -29,4 +29,4 @@ const order = entity('order', {
   reminders: { expire: () => {}, exit: () => process.exit(3) },
 })
 
-export default defineApp({ name: 'shop', defaults: '0.11', entities: { order, wallet } })
+export default defineApp({ name: 'shop', entities: { order, wallet } })

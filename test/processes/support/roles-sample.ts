@@ -25,7 +25,6 @@ const cart = entity('cart', {
 
 export default defineApp({
   name: 'shop',
-  defaults: '0.11',
   entities: { cart: { type: cart, role: 'api' }, report: { type: report, role: 'worker' } },
   deps: { roles: ({ cluster }) => cluster.settings.roles.join() },
 })

@@ -9,7 +9,6 @@ const counter = entity('counter', { state: { n: 0 }, methods: { add: (self) => +
 
 export default defineApp({
   name: 'sockets',
-  defaults: '0.11',
   entities: { counter },
   edge: { read: [], authorize: () => true },
   async http(node, server) {

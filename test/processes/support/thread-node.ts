@@ -1,9 +1,8 @@
 /** A node in a worker thread. It answers questions, and stands still for as long as it is told to. */
 import { threadId, workerData } from 'node:worker_threads'
-import { type ActorRef, Behaviors, Receptionist, ServiceKey } from '@troupe/actor'
+import { type ActorRef, ActorSystem, Behaviors, Receptionist, ServiceKey } from '@troupe/actor'
 import { Cluster, type ClusterSettings, localClusterSettings } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
-import { ActorSystem } from '../../kits/actor-system.ts'
 
 export interface Question {
   readonly text: string

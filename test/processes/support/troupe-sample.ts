@@ -51,7 +51,6 @@ const counter = entity('counter', {
 
 export default defineApp({
   name: 'sample',
-  defaults: '0.11',
   entities: { counter },
   durableKeys: ['views'],
   http: (node) => async (request, response) => {

@@ -106,7 +106,7 @@ it("the manual's Sentry file reports the exceptions of a method, an actor and a 
       tasks: { work: { run: () => fail('a task') } },
     })
     export default defineApp({
-      name: 'shop', defaults: '0.11', entities: { job }, actors: [Worker],
+      name: 'shop', entities: { job }, actors: [Worker],
       http: (node) => async (_request, response) => {
         for (const method of ['refuse', 'fail', 'begin']) await node.client.job('a')[method]().catch(() => {})
         refOf(node, Worker).tell({ type: 'Go' })

@@ -43,17 +43,6 @@ describe('the week detects the fault of', { timeout: 900_000 }, () => {
     return week(defineApp({ ...app, ...options }) as App, uses[name]({ ...scope, ...functions }))
   }
 
-  it("a flag whose default setup writes, with defaults: '0.10'", async () => {
-    const setup = ({ data }: { data: Data }) =>
-      data.update(recipes.flags.scope.Flags, (map: Untyped) => {
-        if (!map.has('gifts')) map.put('gifts', false)
-      })
-    // In a test, a restarted node finds its own stored copy, which would hide the fault.
-    const result = changed('flags', {}, { defaults: '0.10', durableKeys: [], setup })
-
-    await expect(result).rejects.toThrow('the flag gifts is not true')
-  })
-
   it('presence in an ORSet', async () => {
     const Users = (room: string) => ORSetKey.create<string>(`users/${room}`)
     const result = changed('presence', {

@@ -1,5 +1,5 @@
 import { pino } from 'pino'
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import {
   type ActorRef,
   type Behavior,
@@ -12,7 +12,6 @@ import { GCounterKey, readMajority, writeMajority } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { simulateApp, testApp } from 'troupe/test'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 type Command = { type: 'Fail' } | { type: 'Count'; replyTo: ActorRef<number>; extra?: unknown }
 function counting() {

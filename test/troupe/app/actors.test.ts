@@ -1,4 +1,4 @@
-import { actor, depsOf, entity, refOf } from 'troupe'
+import { actor, defineApp, depsOf, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { ClusterSingleton } from 'troupe/cluster'
 import { GCounterKey } from 'troupe/replicator'
@@ -6,7 +6,6 @@ import { type EntityRef, EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 type Command = { type: 'Count'; replyTo: ActorRef<string> } | { type: 'Fail' }
 
@@ -71,38 +70,15 @@ describe('the app runtime', () => {
   })
 
   it.each([Local, Single])(
-    "with defaults: '0.9', restarts a failed actor with fresh state after a backoff, and keeps its mailbox: $name",
+    'restarts a failed actor with fresh state, and keeps its mailbox: $name',
     async (each) => {
-      await using t = await testApp({ ...app, defaults: '0.9' }, { nodes: 1, strict: false })
+      await using t = await testApp(app, { nodes: 1, strict: false })
       const ref = refOf({ system: t.nodes[0].system }, each)
       await t.run(count(ref))
-      const failedAt = t.clock.now()
       ref.tell({ type: 'Fail' })
       expect(await t.run(count(ref))).toBe('a1')
-      expect(t.clock.now() - failedAt).toBeGreaterThanOrEqual(100)
     },
   )
-
-  it("with defaults: '0.9', increases an actor's restart backoff only for consecutive failures", async () => {
-    await using t = await testApp(
-      { ...app, defaults: '0.9' },
-      {
-        nodes: 1,
-        logger: new CapturedLogs().logger,
-        strict: false,
-      },
-    )
-    const ref = refOf(t.nodes[0], Local)
-    async function timeOfFailures(between: () => void) {
-      const startedAt = t.clock.now()
-      for (let i = 0; i < 6; i++, between()) ref.tell({ type: 'Fail' })
-      await count(ref)
-      return t.clock.now() - startedAt
-    }
-    const replyTo = t.nodes[0].system.ignoreRef
-    expect(await timeOfFailures(() => ref.tell({ type: 'Count', replyTo }))).toBeLessThan(800)
-    expect(await timeOfFailures(() => {})).toBeGreaterThan(6_000)
-  })
 
   it("rejects a request with MAILBOX_FULL when an actor's mailboxCapacity is reached", async () => {
     const hanging = Behaviors.receive<Command>(() => new Promise(() => {}))

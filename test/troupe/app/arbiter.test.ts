@@ -1,13 +1,12 @@
 import { injectedDelayMs } from '@troupe/cluster/spi'
 import { pino } from 'pino'
-import { actor, type AppSettings, entity, refOf } from 'troupe'
+import { actor, type AppSettings, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
 import type { ClusterEvent } from 'troupe/cluster'
 import { GSetKey, readMajority, writeLocal, writeMajority, writeTo } from 'troupe/replicator'
 import { type ClusterHarness, exploreApp, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { TestStore } from '../../../packages/troupe/src/test/test-store.ts'
-import { defineApp } from '../../kits/app.ts'
 
 const Orders = GSetKey.create<string>('orders')
 const Stored = GSetKey.create<string>('stored')

@@ -1,8 +1,7 @@
-import { entity, UserError } from 'troupe'
+import { defineApp, entity, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
-import { defineApp } from '../../kits/app.ts'
 import { complaints } from './watched-store.ts'
 
 const everyone = () => true

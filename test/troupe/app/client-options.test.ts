@@ -1,9 +1,8 @@
-import { type Client, entity } from 'troupe'
+import { type Client, defineApp, entity } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
-import { defineApp } from '../../kits/app.ts'
 import { all } from './conformance/backend.ts'
 import { complaints, sleep } from './watched-store.ts'
 

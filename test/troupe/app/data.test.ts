@@ -1,9 +1,8 @@
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { memoryStore, type Write } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
-import { defineApp } from '../../kits/app.ts'
 import { all } from './conformance/backend.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
 

@@ -1,10 +1,9 @@
 import { Behaviors } from '@troupe/actor'
-import { entity } from 'troupe'
+import { TestCluster } from '@troupe/testkit/cluster'
+import { defineApp, entity } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
-import { TestCluster } from '../../kits/cluster.ts'
 
 it("a deleted entity's record is removed from the store only once all cluster members support row storage", async () => {
   const note = entity('note', {

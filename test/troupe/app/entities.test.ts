@@ -1,5 +1,5 @@
 import type { StandardSchema } from '@troupe/cluster'
-import { entity, UserError } from 'troupe'
+import { defineApp, entity, UserError } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
 import { memoryStore, type PersistenceStore, type Write } from 'troupe/persistence'
 import { LWWMapKey } from 'troupe/replicator'
@@ -7,7 +7,6 @@ import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp } from '../../kits/app.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const code = (expected: string) => ({ code: expected })

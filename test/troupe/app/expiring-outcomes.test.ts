@@ -1,10 +1,9 @@
-import { entity, UserError } from 'troupe'
+import { defineApp, entity, UserError } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { formatCallId } from '../../../packages/troupe/src/client/call-ids.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
-import { defineApp } from '../../kits/app.ts'
 import { complaints } from './watched-store.ts'
 
 it('the stored result of a client call is erased once it expires, even if the entity gets no further call', async () => {

@@ -1,8 +1,8 @@
+import { defineApp } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 type Command = { type: 'Join' | 'Close' | 'Throw'; replyTo: ActorRef<'Done'> }
 const Room = EntityType.create<Command>('room', (entity) =>

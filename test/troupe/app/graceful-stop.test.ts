@@ -1,9 +1,8 @@
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { shardOf } from 'troupe/sharding'
 import { type TestAppOptions, testApp } from 'troupe/test'
 import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const IDS = Array.from({ length: 24 }, (_, i) => `job-${i}`)

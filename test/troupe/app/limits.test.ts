@@ -1,7 +1,6 @@
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { range } from './watched-store.ts'
 
 it('an entity can have 100,000 tags, and a call that exceeds the limit fails and changes nothing', async () => {

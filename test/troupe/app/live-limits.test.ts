@@ -1,8 +1,7 @@
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp } from '../../kits/app.ts'
 import { complaints, range } from './watched-store.ts'
 
 const ledger = entity('ledger', {

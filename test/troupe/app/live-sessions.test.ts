@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { testApp, type TestAppOptions } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
@@ -12,7 +12,6 @@ import { Sessions, userEntrance } from '../../../packages/troupe/src/server/live
 import { SocketClient } from '../../../packages/troupe/src/client/socket-client.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import type { SocketEvents } from '../../../packages/troupe/src/sockets/platform.ts'
-import { defineApp } from '../../kits/app.ts'
 import { range, sleep, watchedStore } from './watched-store.ts'
 
 const MIB = 1024 * 1024

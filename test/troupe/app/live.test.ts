@@ -1,9 +1,8 @@
-import { entity, UserError, type View } from 'troupe'
+import { defineApp, entity, UserError, type View } from 'troupe'
 import { testApp, type TestApp } from 'troupe/test'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
-import { defineApp } from '../../kits/app.ts'
 import { all } from './conformance/backend.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
 

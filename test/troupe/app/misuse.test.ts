@@ -1,4 +1,4 @@
-import { actor, entity, refOf } from 'troupe'
+import { actor, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { encodeState, GSet, mergeState, ORSet } from 'troupe/crdt'
 import { DurableState, Effect } from 'troupe/persistence'
@@ -6,7 +6,6 @@ import { GSetKey, ORMapKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { beforeEach, expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 type Command = { type: string; replyTo: ActorRef<number> }
 const till = EntityType.create('till', ({ id, epoch }) =>
@@ -91,15 +90,12 @@ it.each(['tags', 'lists'])(
 )
 
 it.each([
-  ['Throw', 'send the error as a reply'],
   ['Forget', 'each path of the handler replies'],
   ['Unknown', 'add a handler'],
 ])(
   "a request's timeout error suggests how to fix the missing reply (message type: %s, advice: %s)",
   async (type, advice) => {
-    // From '0.10' on, a throw fails the request at once.
-    const release = type === 'Throw' ? ({ ...app, defaults: '0.9' } as const) : app
-    await using t = await testApp(release, { nodes: 1, strict: false })
+    await using t = await testApp(app, { nodes: 1, strict: false })
     await expect(request(refOf(t.nodes[0], Desk), { type })).rejects.toThrow(advice)
   },
 )

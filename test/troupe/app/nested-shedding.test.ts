@@ -1,7 +1,6 @@
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { complaints, sleep } from './watched-store.ts'
 
 type Method = 'place' | 'catches' | 'paysFirst' | 'paysMeanwhile' | 'readsCallId' | 'doesNotWait'

@@ -1,5 +1,13 @@
 import { pino } from 'pino'
-import { type ActorRef, Behaviors, EntityType, type NodeContext, refOf, request } from 'troupe'
+import {
+  type ActorRef,
+  Behaviors,
+  defineApp,
+  EntityType,
+  type NodeContext,
+  refOf,
+  request,
+} from 'troupe'
 import {
   GCounterKey,
   LWWMapKey,
@@ -11,7 +19,6 @@ import {
 import { testApp } from 'troupe/test'
 import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 const Flags = LWWMapKey.create<string, number>('flags')
 const Cart = LWWMapKey.create<string, number>('cart/ann')

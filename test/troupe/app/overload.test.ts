@@ -1,9 +1,8 @@
-import { type AppSettings, entity, TroupeError, UserError } from 'troupe'
+import { type AppSettings, defineApp, entity, TroupeError, UserError } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp, type TestAppOptions } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
-import { defineApp } from '../../kits/app.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
 
 const moderated = {

@@ -1,8 +1,7 @@
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { complaints, range, sleep } from './watched-store.ts'
 
 async function all<T>(items: AsyncIterable<T>): Promise<T[]> {

@@ -1,4 +1,4 @@
-import { entity, UserError } from 'troupe'
+import { defineApp, entity, UserError } from 'troupe'
 import { memoryStore, type PersistenceStore } from 'troupe/persistence'
 import { testApp, type TestApp } from 'troupe/test'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
@@ -13,7 +13,6 @@ import type {
   WorkPage,
   WorkQuery,
 } from '../../../packages/troupe/src/client/repair-reports.ts'
-import { defineApp } from '../../kits/app.ts'
 import { range, sleep, watchedStore } from './watched-store.ts'
 
 const world = { isDown: true, nodes: [] as RunningNode[] }

@@ -1,12 +1,11 @@
-import { actor, type App, entity, type ListedEntities, refOf } from 'troupe'
+import { ActorTestKit } from '@troupe/testkit'
+import { actor, type App, defineApp, entity, type ListedEntities, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import type { RemoteClient, UserClient } from 'troupe/client'
 import { EntityType } from 'troupe/sharding'
 import { expectSteady, exploreApp, testApp } from 'troupe/test'
 import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, expectTypeOf, it, vi } from 'vitest'
-import { ActorTestKit } from '../../kits/actor.ts'
-import { defineApp } from '../../kits/app.ts'
 
 type Where = { type: 'Where'; replyTo: ActorRef<string> }
 const answering = (name: string) =>

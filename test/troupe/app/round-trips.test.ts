@@ -1,9 +1,8 @@
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
 import { formatCallId } from '../../../packages/troupe/src/client/call-ids.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
-import { defineApp } from '../../kits/app.ts'
 import { range, watchedStore } from './watched-store.ts'
 
 const counter = entity('counter', {

@@ -1,8 +1,7 @@
-import { entity, UserError } from 'troupe'
+import { defineApp, entity, UserError } from 'troupe'
 import type { Write } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { complaints, range, watchedStore } from './watched-store.ts'
 
 const inbox = entity('inbox', {

@@ -1,9 +1,8 @@
 import type { StandardSchema } from '@troupe/cluster'
-import { type Client, type Entity, entity, type Self } from 'troupe'
+import { type Client, defineApp, entity, type Entity, type Self } from 'troupe'
 import { type Inspection, type SimulatedApp, type TestApp, testApp } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp } from '../../kits/app.ts'
 
 const account = entity('account', {
   state: { cents: 0, at: new Date(0) },

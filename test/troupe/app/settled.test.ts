@@ -2,10 +2,9 @@ import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { memoryStore } from '@troupe/persistence'
-import { actor, type ActorRef, Behaviors, entity, refOf, request } from 'troupe'
+import { actor, type ActorRef, Behaviors, defineApp, entity, refOf, request } from 'troupe'
 import { simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 

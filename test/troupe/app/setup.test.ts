@@ -1,10 +1,9 @@
-import { depsOf, entity, type NodeContext } from 'troupe'
+import { defineApp, depsOf, entity, type NodeContext } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
 import { memoryStore } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const IDS = Array.from({ length: 30 }, (_, i) => `cart-${i}`)

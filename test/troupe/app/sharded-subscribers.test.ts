@@ -1,4 +1,4 @@
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import {
   type ActorRef,
   type ActorSystem,
@@ -15,7 +15,6 @@ import { EntityType, externalAllocation, shardLocations } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 const Views = GCounterKey.create('views')
 const Workers = ServiceKey.create<never>('workers')

@@ -3,10 +3,9 @@ import { runInThisContext } from 'node:vm'
 import { type ActorContext, Behaviors, Topic } from '@troupe/actor'
 import { EntityType } from '@troupe/sharding'
 import { GCounterKey, LWWMapKey } from '@troupe/replicator'
-import { actor, entity, refOf } from 'troupe'
+import { actor, defineApp, entity, refOf } from 'troupe'
 import { expectSteady } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 const logins = new Map<string, number>()
 const QUICK = { nodes: 1, roundsPerDay: 2, allow: ['heap'] }

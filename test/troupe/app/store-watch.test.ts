@@ -5,11 +5,12 @@ import {
   type Write,
   type WriteOutcome,
 } from '@troupe/persistence'
+import { ActorTestKit } from '@troupe/testkit'
 import { cpSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pino } from 'pino'
-import { entity, start } from 'troupe'
+import { defineApp, entity, start } from 'troupe'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
 import type {
@@ -17,8 +18,6 @@ import type {
   StoredRecord,
 } from '../../../packages/troupe/src/store/coordination/records.ts'
 import { StoreWatch } from '../../../packages/troupe/src/store/store-watch.ts'
-import { ActorTestKit } from '../../kits/actor.ts'
-import { defineApp } from '../../kits/app.ts'
 
 const WRITE: Write = {
   id: 'account|ada',

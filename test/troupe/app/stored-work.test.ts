@@ -1,8 +1,7 @@
-import { entity, UserError } from 'troupe'
+import { defineApp, entity, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp } from '../../kits/app.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
 
 const seen = { running: 0, mostRunning: 0, isDown: false, rangAt: 0, aborts: [] as string[] }

@@ -1,8 +1,7 @@
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { all } from './conformance/backend.ts'
 
 const room = entity('room', {

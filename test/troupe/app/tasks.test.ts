@@ -1,4 +1,4 @@
-import { entity, type Self, type Task, UserError } from 'troupe'
+import { defineApp, entity, type Self, type Task, UserError } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp, type TestApp, type TestAppOptions } from 'troupe/test'
 import { beforeEach, describe, expect, it } from 'vitest'
@@ -6,7 +6,6 @@ import { MetricSources } from '@troupe/actor/spi'
 import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import type { RawRecord, WorkPage } from '../../../packages/troupe/src/client/repair-reports.ts'
-import { defineApp } from '../../kits/app.ts'
 import { all, until } from './conformance/backend.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
 

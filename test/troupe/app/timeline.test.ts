@@ -1,8 +1,7 @@
-import { entity, UserError } from 'troupe'
+import { defineApp, entity, UserError } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { simulateApp, testApp, type TimelineEntry } from 'troupe/test'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { complaints, range, sleep } from './watched-store.ts'
 
 const stock = entity('stock', {

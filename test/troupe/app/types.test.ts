@@ -1,7 +1,6 @@
-import { type Client, entity, type Self } from 'troupe'
+import { type Client, defineApp, entity, type Self } from 'troupe'
 import { type HarnessNode, testApp, type TestHarness, type TestNode } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 const order = entity('order', {
   state: { cents: 0 },

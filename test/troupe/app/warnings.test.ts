@@ -1,12 +1,11 @@
 import { AssertionError } from 'node:assert'
 import { pino } from 'pino'
-import { actor, entity, refOf } from 'troupe'
+import { actor, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { type DistributedData, LWWMapKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { exploreApp, simulateApp, testApp, type TestHarness } from 'troupe/test'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 class Money {
   cents = 5

@@ -1,11 +1,10 @@
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { nodePlatform } from 'troupe/actor'
 import { memoryStore, type PersistenceStore, type RowStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
 import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
 import { probeRows } from '../../../packages/troupe/src/store/row-probe.ts'
-import { defineApp } from '../../kits/app.ts'
 
 const show = entity('show', {
   state: 0,

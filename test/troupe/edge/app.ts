@@ -12,7 +12,6 @@ export const AdCount = LWWRegisterKey.create<number>('ad-count')
 
 export default defineApp({
   name: 'field',
-  defaults: '0.11',
   entities: {},
   edge: {
     read: [

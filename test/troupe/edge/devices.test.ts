@@ -1,7 +1,7 @@
+import { defineApp } from 'troupe'
 import { GCounterKey, memoryStorage } from 'troupe/edge'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 const Views = GCounterKey.create('views')
 const app = defineApp({

@@ -1,11 +1,10 @@
-import { actor, entity, refOf } from 'troupe'
+import { actor, defineApp, entity, refOf } from 'troupe'
 import { Behaviors } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { GCounterKey, writeMajority } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { type ClusterHarness, exploreApp, type ExploreOptions } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 let log: string[] = []
 const Book = EntityType.create<string>('book', () =>

@@ -1,11 +1,8 @@
-import { once } from 'node:events'
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { entity } from 'troupe'
+import { defineApp, entity } from 'troupe'
 import { exploreApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import { BlindSpots } from '../../../packages/troupe/src/test/blind-spots.ts'
 import { LateDeps } from '../../../packages/troupe/src/test/late-deps.ts'
-import { defineApp } from '../../kits/app.ts'
 
 // oxlint-disable-next-line typescript/no-explicit-any -- each test has other dependencies
 type Deps = Record<string, any>
@@ -133,33 +130,6 @@ describe("exploreApp's warnings about dependency calls that its random runs did 
       )
 
       expect(warnings).toEqual([expect.stringContaining('`db` is used by another dependency')])
-    },
-  )
-
-  it.each([false, true])(
-    'without `defaults`, name a call that exploreApp stopped delaying because the delay kept a database query waiting (deepDeps: %s)',
-    async (deepDeps) => {
-      const server = createServer().listen(0, '127.0.0.1')
-      await once(server, 'listening')
-      const waiter = connect((server.address() as AddressInfo).port, '127.0.0.1')
-      const [[database]] = await Promise.all([once(server, 'connection'), once(waiter, 'connect')])
-      const warnings = await warningsOf(
-        { pool: () => ({ connect: async () => createClient() }), pay: () => async () => {} },
-        async ({ pool, pay }) => {
-          await pool.connect()
-          waiter.write('lock')
-          await pay()
-          database.write('granted')
-          await once(waiter, 'data')
-        },
-        { deepDeps },
-        { defaults: undefined },
-      ).finally(() => (waiter.destroy(), (database as Socket).destroy(), server.close()))
-
-      expect(warnings).toEqual([
-        expect.stringContaining('`pool.connect` began a transaction'),
-        expect.stringContaining('`pay` was no longer delayed'),
-      ])
     },
   )
 

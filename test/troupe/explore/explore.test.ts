@@ -1,9 +1,8 @@
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import { type ActorContext, type ActorRef, Behaviors, request } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
 import { exploreApp, type TestHarness } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 import { retry } from './storage-twins.ts'
 
 type Note = { type: 'Note'; n: number; replyTo?: ActorRef<number> }

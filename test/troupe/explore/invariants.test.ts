@@ -1,9 +1,8 @@
-import { actor, entity, refOf } from 'troupe'
+import { actor, defineApp, entity, refOf } from 'troupe'
 import { Behaviors } from 'troupe/actor'
 import { GCounterKey } from 'troupe/replicator'
 import { type ClusterHarness, exploreApp, simulateApp, testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../../kits/app.ts'
 
 let level = 0
 const Tank = actor<'Fill' | 'Drain'>('tank', () =>

@@ -1,10 +1,9 @@
 /** Bugs in how actors wait: for a reply, a lock, a deadline or a quorum. */
 import assert from 'node:assert/strict'
-import { actor, refOf } from 'troupe'
+import { actor, defineApp, refOf } from 'troupe'
 import { type ActorRef, type Behavior, Behaviors, request } from 'troupe/actor'
 import { Effect, EventSourced } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
-import { defineApp } from '../../kits/app.ts'
 import type { Twins } from './twins.ts'
 
 type Price = { type: 'Price'; item: string; cents: number }

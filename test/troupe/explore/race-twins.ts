@@ -1,9 +1,8 @@
 /** Bugs that one untimely message exposes. Each twin decides in an `entity()`, so its decision survives a crash. */
 import assert from 'node:assert/strict'
-import { entity, refOf } from 'troupe'
+import { defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
-import { defineApp } from '../../kits/app.ts'
 import type { Twins } from './twins.ts'
 
 /** Longer than the explorer's delay, and shorter than the limit of an async handler. */

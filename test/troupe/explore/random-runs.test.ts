@@ -1,10 +1,9 @@
 import { Behaviors } from '@troupe/actor'
 import { EntityType } from '@troupe/sharding'
-import { actor, depsOf, refOf } from 'troupe'
+import { actor, defineApp, depsOf, refOf } from 'troupe'
 import { exploreApp, type ExploreOptions } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 import { LateDeps } from '../../../packages/troupe/src/test/late-deps.ts'
-import { defineApp } from '../../kits/app.ts'
 
 class Seats {
   readonly #buyers: string[] = []

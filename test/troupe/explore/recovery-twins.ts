@@ -1,10 +1,9 @@
 /** Bugs in what happens after a first fault: a method runs again, or a retry meets a second fault. */
 import assert from 'node:assert/strict'
-import { entity, refOf } from 'troupe'
+import { defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
-import { defineApp } from '../../kits/app.ts'
 import type { Twins } from './twins.ts'
 
 const unknown = (): 'Unknown' => 'Unknown'

@@ -1,9 +1,8 @@
 /** Bugs that show only while replication is slow. */
 import assert from 'node:assert/strict'
-import { actor, entity, refOf } from 'troupe'
+import { actor, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { GSetKey, writeMajority } from 'troupe/replicator'
-import { defineApp } from '../../kits/app.ts'
 import type { Twins } from './twins.ts'
 
 const unknown = (): 'Unknown' => 'Unknown'

@@ -1,11 +1,10 @@
 /** Bugs in how actors repeat requests and store their results. */
 import assert from 'node:assert'
-import { actor, entity, refOf } from 'troupe'
+import { actor, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { GCounterKey, writeLocal, writeMajority } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
-import { defineApp } from '../../kits/app.ts'
 import type { Twins } from './twins.ts'
 
 const succeeds = (reply: Promise<unknown>) =>

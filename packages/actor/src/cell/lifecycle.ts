@@ -4,11 +4,10 @@ import { ActorError, catchIfPromise } from '../errors.ts'
 import { reportedMarkOf } from '../fault-tolerance/reported-error.ts'
 import { RestartPolicy } from '../fault-tolerance/restart-policy.ts'
 import { RestartPace } from '../fault-tolerance/restart-pace.ts'
-import { drainMailbox, dropEntry, mailboxSize, nextEntry } from '../mailbox/operations.ts'
+import { drainMailbox, dropEntry, mailboxSize } from '../mailbox/operations.ts'
 import { deliveredMessageOf, type RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { timerTask } from '../platform.ts'
 import { Failure, SystemMessage } from '../refs/internal-ref.ts'
-import { notifyAskerOfLoss } from '../refs/undelivered.ts'
 import { ActorFailedEvents } from '../telemetry/actor-failed.ts'
 import { mistakeLog } from '../telemetry/mistakes.ts'
 import { cancelTimers } from '../timers/actor-timers.ts'
@@ -216,8 +215,7 @@ export function addSupervisor(
       ? known.decision
       : new RestartPolicy(strategy)
   const layer: SupervisionLayer = { type: 'Supervision', errorClass, decision, initial: inner }
-  if (decision.isDefaultStrategy && cell.system.features.revivesActors)
-    layer.pace = new RestartPace()
+  if (decision.isDefaultStrategy) layer.pace = new RestartPace()
   extras.wrappers = [...wrappers.filter((each) => each !== known), layer]
 }
 
@@ -311,8 +309,7 @@ export function signalAdaptionFailure(
   adapted.deliveredMessage = signal
   const next = cell.extras?.onSignal?.(signal, cell)
   if (next === undefined || next === Behaviors.unhandled) throw error
-  const isSuspicion = !cell.system.features.printsAdaptionFailures
-  mistakeLog(cell.system, { log: cell.system.rateLimitedLog, isAdvice: true, isSuspicion }).warn(
+  mistakeLog(cell.system, { log: cell.system.rateLimitedLog, isAdvice: true }).warn(
     { actor: cell.path, err: error },
     'message conversion failed in an adapter, pipeToSelf or context.ask, and the signal handler ignored or handled that. Return Behaviors.unhandled for signals that you do not expect',
   )
@@ -335,7 +332,7 @@ function beginRestart(
   clearBehavior(cell)
   extras.restartingSupervisor = layer
   if (stopChildren) {
-    if (cell.system.features.forgetsStoppedChildren) unwatchChildren(cell, extras)
+    unwatchChildren(cell, extras)
     for (const child of extras.children?.values() ?? []) {
       // The restarted behavior does not know these children, so it must not receive their `Terminated`.
       extras.watching?.delete(child)
@@ -367,7 +364,6 @@ function continueStopOrRestart(cell: ActorCell): void {
     // The restarted behavior does not know about stashed messages, so requeue them. Outer wrappers keep the buffer
     // itself.
     cell.putBack(extras.stash?.drain() ?? [])
-    if (layer?.decision.isDefaultStrategy) layer.firstEntry = nextEntry(cell)
     layer?.pace?.onRestart(mailboxSize(cell))
     // If this start fails too, the same supervisor decides again.
     if (layer !== undefined) cell.installBehavior(layer.initial, true)
@@ -422,9 +418,6 @@ function markTerminated(cell: ActorCell, failure: Failure | undefined): void {
   cell.status = DEAD
   clearBehavior(cell)
   cell.system.abandonedWork.onMailboxDrained(cell, drainMailbox(cell))
-  // Unless `failAskOnThrow` has failed the ask, do so only now, because the `PostStop` handler may have replied.
-  if (failure !== undefined && !cell.system.features.reportsThrows)
-    notifyAskerOfLoss(failure.message, cell, 'ActorFailed')
   cell.parent?.tellSystem(new SystemMessage('ChildTerminated', cell, failure))
   cell.system.actorsStopped++
   const { observer } = cell.system

@@ -46,7 +46,7 @@ export function failAsk(request: unknown, failure: AskFailure): boolean {
   }
 }
 
-/** Notifies the ask that sent `message`, if the drop or failure means that `recipient` will never reply. */
+/** Notifies the ask that sent `message`, if the drop means that `recipient` will never reply. */
 export function notifyAskerOfLoss(
   message: unknown,
   recipient: ActorRef<never>,
@@ -102,6 +102,6 @@ const REFUSED: ReadonlySet<string> = new Set([
   'StateNotLoaded',
   'UnknownMessageType',
 ])
-const GONE: ReadonlySet<string> = new Set(['ActorFailed', 'ActorStopped', 'NoSuchActor'])
+const GONE: ReadonlySet<string> = new Set(['ActorStopped', 'NoSuchActor'])
 /** Limits the search for a reply ref, so that dropping messages under overload stays cheap. */
 const FIELDS_MAX = 32

@@ -2,7 +2,6 @@ import { pino } from 'pino'
 import type { ActorSystem as ActorSystemBase, ActorSystemOptions } from '../actor-system.ts'
 import type { Behavior } from '../behavior.ts'
 import { kindOf } from '../cell/behavior-kind.ts'
-import { featureFlagsOf } from '../defaults.ts'
 import { nodePlatform } from '../node/node-platform.ts'
 import { checkName } from '../refs/actor-path.ts'
 import { actorSettings } from '../settings.ts'
@@ -38,7 +37,7 @@ export const ActorSystem: {
    *
    * @example
    * ```ts
-   * const system = ActorSystem.create(greeter, 'hello', { defaults: '0.11' })
+   * const system = ActorSystem.create(greeter, 'hello')
    * ```
    */
   create<M>(guardian: Behavior<M>, name: string, options?: ActorSystemOptions): ActorSystem<M>
@@ -47,7 +46,6 @@ export const ActorSystem: {
     checkName(name)
     checkKnownOptions(options, OPTIONS)
     return new SystemCore(kindOf(guardian), name, {
-      switches: featureFlagsOf(options.defaults),
       platform: options.platform ?? nodePlatform(),
       logger: options.logger ?? pino({ level: 'info', base: { system: name } }),
       settings: actorSettings(options.settings),
@@ -63,5 +61,4 @@ const OPTIONS: Readonly<Record<keyof ActorSystemOptions, true>> = {
   settings: true,
   observer: true,
   messageCheck: true,
-  defaults: true,
 }

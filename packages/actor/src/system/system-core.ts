@@ -8,7 +8,6 @@ import { type Kind, kindOf } from '../cell/behavior-kind.ts'
 import { watch } from '../cell/death-watch.ts'
 import { CoordinatedShutdown } from '../coordinated-shutdown.ts'
 import { DeadLetters } from '../dead-letters.ts'
-import type { Switches } from '../defaults.ts'
 import { ActorError, reasonOf } from '../errors.ts'
 import { EventStream } from '../event-stream.ts'
 import { guardedLogger, type Logger } from '../logger.ts'
@@ -28,7 +27,6 @@ import { type MessageCheck, MessageTap } from './tap.ts'
 import { IgnoreRef, TerminationListener } from '../refs/temp-ref.ts'
 
 interface Parts {
-  readonly switches: Switches
   readonly platform: Platform
   readonly logger: Logger
   readonly settings: ActorSettings
@@ -47,7 +45,6 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly uid: string
   readonly platform: Platform
   readonly settings: ActorSettings
-  readonly features: Switches
   readonly log: Logger
   /** A rate-limited log, for warnings that each actor or message could repeat. */
   readonly rateLimitedLog: RateLimitedLog
@@ -103,7 +100,6 @@ export class SystemCore implements ActorSystem<unknown> {
     this.uid = platform.random.id()
     this.platform = platform
     this.settings = settings
-    this.features = parts.switches
     this.log = logger
     this.rateLimitedLog = new RateLimitedLog(logger, platform.clock)
     this.backlogMonitor = new BacklogMonitor(logger, platform.clock)

@@ -20,7 +20,7 @@ export function unknownOptionText(name: string, known: object): string {
   const names = Object.keys(known)
   const distances = names.map((each) => editDistance(name.toLowerCase(), each.toLowerCase()))
   const least = Math.min(...distances)
-  const isClose = least <= Math.max(2, name.length / 2)
+  const isClose = least <= 2 || least < name.length / 2
   const hint = isClose
     ? `did you mean ${names[distances.indexOf(least)]}?`
     : `there are ${names.join(', ')}`

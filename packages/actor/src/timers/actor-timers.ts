@@ -52,7 +52,7 @@ export class CellTimers implements TimerScheduler<unknown> {
   }
 
   #firstDelay(delayMs: number): number {
-    if (delayMs < 0) return clampOverdueDelay(this.#cell, delayMs, `0 to ${DELAY_MAX_MS}`)
+    if (delayMs < 0) return 0
     checkDelay(delayMs)
     return delayMs
   }
@@ -303,14 +303,6 @@ export class ScheduledMessage<T> implements SystemTimer {
     this.system.platform.timers.cancel(this)
     this.system.deadLetters.drop(this.#message, this.#target, 'SystemTerminated')
   }
-}
-
-/** Returns 0 for a negative delay under `defaults: '0.9'`, and otherwise throws a RangeError that names `range`. */
-export function clampOverdueDelay({ system }: ActorCell, delayMs: number, range: string): number {
-  if (system.features.firesOverdueTimers) return 0
-  throw outOfRange(
-    `a timer's delay must be ${range} ms, got ${delayMs}; to fire at once, use Math.max(0, delay) or defaults: '0.9'`,
-  )
 }
 
 function checkDelay(delayMs: number): void {

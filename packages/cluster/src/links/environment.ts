@@ -14,8 +14,6 @@ export interface LinkEnvironment {
   readonly network: Network
   readonly identity: Identity
   readonly settings: LinkSettings
-  /** Whether an ask is notified if a full link drops its reply. Default false. */
-  readonly reportsDroppedReplies?: boolean
   readonly log: Logger
   /** A rate-limited log, for lines that each message or connection could repeat. */
   readonly rateLimitedLog: RateLimitedLog

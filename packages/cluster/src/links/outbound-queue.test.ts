@@ -26,7 +26,7 @@ describe('the send queue of an outbound stream', () => {
   })
 
   it('queues an Undelivered notice in place of each dropped reply, until the queue holds twice linkQueueMax entries', () => {
-    const { stream: out, drops } = stream(() => [], 'ordinary', true)
+    const { stream: out, drops } = stream()
     for (let i = 0; i < 3; i++) out.tell(target(), 'fills the queue')
     out.tell(target(), 'no reply')
     expect(out.queuedCount).toBe(3)

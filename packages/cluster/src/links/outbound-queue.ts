@@ -74,12 +74,7 @@ export class OutboundQueue {
 
   #refuse(ref: RemoteRef, message: unknown, reason: string): void {
     this.#env.drop(message, ref, reason)
-    if (
-      this.#env.reportsDroppedReplies &&
-      reason === 'LinkQueueFull' &&
-      ref.isReplyRef &&
-      !(message instanceof Undelivered)
-    )
+    if (reason === 'LinkQueueFull' && ref.isReplyRef && !(message instanceof Undelivered))
       this.addUserMessage(ref, new Undelivered(ref.localPath, 'ReplyDropped'), undefined)
   }
 
@@ -195,10 +190,8 @@ export class OutboundQueue {
    * again.
    */
   #userDropReason(message: unknown, bytes: number): string | undefined {
-    const { reportsDroppedReplies, settings } = this.#env
-    if (!reportsDroppedReplies || !(message instanceof Undelivered) || this.#isClosed)
-      return this.#capacityDropReason(bytes)
-    return this.count >= 2 * settings.linkQueueMax ? 'LinkQueueFull' : undefined
+    if (!(message instanceof Undelivered) || this.#isClosed) return this.#capacityDropReason(bytes)
+    return this.count >= 2 * this.#env.settings.linkQueueMax ? 'LinkQueueFull' : undefined
   }
 
   /**

@@ -85,7 +85,6 @@ export class ScriptedLink implements Link {
 export function stream(
   onOpen: () => readonly ServiceMessage[] = () => [],
   name: StreamName = 'ordinary',
-  reportsDroppedReplies = false,
 ) {
   let now = 0
   const timers = new Map<TimerTask, number>()
@@ -100,7 +99,6 @@ export function stream(
   const logged: string[] = []
   const world = { cluster: 'bank', quarantined: false }
   const env = {
-    reportsDroppedReplies,
     platform: {
       clock: { monotonicMs: () => now },
       random: { bytes: (count: number) => new Uint8Array(count).fill(links.length) },

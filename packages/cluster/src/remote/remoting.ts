@@ -96,7 +96,6 @@ export class Remoting implements RefTransport {
       counters: this.#counters,
       quarantine: this.#quarantine,
       translator: (peer) => this.#refTranslatorFor(peer),
-      reportsDroppedReplies: (system as SystemCore).features.reportsDroppedReplies,
       queueTranslator: this.#queuedRefTranslator(),
       drop: (message, recipient, reason) => {
         this.#counters.drop(reason, 1)

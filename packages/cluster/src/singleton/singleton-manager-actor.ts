@@ -465,9 +465,8 @@ class SingletonManagerDriver<M> {
       // refill a mailbox endlessly.
       const requeues = isFirst && mailboxSize(cell) > 0
       isFirst = false
-      const leftMs = this.#pipeDeadline - this.#now()
-      const hasWork = cell.ensureExtras().pendingPipes > 0 || hasWorkingDescendant(cell, leftMs)
-      const awaitsResults = hasWork && leftMs > 0
+      const hasWork = cell.ensureExtras().pendingPipes > 0 || hasWorkingDescendant(cell)
+      const awaitsResults = hasWork && this.#now() < this.#pipeDeadline
       if (requeues) stopAfterMailbox(cell, { withholds })
       else
         this.#isStopPostponed = awaitsResults || (isBusy(cell) && cell.extras?.stash !== undefined)

@@ -82,14 +82,12 @@ export function startProxy<M>(
   ) as ActorCell
   const proxy = new SingletonProxy<M>(cell, cluster, singleton)
   cell.dispatcher.attempts.forwardingActors.add(cell)
-  if (cell.system.features.ordersReplies) {
-    // The app's messages bypass the proxy's mailbox, where a later reply to the singleton would overtake them.
-    const enqueue = cell.tell.bind(cell)
-    cell.tell = (message) => {
-      const isOwn = message instanceof LocationEnvelope || message instanceof FlushRequest
-      if (isOwn || message === undefined || cell.isTerminated) enqueue(message)
-      else proxy.forwardOrBuffer(message as M)
-    }
+  // The app's messages bypass the proxy's mailbox, where a later reply to the singleton would overtake them.
+  const enqueue = cell.tell.bind(cell)
+  cell.tell = (message) => {
+    const isOwn = message instanceof LocationEnvelope || message instanceof FlushRequest
+    if (isOwn || message === undefined || cell.isTerminated) enqueue(message)
+    else proxy.forwardOrBuffer(message as M)
   }
   return cell
 }

@@ -1,12 +1,12 @@
-import type {
-  ActorRef,
-  ActorSystem,
-  ActorSystemOptions,
-  Behavior,
-  PreRestart,
-  Signal,
-} from '@troupe/actor'
-import { Failure, FunctionRef, internal, kindOf, SystemMessage } from '@troupe/actor/spi'
+import type { ActorRef, ActorSystem, Behavior, PreRestart, Signal } from '@troupe/actor'
+import {
+  checkKnownOptions,
+  Failure,
+  FunctionRef,
+  internal,
+  kindOf,
+  SystemMessage,
+} from '@troupe/actor/spi'
 import { type CapturedLogs, checkLogs, type LogExpectation } from '../captured-logs.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
@@ -18,13 +18,13 @@ import { TestInbox } from './test-inbox.ts'
 
 /** The options of `BehaviorTestKit.create`. */
 export interface BehaviorTestKitOptions {
-  /** Enables the given release's defaults, as in `defineApp`. */
-  readonly defaults?: ActorSystemOptions['defaults']
   /** The actor's name. Default `test`. */
   readonly name?: string
   /** How long `runAsync` waits for each step of a handler's promise, in milliseconds of real time. Default 3000. */
   readonly waitMs?: number
 }
+
+const OPTIONS: Readonly<Record<keyof BehaviorTestKitOptions, true>> = { name: true, waitMs: true }
 
 /**
  * Runs one behavior synchronously, message by message: no other actor runs, and no time passes. Context calls are
@@ -60,11 +60,13 @@ export class BehaviorTestKit<in out M> {
   /** Starts `behavior`; throws what its factory throws. */
   static create<M>(
     behavior: Behavior<M>,
-    { name = 'test', waitMs = WAIT_MS, defaults }: BehaviorTestKitOptions = {},
+    options: BehaviorTestKitOptions = {},
   ): BehaviorTestKit<M> {
+    checkKnownOptions(options, OPTIONS)
+    const { name = 'test', waitMs = WAIT_MS } = options
     const world = new BehaviorWorld((event) => {
       if (event.ref instanceof RecordingCell) event.ref.onFailed(event)
-    }, defaults)
+    })
     const cell = new RecordingCell(world, world.system.guardianRef, name)
     cell.start(kindOf(behavior))
     return new BehaviorTestKit<M>(world, cell, waitMs)

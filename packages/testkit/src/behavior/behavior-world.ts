@@ -2,7 +2,6 @@ import {
   type ActorFailed,
   ActorFailedEvents,
   ActorSystem,
-  type ActorSystemOptions,
   Behaviors,
   type Clock,
   type DeadLetter,
@@ -38,13 +37,12 @@ export class BehaviorWorld {
   #wake: () => void = () => {}
 
   /** Calls `onFailed` synchronously for every actor failure. */
-  constructor(onFailed: (event: ActorFailed) => void, defaults?: ActorSystemOptions['defaults']) {
+  constructor(onFailed: (event: ActorFailed) => void) {
     const soon = (turn: () => void): void => {
       this.#turns.push(turn)
       this.#wake()
     }
     this.system = ActorSystem.create(Behaviors.empty, 'test', {
-      defaults,
       platform: {
         clock: this.#clock,
         timers: this.#timers,

@@ -1,5 +1,4 @@
-/** Decides whether `defaults` enables a test cluster's arbiter. A default must never make valid settings invalid. */
-import { featureFlagsOf } from '@troupe/actor/spi'
+/** Decides whether a test cluster has an arbiter by default. A default must never make valid settings invalid. */
 import type { ClusterSettings } from '@troupe/cluster'
 import type { SimulatedNode, SimulatedNodeOptions } from './simulated-node.ts'
 
@@ -17,19 +16,16 @@ export function allowsArbiter({
   )
 }
 
-/** Whether every node has defaults that include the arbiter, and settings that allow it. No node has started yet. */
+/** Whether every node has settings that allow the arbiter. No node has started yet. */
 export function hasArbiterByDefault(
   nodes: readonly SimulatedNode[],
-  { defaults, settings, seedNodes }: SimulatedNodeOptions,
+  { settings, seedNodes }: SimulatedNodeOptions,
 ): boolean {
   try {
     return (
       seedNodes === undefined &&
-      nodes.every(
-        (node) =>
-          featureFlagsOf(typeof defaults === 'function' ? defaults(node) : defaults)
-            .enablesTestOptions &&
-          allowsArbiter(typeof settings === 'function' ? settings(node) : settings),
+      nodes.every((node) =>
+        allowsArbiter(typeof settings === 'function' ? settings(node) : settings),
       )
     )
   } catch {

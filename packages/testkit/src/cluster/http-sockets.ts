@@ -53,8 +53,6 @@ export class ClientSockets {
   delay: DelayRequest | undefined
   /** The real milliseconds without a reply after which a request counts as blocked by a lock. */
   blockedMs: number = Infinity
-  /** Whether a mock server has real timers while a captured `fetch` is open, although the world has virtual ones. */
-  givesMocksRealTime = false
   readonly #pending = new Map<Socket, Exchange>()
   readonly #dialled = new WeakSet<Socket>()
   readonly #ignored = new WeakSet<Socket>()

@@ -7,7 +7,6 @@ import {
   type Mistake,
   mistakeListeners,
   outOfRange,
-  type SystemCore,
   type TracedMessage,
   traceMessages,
   typeOf,
@@ -15,7 +14,7 @@ import {
   wrongType,
 } from '@troupe/actor/spi'
 import { Cluster } from '@troupe/cluster'
-import { isWireValue, NotData, sendabilityCheck } from '@troupe/cluster/spi'
+import { isWireValue, sendabilityCheck } from '@troupe/cluster/spi'
 import { warnOfEmptyCheck } from '../empty-checks.ts'
 import { TestKitError } from '../errors.ts'
 import { section } from '../expectation-text.ts'
@@ -127,7 +126,7 @@ export class MessageLog {
   follow(system: ActorSystem, node: string, isRunning: () => boolean): () => void {
     const isIntercepting = (): boolean => this.#interceptors.size > 0 || this.faults !== undefined
     let check: ReturnType<typeof sendabilityCheck> | undefined
-    const routed = (to: string, message: unknown, isSharded = false, isLocal = true): void => {
+    const routed = (to: string, message: unknown, isSharded = false): void => {
       if (this.onMistake === undefined) return
       try {
         const { settings } = Cluster.get(system)
@@ -139,8 +138,6 @@ export class MessageLog {
             (value) => 'tellSystem' in value || isWireValue(value),
           )
       } catch (cause) {
-        const { checksLocalMessages } = (system as SystemCore).features
-        if (cause instanceof NotData && isLocal && !checksLocalMessages) return
         const text = `its message ${typeOf(message)} cannot be serialized, so it is dropped whenever it has to cross a link: ${reasonOf(cause)}`
         this.onMistake(to, new TestKitError('NOT_SERIALIZABLE', text, { cause }))
       }
@@ -166,7 +163,7 @@ export class MessageLog {
           outcome === 'Dropped' &&
           (problem === 'NotSerializable' || problem === 'MessageTooLarge')
         )
-          routed(to, message, false, false)
+          routed(to, message)
         this.#add(traced)
         if (this.isStrict && !this.probes.has(to)) this.#check(traced, system)
         const settled = this.faults?.received(traced)

@@ -7,13 +7,13 @@ export function replyAdvice(
 ): string[] {
   const type = / did not answer (\S+) within /.exec(error.message)?.[1]
   const traced = entries.findLast((each) => each.traced.type === type)?.traced
-  if (traced === undefined || traced.outcome === 'Dropped' || !replyRefIn(traced.message)) return []
-  return [`the last ${type} ${ADVICE[traced.outcome]}`]
+  const advice = traced && replyRefIn(traced.message) && ADVICE[traced.outcome]
+  return advice === undefined ? [] : [`the last ${type} ${advice}`]
 }
 
-const ADVICE = {
-  Failed: 'threw, and an exception does not reach the caller; send the error as a reply',
+/** A request that fails or is dropped has its own error. */
+const ADVICE: Readonly<Record<string, string>> = {
   Unhandled: 'was unhandled; add a handler for it to the behavior, or stash it',
   Handled:
     'was handled; check that each path of the handler replies in time, to the replyTo of that same message',
-} as const
+}

@@ -1,11 +1,5 @@
-import {
-  type ActorRef,
-  ActorSystem,
-  type ActorSystemOptions,
-  Behaviors,
-  type Logger,
-} from '@troupe/actor'
-import { internal, type LocalRef, type SystemCore, timerTask } from '@troupe/actor/spi'
+import { type ActorRef, ActorSystem, Behaviors, type Logger } from '@troupe/actor'
+import { internal, type LocalRef, timerTask } from '@troupe/actor/spi'
 import { Cluster, type ClusterSettings } from '@troupe/cluster'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
@@ -16,14 +10,10 @@ import type { Undo } from './simulated-network.ts'
 import type { Machine, SimulatedPlatform } from './simulated-platform.ts'
 import { messageTrace, traceLogger } from './trace.ts'
 import { WALL_START_MS, WallClock } from './wall-clock.ts'
-import { internalsOf, type World } from './world.ts'
+import { type World } from './world.ts'
 
 /** The configuration of simulated nodes. */
 export interface SimulatedNodeOptions {
-  /** Enables the given release's defaults, as in `defineApp`. A function is called at each node start. */
-  readonly defaults?:
-    | ActorSystemOptions['defaults']
-    | ((node: SimulatedNode) => ActorSystemOptions['defaults'])
   /** Cluster settings, shared or per node. Default: the production settings. */
   readonly settings?: Partial<ClusterSettings> | ((node: SimulatedNode) => Partial<ClusterSettings>)
   /**
@@ -159,16 +149,7 @@ export class SimulatedNode implements Machine {
     const logger = this.#options.logger?.(this) ?? traceLogger(this.#world.trace, this.name)
     const { trace } = this.#world
     const observer = trace.isKept ? messageTrace(trace, this.name) : {}
-    const { defaults } = this.#options
-    const system = ActorSystem.create(Behaviors.empty, SYSTEM_NAME, {
-      defaults: typeof defaults === 'function' ? defaults(this) : defaults,
-      platform,
-      logger,
-      observer,
-    })
-    internalsOf(this.#world).sockets.givesMocksRealTime = (
-      system as SystemCore
-    ).features.givesMocksRealTime
+    const system = ActorSystem.create(Behaviors.empty, SYSTEM_NAME, { platform, logger, observer })
     const process: Process = {
       platform,
       system,

@@ -1,4 +1,5 @@
 import type { Random } from '@troupe/actor'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import { types } from 'node:util'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
@@ -18,7 +19,7 @@ export interface TestClusterOptions extends SimulatedNodeOptions {
   readonly seed?: number
   /**
    * Lets an in-memory store decide membership, instead of seed nodes and downing. After a partition, a link stays
-   * silent until its next TCP retransmission. A function decides per random seed. `defaults` enables this, unless
+   * silent until its next TCP retransmission. A function decides per random seed. Default true, unless
    * `seedNodes` or `settings` choose another way to join or fail over.
    */
   readonly arbiter?: boolean | ((seed: number) => boolean) | undefined
@@ -39,6 +40,22 @@ export interface TestClusterOptions extends SimulatedNodeOptions {
    * REAL_WORLD_IN_SIMULATION.
    */
   readonly virtualGlobals?: boolean
+}
+
+/** The names of the options that a simulation shares with a `TestCluster`. */
+export const CLUSTER_OPTIONS: Readonly<
+  Record<Exclude<keyof TestClusterOptions, 'seed' | 'isTraced'>, true>
+> = {
+  nodes: true,
+  arbiter: true,
+  drawsTurns: true,
+  startWithin: true,
+  virtualGlobals: true,
+  settings: true,
+  seedNodes: true,
+  start: true,
+  logger: true,
+  wallQuantumMs: true,
 }
 
 /** The test's control over virtual time. */
@@ -88,6 +105,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
 
   /** Creates the nodes without starting them, unlike `TestCluster.start`. */
   constructor(options: TestClusterOptions = {}) {
+    checkKnownOptions(options, { ...CLUSTER_OPTIONS, seed: true, isTraced: true })
     const names = namesOf(options.nodes ?? 3)
     const seed = options.seed ?? 1
     const world = new World(seed, {

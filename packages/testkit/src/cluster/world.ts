@@ -117,8 +117,7 @@ export class World implements PlatformHost {
     const globals = this.#globals
     this.#work = globals && new RealWork(() => globals.isOnNode, options.waitMs)
     this.#sockets = new ClientSockets((ms, happen) => this.after(ms, happen), options.waitMs)
-    const isMockOnRealTime = (): boolean =>
-      (globals === undefined || this.#sockets.givesMocksRealTime) && this.#sockets.isFetching
+    const isMockOnRealTime = (): boolean => globals === undefined && this.#sockets.isFetching
     this.#guard = new HostGuard(
       (error) => (this.#failure ??= { error }),
       this.#globals,

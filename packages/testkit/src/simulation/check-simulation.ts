@@ -1,3 +1,5 @@
+import { checkKnownOptions } from '@troupe/actor/spi'
+import { CLUSTER_OPTIONS } from '../cluster/test-cluster.ts'
 import { showShort } from '../matching.ts'
 import { laneTrace } from './lanes.ts'
 import { type ReplayCommand, replayCommand } from './replay-command.ts'
@@ -22,6 +24,14 @@ export interface PlayOptions {
   readonly replays?: readonly (string | URL)[]
   /** The maximum reruns for minimizing a failing seed's faults. Default 60; 0 disables shrinking. */
   readonly shrinkRunsMax?: number
+}
+
+const OPTIONS: Readonly<Record<keyof (SimulationOptions & PlayOptions), true>> = {
+  ...CLUSTER_OPTIONS,
+  virtualTimeMax: true,
+  seeds: true,
+  replays: true,
+  shrinkRunsMax: true,
 }
 
 /**
@@ -53,6 +63,7 @@ export function checksOf(
   body: SimulationBody<SimulationHarness>,
   command: ReplayCommand,
 ): readonly Check[] {
+  checkKnownOptions(options, OPTIONS)
   const { seeds: count = SEEDS, replays = [], shrinkRunsMax = SHRINK_RUNS, ...world } = options
   const {
     seeds,

@@ -20,8 +20,7 @@ import type { Timers } from '../timers.ts'
 
 /**
  * The supervision strategy of app actors. `isDefault` marks it as not chosen by the user, so tests report each failure.
- * With `defaults: '0.10'` or later, the flag also makes `RestartPace` control the backoff. With earlier defaults, the
- * flag makes the backoff reset once the actor handles a message.
+ * The flag also makes `RestartPace` control the backoff.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
@@ -101,7 +100,7 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     const leftMs = childrenDeadline - timers.elapsed()
-    if (leftMs <= 0 || !actors.some((actor) => hasWorkingDescendant(actor, leftMs))) return true
+    if (leftMs <= 0 || !actors.some((actor) => hasWorkingDescendant(actor))) return true
     // Only descendants are busy. Do not count this wait against the top-level actors' `DRAIN_MS`, or an always busy
     // child would use it all.
     drainedAt += POLL_MS

@@ -54,7 +54,7 @@ export interface ActorDefinition<in M> {
  * ```ts
  * const Mailer = actor<Mail>('mailer', () => mailer())
  * const Billing = actor<Bill>('billing', () => billing(), { singleton: true })
- * export default defineApp({ name: 'shop', defaults: '0.11', actors: [Mailer, Billing] })
+ * export default defineApp({ name: 'shop', actors: [Mailer, Billing] })
  * ```
  */
 export function actor<M>(

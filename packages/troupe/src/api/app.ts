@@ -1,5 +1,4 @@
-import type { ActorSystemOptions } from '@troupe/actor'
-import { checkKnownOptions, featureFlagsOf } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import type { EntityRef, EntityType, StartOptions } from '@troupe/sharding'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { checkEdgeOptions, type EdgeOptions } from '../edge/options.ts'
@@ -117,8 +116,6 @@ export type HttpListener = (request: IncomingMessage, response: ServerResponse) 
 export interface App<E = Entities, Deps = unknown> {
   /** The app's name. Only nodes with the same name form a cluster. */
   readonly name: string
-  /** The Troupe release whose default settings apply. Set it in new apps; see docs/upgrading.md#defaults. */
-  readonly defaults?: ActorSystemOptions['defaults']
   /** Types from `entity`, and behavior-based `EntityType`s. One type may be listed under several keys. */
   readonly entities: E
   /**
@@ -151,8 +148,8 @@ export interface App<E = Entities, Deps = unknown> {
     node: AppNode<NoInfer<E>, NoInfer<Deps>>,
   ): CallerOf<NoInfer<E>> | undefined | Promise<CallerOf<NoInfer<E>> | undefined>
   /**
-   * Runs on each node after the node has started its actors, and before the node takes its share of shards. With
-   * `defaults: '0.11'`, the node has joined by then, and has the replicated data.
+   * Runs on each node after the node has started its actors, and before the node takes its share of shards. The
+   * node has joined by then, and has the replicated data.
    */
   setup?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): unknown
   /**
@@ -192,7 +189,6 @@ export type CallerOf<E> = {
  * ```ts
  * export default defineApp({
  *   name: 'ads',
- *   defaults: '0.11',
  *   entities: { auctioneer: Auctioneer }, // one for each id, from EntityType.create or entity()
  *   actors: [Mailer], // one on each node or one in the cluster, from actor()
  * })
@@ -231,7 +227,6 @@ export function checkApp(value: unknown): asserts value is App {
   }
   checkKnownOptions(app, OPTIONS, TroupeError)
   checkName(app.name, 'an app')
-  featureFlagsOf(app.defaults, TroupeError)
   const taken = new Map<string, unknown>()
   const roles = new Map<unknown, string | undefined>()
   for (const { key, entry, role } of listingsOf(app)) {
@@ -332,7 +327,6 @@ function invalid(message: string): TroupeError {
 
 const OPTIONS: Readonly<Record<keyof App, true>> = {
   name: true,
-  defaults: true,
   entities: true,
   actors: true,
   deps: true,

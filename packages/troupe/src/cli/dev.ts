@@ -1,8 +1,7 @@
 import { once } from 'node:events'
 import { TroupeError } from '../errors.ts'
 import { appStack } from '../launcher/explain.ts'
-import type { FleetOptions } from '../launcher/fleet.ts'
-import { launch, type LaunchEvent, type LocalNode } from '../launcher/index.ts'
+import { launch, type LaunchEvent, type LaunchOptions, type LocalNode } from '../launcher/index.ts'
 import { hasInspectFlag, inspectorPort } from '../launcher/inspect-flags.ts'
 import { withNodeNames } from '../launcher/member-names.ts'
 import { hasParent } from '../launcher/parent.ts'
@@ -33,10 +32,8 @@ export async function dev(
   { json, verbose = false, data, store, dotenv, inspect, role, ...flags }: DevOptions,
 ): Promise<void> {
   const inspectPort = flags.inspectPort ?? defaultInspectPort(inspect)
-  let notice: string | undefined
-  const options: FleetOptions = {
+  const options: LaunchOptions = {
     ...flags,
-    onLoaded: (text) => void (notice = text),
     ...(store === undefined ? { data } : { store }),
     ...(role !== undefined && { roles: holdersOf(role) }),
     ...(dotenv && { envFile: '.env' }),
@@ -44,16 +41,12 @@ export async function dev(
   }
   const signal = stopSignal()
   let hasStarted = false
-  let hasNamedDefaults = false
   const onEvent = (event: LaunchEvent): void => {
     const text = describe(event, hasStarted, verbose)
     hasStarted ||= event.event === 'ready'
     if (json && event.event !== 'log') console.log(printable(JSON.stringify(event)))
     else if (text !== undefined)
       console[json || event.event === 'error' ? 'error' : 'log'](printableLines(text))
-    if (event.event !== 'ready' || notice === undefined || hasNamedDefaults) return
-    hasNamedDefaults = true
-    console[json ? 'error' : 'log'](`Note: the ${notice}.`)
   }
   try {
     const cluster = await launch(file, { ...options, watch: true, onEvent, signal })

@@ -14,8 +14,7 @@ import type { TimelineReport } from './timeline-reporter.ts'
 
 export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
   readonly call: RunningNode['callEncoded']
-  /** Resolves with the notice for an app without `defaults`. */
-  load(file: string, source: string): Promise<string | undefined>
+  load(file: string, source: string): Promise<void>
   /** Resolves with the node's HTTP port once it serves calls. */
   start(config: NodeConfig): Promise<number>
   metrics(): Promise<string>

@@ -98,7 +98,7 @@ export async function sendMessage(
   } catch (error) {
     const { code } = error as { code?: string }
     if (code === 'INVALID_ENTITY_ID') throw new TroupeError(code, reasonOf(error))
-    if (error instanceof ActorError && (node.system as SystemCore).features.reportsThrows)
+    if (error instanceof ActorError)
       throw new TroupeError(error.code as TroupeErrorCode, error.message)
     throw new TroupeError('CALL_TIMED_OUT', `no reply from ${target}: ${reasonOf(error)}`)
   }

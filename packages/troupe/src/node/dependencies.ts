@@ -1,5 +1,5 @@
 /** Creates an app's dependencies, and adds their disposers to the node's shutdown. */
-import { addShutdownStep, checkKnownOptions, type SystemCore } from '@troupe/actor/spi'
+import { addShutdownStep, checkKnownOptions } from '@troupe/actor/spi'
 import type { ShutdownTurn } from '@troupe/actor'
 import { replicatorOf } from '@troupe/replicator/spi'
 import type { App } from '../api/app.ts'
@@ -53,13 +53,12 @@ function disposersOf(
   node: Node,
   count: number,
 ): (index: number, name: string, disposer: () => (() => unknown) | undefined) => void {
-  const { coordinatedShutdown: shutdown, features: switches } = node.system as SystemCore
-  const { disposesInReverse, runsAppAsMember } = switches
+  const { coordinatedShutdown: shutdown } = node.system
   let mayDispose: Promise<void> | undefined
   const prepare = async (): Promise<void> => {
     await node.taskRuns.whenAbortedHaveReturned()
     // Changes keep arriving until the node has left, and a listener may use a dependency.
-    if (runsAppAsMember) replicatorOf(node.data).subscriptions.unsubscribeAll()
+    replicatorOf(node.data).subscriptions.unsubscribeAll()
   }
   return (index, name, disposer) => {
     let hasRun = false
@@ -70,17 +69,16 @@ function disposersOf(
       await (mayDispose ??= prepare())
       // If the app has tasks, `timeoutMs` was extended by `STOP_GRACE_MS` to wait for them. Do not give the disposer
       // that extra time.
-      const limitMs = disposesInReverse && node.hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
+      const limitMs = node.hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
       await disposeWithin(dispose, limitMs, node.timers)
     }
-    // With `disposesInReverse`, later dependencies are disposed first, because they may use earlier ones. Each
-    // disposer then has its own timeout.
-    const step = disposesInReverse ? count - index : 0
-    // With `runsAppAsMember`, this late task acts only in a shutdown that has skipped the leave.
+    // Later dependencies are disposed first, because they may use earlier ones. Each disposer has its own timeout.
+    const step = count - index
+    // This late task acts only in a shutdown that has skipped the leave.
     addShutdownStep(shutdown, LATE_PHASE, step, name, task)
     // In `cluster-exiting`, the app's actors stop in step 1, and the node sends its last writes in step 2.
-    if (runsAppAsMember)
-      addShutdownStep(shutdown, 'cluster-exiting', 1 + step / (count + 1), name, task, LATE_PHASE)
+
+    addShutdownStep(shutdown, 'cluster-exiting', 1 + step / (count + 1), name, task, LATE_PHASE)
   }
 }
 

@@ -102,7 +102,6 @@ export async function startNode(
   clusterSettings(settings)
   signal?.throwIfAborted()
   const system = ActorSystem.create(Behaviors.empty, app.name, {
-    defaults: app.defaults,
     ...(logger && { logger }),
     ...(internals.timeline && { observer: {} }),
     ...(observer && { observer }),

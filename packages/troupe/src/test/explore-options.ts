@@ -64,7 +64,7 @@ export interface ExploreOptions<Deps = unknown> extends Omit<ExploreAppOptions<D
   readonly deepDeps?: boolean
   /**
    * Whether random runs also delay socket requests by up to 50 ms. This covers an imported database client and
-   * statements inside transactions. Default: true if the app has `defaults`.
+   * statements inside transactions. Default: true.
    *
    * With false, a delay that blocks a database ends after a second, and later runs do not delay that call, although
    * replays do. Delayed messages can then still block.

@@ -1,5 +1,5 @@
 import { ActorError, type ActorRef, type AskOptions } from '@troupe/actor'
-import { PromiseRef, RUN_TIME, featureFlagsOf, type SystemCore } from '@troupe/actor/spi'
+import { PromiseRef, RUN_TIME, type SystemCore } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
 import type { EntityRef } from '@troupe/sharding'
 import { EMPTY_PARTITION, warnOfEmptyCheck } from '@troupe/testkit/spi'
@@ -229,10 +229,7 @@ export async function whenAllReady(backend: Backend): Promise<void> {
   if (await waitFor(backend, () => late().length === 0, 300_000)) {
     // These regions have only just offered to host. Until the coordinator knows, it would give all shards to one node,
     // and then move them, which erases their actors' memory.
-    if (
-      backend.machines.some(({ release }) => featureFlagsOf(release.app.defaults).runsAppAsMember)
-    )
-      await backend.sleep(REGISTRATION_MS)
+    await backend.sleep(REGISTRATION_MS)
     return
   }
   const names = late()

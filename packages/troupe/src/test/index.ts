@@ -5,7 +5,7 @@
  */
 import '../node/second-copy.ts'
 import './save-compile-cache.ts'
-import { checkKnownOptions, featureFlagsOf } from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
 import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { checkSimulation, type PlayOptions, type SimulationBody } from '@troupe/testkit/simulator'
@@ -69,7 +69,7 @@ export type {
 type WithStrict<Options, Strict> = Omit<Options, 'strict'> & {
   /**
    * Makes `stop` reject if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default:
-   * `'warnings'` if the app has `defaults`, else false.
+   * `'warnings'`.
    */
   readonly strict?: boolean | 'all' | (Strict extends 'warnings' ? Strict : never)
 }
@@ -286,8 +286,7 @@ export async function exploreApp<E, Deps, const Strict = never>(
 
 /**
  * Repeats `round` over simulated days, and rejects if the resource use of the nodes or the store keeps growing. Data
- * that a round adds must be removed or expire. `arbiter` defaults to true, unless the app has `defaults` and its
- * cluster settings allow no arbiter. Resolves with one day's measurements, taken after the warm-up.
+ * that a round adds must be removed or expire. Resolves with one day's measurements, taken after the warm-up.
  *
  * @example
  * ```ts
@@ -313,8 +312,7 @@ export async function expectSteady<E, Deps, const Strict = never>(
     throw new TroupeError('INVALID_SETTING', message)
   }
   const footprint = new Footprint()
-  const { arbiter = true } = withDefaults(definition, given)
-  const backend = await start(definition, { ...given, arbiter }, footprint)
+  const backend = await start(definition, given, footprint)
   const t = harness(definition, backend)
   const figures = await check
     .run(t, definition, footprint, () => backend.machines.flatMap(({ node }) => node ?? []))
@@ -336,21 +334,19 @@ function addTimeline(report: Error, lines: readonly string[]): void {
 
 /** Fills in the logger and the default test options from the test's initial app. Deploys do not change them. */
 function withDefaults<Options extends TestAppOptions>(
-  { settings, defaults }: App,
+  { settings }: App,
   options: Options,
 ): Options {
   const logger = options.logger ?? settings?.logger
   return {
     ...options,
     ...(logger && { logger }),
-    ...(featureFlagsOf(defaults).enablesTestOptions && {
-      arbiter:
-        options.arbiter ??
-        allowsArbiter({ ...settings?.cluster, arbiter: undefined, ...options.cluster }),
-      strict: options.strict ?? 'warnings',
-      disposeDeps: options.disposeDeps ?? true,
-      delaySockets: (options as ExploreOptions).delaySockets ?? true,
-    }),
+    arbiter:
+      options.arbiter ??
+      allowsArbiter({ ...settings?.cluster, arbiter: undefined, ...options.cluster }),
+    strict: options.strict ?? 'warnings',
+    disposeDeps: options.disposeDeps ?? true,
+    delaySockets: (options as ExploreOptions).delaySockets ?? true,
   }
 }
 

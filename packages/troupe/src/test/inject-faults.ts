@@ -1,4 +1,3 @@
-import { featureFlagsOf } from '@troupe/actor/spi'
 import { type FaultPlan, faults, type Simulation } from '@troupe/testkit/simulator'
 import { type Backend, type Machine, waitFor } from './backend.ts'
 import { whenAllReady } from './harness.ts'
@@ -51,9 +50,8 @@ export async function injectFaults(
     await waitFor(backend, () => backend.machines.every(trustsStore), 60_000)
 }
 
-function trustsStore({ node, release }: Machine): boolean {
-  const isHealthy = node?.persistence.health.isHealthy !== false
-  return isHealthy || !featureFlagsOf(release.app.defaults).expectsFaultErrors
+function trustsStore({ node }: Machine): boolean {
+  return node?.persistence.health.isHealthy !== false
 }
 
 interface StoreCut {

@@ -1,5 +1,4 @@
 import { reasonOf } from '@troupe/actor'
-import type { SystemCore } from '@troupe/actor/spi'
 import { isDoneWithin } from '@troupe/testkit/spi'
 import { type CreatedDep, disposerOf } from '../node/disposer.ts'
 
@@ -27,12 +26,8 @@ export class OwnedDeps {
   /** Disposes the remaining dependencies on real time, after the nodes have stopped. Failures only warn. */
   async disposeAll(): Promise<void> {
     const queues = new Map<object, CreatedDep[]>()
-    for (const created of this.#open.values()) {
-      const key = (created.node.system as SystemCore).features.disposesInReverse
-        ? created.node
-        : created
-      queues.set(key, [created, ...(queues.get(key) ?? [])])
-    }
+    for (const created of this.#open.values())
+      queues.set(created.node, [created, ...(queues.get(created.node) ?? [])])
     await Promise.all(
       Array.from(queues.values(), async (queue) => {
         for (const created of queue) await this.#dispose(created)
@@ -40,10 +35,10 @@ export class OwnedDeps {
     )
   }
 
-  async #dispose({ name, dep, factory, node }: CreatedDep): Promise<void> {
+  async #dispose({ name, dep, factory }: CreatedDep): Promise<void> {
     try {
       if (!(await this.#take(dep))) return
-      if (await finishes({ factory, node }, Promise.resolve(disposerOf(dep)?.()))) return
+      if (await finishes(factory, Promise.resolve(disposerOf(dep)?.()))) return
       warn(
         `the disposer of ${name} did not finish within ${WAIT_MS} ms`,
         'A handler of a crashed node may still hold a connection, and its locks. See docs/testing/real-io.md#a-real-database',
@@ -73,7 +68,7 @@ async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
     if (second !== dep) await disposerOf(second)?.()
   }
   await finishes(
-    { factory, node },
+    factory,
     again().catch(() => {}),
   )
   if (second !== dep) freshFactories.add(factory)
@@ -84,12 +79,9 @@ async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
  * Returns whether `work` finishes in time. If `factory` is in `slowFactories`, the timeout is short, so that a factory
  * that hangs does not slow down every run.
  */
-async function finishes(
-  { factory, node }: Pick<CreatedDep, 'factory' | 'node'>,
-  work: Promise<unknown>,
-): Promise<boolean> {
+async function finishes(factory: CreatedDep['factory'], work: Promise<unknown>): Promise<boolean> {
   const isDone = await isDoneWithin(work, slowFactories.has(factory) ? BRIEF_WAIT_MS : WAIT_MS)
-  if (!isDone && (node.system as SystemCore).features.skipsHungDisposers) slowFactories.add(factory)
+  if (!isDone) slowFactories.add(factory)
   // If `work` ever finishes, it did not hang, so give the factory its full timeout again.
   void Promise.allSettled([work]).then(() => slowFactories.delete(factory))
   return isDone
@@ -107,7 +99,7 @@ const printed = new Set<string>()
 const factoryOf = new WeakMap<object, object>()
 /** The factories assumed to create a new object on each call. */
 const freshFactories = new WeakSet<object>()
-/** With `skipsHungDisposers`, the factories that timed out, or whose dependency's disposer did. */
+/** The factories that timed out, or whose dependency's disposer did. */
 const slowFactories = new WeakSet<object>()
 const WAIT_MS = 1_000
 const BRIEF_WAIT_MS = 10

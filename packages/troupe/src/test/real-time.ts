@@ -1,5 +1,4 @@
 import { ActorSystem, Behaviors, type Logger, nodePlatform, type Random } from '@troupe/actor'
-import { featureFlagsOf } from '@troupe/actor/spi'
 import { Cluster, localClusterSettings } from '@troupe/cluster'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore } from '@troupe/testkit'
@@ -51,7 +50,7 @@ export class RealBackend implements Backend {
 
   constructor(app: App, opened: PersistenceStore, options: TestAppOptions, record: TestRecord) {
     this.record = record
-    record.watch(this.messages, app)
+    record.watch(this.messages)
     this.owned = options.disposeDeps === true ? new OwnedDeps() : undefined
     this.options = options
     this.hasArbiter = options.arbiter === true
@@ -233,7 +232,6 @@ class RealMachine implements Machine {
     const platform = nodePlatform()
     const clock = { ...platform.clock, wallMs: () => backend.now() }
     const system = ActorSystem.create(Behaviors.empty, app.name, {
-      defaults: app.defaults,
       platform: { ...platform, clock, network: incarnation.network },
       logger: logger.child({ node: name }),
       observer,
@@ -270,10 +268,8 @@ class RealMachine implements Machine {
       this.port = Number(cluster.self.address.split(':').at(-1))
       const keys = backend.hasArbiter ? backend.slots.storeOf(cluster, travel) : this.#keyStore
       backend.record.follow(this, system, () => backend.now())
-      if (featureFlagsOf(app.defaults).runsAppAsMember) {
-        this.joining = cluster
-        waits()
-      }
+      this.joining = cluster
+      waits()
       const node = await RunningNode.start(app, cluster, {
         name,
         store: backend.store.viewOf(travel, name),

@@ -1,9 +1,8 @@
 /** Records a test app's timeline, and the errors that reached no caller. */
 import type { ActorSystem } from '@troupe/actor'
-import { topLevelNameOf, type Mistake, featureFlagsOf } from '@troupe/actor/spi'
+import { topLevelNameOf, type Mistake } from '@troupe/actor/spi'
 import type { MessageLog } from '@troupe/testkit/cluster'
 import { inspect } from 'node:util'
-import type { App } from '../api/app.ts'
 import { printable, printableLines } from '../terminal.ts'
 import { timelineLines } from '../entity/timeline/text.ts'
 import { Timeline } from '../entity/timeline/timeline.ts'
@@ -40,7 +39,6 @@ export class TestRecord implements TimelineSink {
   readonly #listedWarnings = new Set<string>()
   readonly #lasting = new Set<`${Part}.${string}`>()
   #messages: MessageLog | undefined
-  #expectsFaultErrors = false
   /** When a fault last began or ended, or a node stopped. */
   #disturbedAt = -Infinity
   /** Whether a fault was injected or a node has stopped. Deploys do not count. */
@@ -82,12 +80,11 @@ export class TestRecord implements TimelineSink {
   }
 
   /**
-   * Returns whether `error` is a failed request that a current or recent fault explains. Always false without the
-   * `expectsFaultErrors` switch. A fault stops counting after `RECOVERY_MS`, so that an actor that never replies is
-   * still reported.
+   * Returns whether `error` is a failed request that a current or recent fault explains. A fault stops counting after
+   * `RECOVERY_MS`, so that an actor that never replies is still reported.
    */
   #followsFault(error: Error, beganAt: number): boolean {
-    if (!this.#expectsFaultErrors || ![error, error.cause].some(isLostRequest)) return false
+    if (![error, error.cause].some(isLostRequest)) return false
     const lastAt = Math.max(this.#disturbedAt, this.#messages?.interceptedAt ?? -Infinity)
     return this.#lasting.size + this.faultRounds > 0 || beganAt < lastAt + RECOVERY_MS
   }
@@ -112,9 +109,7 @@ export class TestRecord implements TimelineSink {
   /**
    * Prints actors' errors and warnings. Under `strict: 'all'` or `'warnings'`, also adds distinct errors to `errors`.
    */
-  watch(messages: MessageLog, app: App): void {
-    const { expectsFaultErrors, failsEmptyChecks } = featureFlagsOf(app.defaults)
-    this.#expectsFaultErrors = expectsFaultErrors
+  watch(messages: MessageLog): void {
     this.#messages = messages
     const listsMistakes = this.#strict === 'all' || this.#strict === 'warnings'
     messages.isStrict = this.listsWarnings
@@ -123,12 +118,12 @@ export class TestRecord implements TimelineSink {
     messages.onEmptyCheck = (text) => {
       this.#logger?.warn({}, text)
       this.#print(text, printableLines(text), 'Warning')
-      if (failsEmptyChecks && !messages.hasTestEnded) this.#list(text, printableLines(text))
+      if (!messages.hasTestEnded) this.#list(text, printableLines(text))
     }
     messages.onMistake = (actor, thrown, isRetry) => {
       if (this.#isClosed) return
       const error = isError(thrown) ? thrown : new Error(textOf(thrown), { cause: thrown })
-      if (expectsFaultErrors && this.#hasFaults && isStoreOutage(error)) return
+      if (this.#hasFaults && isStoreOutage(error)) return
       const stack = stackOf(error)
       const reason = isError(error.cause) ? error.cause.message.slice(0, 1_000) : ''
       const cause = stack.includes(reason) ? '' : `\n  caused by: ${reason}`

@@ -29,16 +29,15 @@ export interface TestAppOptions<Deps = unknown> {
   readonly real?: boolean
   /**
    * Whether the store decides which side survives a partition, as under `troupe start`. Store faults then also affect
-   * membership. With false, the downing strategy decides. Default: true if the app has `defaults` and its cluster
-   * settings allow it (for example, no `seeds` or `downing`). In `expectSteady`, the default is also true without
-   * `defaults`.
+   * membership. With false, the downing strategy decides. Default: true, unless the cluster settings rule it out, as
+   * `seeds` and `downing` do.
    */
   readonly arbiter?: boolean
   /** Dependencies to use in place of the app's factories. All nodes share them. */
   readonly deps?: Partial<Deps>
   /**
    * Whether to dispose the app's dependencies after each test or run, even on crashed nodes. Skips those passed in
-   * `deps`, and shared objects that a factory returns more than once. Default: true if the app has `defaults`.
+   * `deps`, and shared objects that a factory returns more than once. Default: true.
    */
   readonly disposeDeps?: boolean
   /** A store object, or, if `real` is set, also a folder or PostgreSQL URL. Default: a new store in memory. */
@@ -46,7 +45,7 @@ export interface TestAppOptions<Deps = unknown> {
   /**
    * Makes `stop` reject if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of
    * actors, and unserializable messages to sharded actors and singletons. For `'warnings'`, see `WithWarnings`.
-   * Default: `'warnings'` for an app with `defaults`, and otherwise false.
+   * Default: `'warnings'`.
    */
   readonly strict?: boolean | 'all'
   /**
@@ -100,7 +99,7 @@ export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
   readonly deps: Deps
   /** Stops the node at once, without a graceful shutdown. */
   crash(): void
-  /** Crashes the node if it runs, and starts it again. With `defaults: '0.11'`, rejects if it cannot join in 2 minutes. */
+  /** Crashes the node if it runs, and starts it again. Rejects if it cannot join in 2 minutes. */
   restart(): Promise<void>
   /** Stops the node gracefully. Resolves when it is down, also if it crashes first. */
   leave(): Promise<void>
@@ -406,7 +405,7 @@ export type WithWarnings<Options> = Omit<Options, 'strict'> & {
   /**
    * Makes `stop` reject if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of
    * actors, and unserializable messages. `'warnings'` adds the runtime's warnings about mistakes, such as mutating a
-   * replicated value. Default: `'warnings'` for an app with `defaults`, and otherwise false.
+   * replicated value. Default: `'warnings'`.
    */
   readonly strict?: boolean | 'all' | 'warnings'
 }

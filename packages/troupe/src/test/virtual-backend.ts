@@ -1,5 +1,5 @@
 import { reasonOf } from '@troupe/actor'
-import { featureFlagsOf, timerTask } from '@troupe/actor/spi'
+import { timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore, TestKitError } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
@@ -34,7 +34,6 @@ export function clusterOptions(options: TestAppOptions, app?: App): TestClusterO
     nodes,
     arbiter,
     virtualGlobals: true,
-    defaults: (node) => (deployed.get(node)?.app ?? app)?.defaults,
     settings: (node) =>
       clusterSettingsOf(node.name, deployed.get(node) ?? (app && { app }), options),
     ...(logger && { logger: ({ name }) => logger.child({ node: name }) }),
@@ -59,7 +58,7 @@ export async function virtualBackend(
   record?: TestRecord,
 ): Promise<Backend> {
   const { world, network } = cluster
-  if (featureFlagsOf(app.defaults).passesLocks) internalsOf(world).sockets.blockedMs = BLOCKED_MS
+  internalsOf(world).sockets.blockedMs = BLOCKED_MS
   const random = cluster.random('store')
   const roster = rosters.get(world)
   const store = new TestStore(opened, random, roster)
@@ -78,7 +77,7 @@ export async function virtualBackend(
   const origin = cluster.nodes[0].wall.at(world.now) - world.now
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
-  record?.watch(world.messages, app)
+  record?.watch(world.messages)
   // `hold` sets a timer for each entity's due time, so that `fastForward` cannot skip past it. While all nodes are
   // down, overdue entities move to `resting` and get no timer, which keeps long outages fast.
   const resting = new Map<string, number>()

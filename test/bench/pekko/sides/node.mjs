@@ -26,7 +26,7 @@ const Cart = EntityType.create('cart', () => {
 })
 
 const host = '127.0.0.1'
-const node = await start(defineApp({ name: 'race', defaults: '0.11', entities: { cart: Cart } }), {
+const node = await start(defineApp({ name: 'race', entities: { cart: Cart } }), {
   store: memoryStore(),
   cluster: { host, advertisedHost: host, port: Number(port), seeds: [`${host}:${seed}`] },
 })

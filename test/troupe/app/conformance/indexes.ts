@@ -1,7 +1,6 @@
-import { entity, type FindOptions, type IndexPart, type Self, UserError } from 'troupe'
+import { defineApp, entity, type FindOptions, type IndexPart, type Self, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it, type TestOptions } from 'vitest'
-import { defineApp } from '../../../kits/app.ts'
 import { range } from '../watched-store.ts'
 import { all, type Backend, until } from './backend.ts'
 

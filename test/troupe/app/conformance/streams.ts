@@ -1,7 +1,6 @@
-import { entity, type StreamOptions, UserError } from 'troupe'
+import { defineApp, entity, type StreamOptions, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
-import { defineApp } from '../../../kits/app.ts'
 import { range } from '../watched-store.ts'
 import { all, type Backend } from './backend.ts'
 

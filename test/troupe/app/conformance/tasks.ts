@@ -1,7 +1,6 @@
-import { entity, UserError } from 'troupe'
+import { defineApp, entity, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
 import { beforeEach, expect, it } from 'vitest'
-import { defineApp } from '../../../kits/app.ts'
 import { range, sleep } from '../watched-store.ts'
 import { all, type Backend, until } from './backend.ts'
 
