@@ -62,16 +62,10 @@ export const callMutants: readonly Mutant[] = [
     'false',
   ),
   mutant(
-    'receipts: a released owner runs a retry again',
+    'receipts: forgotten is not raised over client sessions',
     'record/history/call-history',
     'if (!this.#clients?.bytes) return forgotten',
     'return forgotten',
-  ),
-  mutant(
-    'receipts: a downgrade loses the receipts',
-    'record/history/call-history',
-    '=== undefined) log.add(receipt)',
-    '=== undefined) continue',
   ),
   mutant(
     'receipts: the result at the floor is dropped',
@@ -338,12 +332,6 @@ export const callMutants: readonly Mutant[] = [
     'record/loaded-record',
     ' && !hasRows(record))',
     ')',
-  ),
-  mutant(
-    'record: a record is removed beside a member without rows',
-    'record/loaded-record',
-    'this.#environment.mayUseRows && fence !== undefined',
-    'fence !== undefined',
   ),
   mutant(
     'record: a removed record keeps its revision',

@@ -11,7 +11,6 @@ const SITUATIONS = [
   'read own changes',
   'read changes that were not durable',
   'read on a deposed owner',
-  'member without rows',
   'rows Conflict',
   'late write Conflict',
   'late write Written',

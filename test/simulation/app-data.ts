@@ -14,7 +14,6 @@
 import assert from 'node:assert/strict'
 import type { NodeContext } from 'troupe'
 import type { TestApp } from 'troupe/test'
-import type { SimulatedNode } from 'troupe/testkit/cluster'
 import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
 import type { App } from '../../packages/troupe/src/api/app.ts'
 import { LINK_SETTINGS } from '../../packages/troupe/src/node/running-node.ts'
@@ -52,21 +51,16 @@ const FREEZE_MS = 11_000
 /** Returns how often each situation of interest was reached. */
 export async function simulateData(options: PlayOptions): Promise<Record<string, number>> {
   const reached: Record<string, number> = {}
-  const withoutRows = new WeakSet<SimulatedNode>()
   await checkSimulation(
     'app-data',
     {
       ...clusterOptions({}),
       arbiter,
-      settings: (node) => ({
-        ...LINK_SETTINGS,
-        ...QUICK_FAILOVER,
-        disabledFeatures: withoutRows.has(node) ? ['FrameMac', 'EntityRows'] : ['FrameMac'],
-      }),
+      settings: { ...LINK_SETTINGS, ...QUICK_FAILOVER },
       virtualTimeMax: '3d',
       ...options,
     },
-    (simulation) => new Run(simulation, withoutRows, reached).play(),
+    (simulation) => new Run(simulation, reached).play(),
   )
   return reached
 }
@@ -81,8 +75,6 @@ type Deposed = (typeof DEPOSED)[number]
 
 class Run {
   readonly #simulation: Simulation
-  /** These claim to run Troupe 0.2.0, for which new features wait. */
-  readonly #withoutRows: WeakSet<SimulatedNode>
   readonly #workload: Workload
   readonly #scenario: Scenario
   readonly #history: History
@@ -98,14 +90,9 @@ class Run {
   readonly #armed = new Set<'Freeze' | 'Crash'>()
   readonly #pending: Promise<unknown>[] = []
 
-  constructor(
-    simulation: Simulation,
-    withoutRows: WeakSet<SimulatedNode>,
-    reached: Record<string, number>,
-  ) {
+  constructor(simulation: Simulation, reached: Record<string, number>) {
     const fail = (error: unknown) => simulation.cluster.world.background(Promise.reject(error))
     this.#simulation = simulation
-    this.#withoutRows = withoutRows
     this.#workload = new Workload(simulation.random('data'), STORM_MS)
     this.#scenario = SCENARIOS[simulation.seed % SCENARIOS.length]!
     this.#history = new History(reached)
@@ -215,13 +202,11 @@ class Run {
     ])
     const planned = restarts.map((restart) => ({
       ...restart,
-      readsRows:
-        this.#scenario === 'Calm' || restart.release === 2 || workload.pick([true, true, false]),
       call: workload.call(workload.pick(QUIET_BOXES), [workload.paint()]),
     }))
     for (const restart of this.#simulation.workload('restarts', planned)) {
       await this.#simulation.clock.advance(STORM_MS / (restarts.length + 2))
-      await this.#restart(restart.node, restart.release, restart.readsRows)
+      await this.#restart(restart.node, restart.release)
       if (this.#scenario === 'Calm') await whenAllReady(this.#backend)
       // The only write of this box for a long time, perhaps by a release without the new index.
       this.#pending.push(this.#call(restart.call))
@@ -229,14 +214,11 @@ class Run {
   }
 
   /** A graceful leave, and a start with this release. */
-  async #restart(index: number, release: Release, readsRows: boolean): Promise<void> {
+  async #restart(index: number, release: Release): Promise<void> {
     const node = this.#simulation.nodes[index]!
     if (node.isRunning)
       await node.whileRunning(node.system.terminate('deploy')).catch(unlessUnavailable)
     this.#release = release
-    if (readsRows) this.#withoutRows.delete(node)
-    else this.#withoutRows.add(node)
-    if (!readsRows) this.#history.count('member without rows')
     await node.restart().catch(unlessUnavailable)
   }
 
@@ -250,8 +232,8 @@ class Run {
       this.#scenario === 'Takeover' ? this.#release : this.#workload.pick([this.#release, 2])
     for (const [node, machine] of this.#backend.machines.entries()) {
       const isCurrent = machine.node?.caller.type('box').definition.indexes.size === release
-      if (isCurrent && !this.#withoutRows.has(this.#simulation.nodes[node]!)) continue
-      await this.#restart(node, release, true)
+      if (isCurrent) continue
+      await this.#restart(node, release)
       await whenAllReady(this.#backend)
     }
     this.#release = release

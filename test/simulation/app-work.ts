@@ -9,7 +9,6 @@ import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import { memoryStore, type PersistenceStore } from 'troupe/persistence'
 import type { TestApp } from 'troupe/test'
-import type { SimulatedNode } from 'troupe/testkit/cluster'
 import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
 import type { App } from '../../packages/troupe/src/api/app.ts'
 import type { Attempt } from '../../packages/troupe/src/node/attempt.ts'
@@ -42,20 +41,16 @@ const HARMS_MAX = 8
 /** Returns how often each situation of interest was reached. */
 export async function simulateWork(options: PlayOptions): Promise<Record<string, number>> {
   const reached: Record<string, number> = {}
-  const withoutRows = new WeakSet<SimulatedNode>()
   await checkSimulation(
     'app-work',
     {
       ...clusterOptions({}),
       arbiter,
-      settings: (node) => ({
-        ...LINK_SETTINGS,
-        disabledFeatures: withoutRows.has(node) ? ['FrameMac', 'EntityRows'] : ['FrameMac'],
-      }),
+      settings: LINK_SETTINGS,
       virtualTimeMax: 30 * 24 * HOUR_MS,
       ...options,
     },
-    (simulation) => new Run(simulation, withoutRows, reached).play(),
+    (simulation) => new Run(simulation, reached).play(),
   )
   return reached
 }
@@ -79,7 +74,6 @@ interface Restart {
   readonly atMs: number
   readonly node: number
   readonly version: number
-  readonly readsRows: boolean
 }
 
 /** What a caller was told. */
@@ -88,7 +82,6 @@ type Answer = { readonly result: unknown } | 'refused' | 'unknown'
 class Run {
   readonly #simulation: Simulation
   readonly #random: Random
-  readonly #withoutRows: WeakSet<SimulatedNode>
   readonly #reached: Record<string, number>
   readonly #store = memoryStore()
   readonly #releases = [1, 2].map((version) =>
@@ -113,20 +106,14 @@ class Run {
   readonly #harms = new Map<number, number>()
   /** Attempts that a proxy delivers once more after the outage. */
   readonly #held: (() => Promise<unknown>)[] = []
-  /** Every id that was loaded, and those that were claimed for a member that may not read rows. */
+  /** Every id that was loaded. */
   readonly #loaded = new Set<string>()
-  readonly #claimed = new Set<string>()
   /** Entities with work that was postponed after crashes. That counts as its first attempt. */
   readonly #postponed = new Set<string>()
 
-  constructor(
-    simulation: Simulation,
-    withoutRows: WeakSet<SimulatedNode>,
-    reached: Record<string, number>,
-  ) {
+  constructor(simulation: Simulation, reached: Record<string, number>) {
     this.#simulation = simulation
     this.#random = simulation.random('work')
-    this.#withoutRows = withoutRows
     this.#reached = reached
   }
 
@@ -197,7 +184,6 @@ class Run {
       atMs: ((i + random.next()) * STORM_MS) / versions.length,
       node: random.below(3),
       version,
-      readsRows: random.below(3) > 0,
     }))
     const startedAt = clock.now
     await Promise.all([
@@ -228,9 +214,8 @@ class Run {
     this.#traps.clear()
     // Every node gets the latest release.
     const version = Math.max(1, ...versions)
-    for (const [node, machine] of this.#simulation.nodes.entries()) {
-      if (version > 1 || this.#withoutRows.has(machine))
-        await this.#restart({ atMs: 0, node, version, readsRows: true })
+    for (const node of this.#simulation.nodes.keys()) {
+      if (version > 1) await this.#restart({ atMs: 0, node, version })
       await whenAllReady(this.#backend)
     }
     await this.#app.clock.advance(Math.max(startedAt + HARM_MS - clock.now, 180_000))
@@ -384,15 +369,12 @@ class Run {
   }
 
   /** A graceful leave, and a start with another release. */
-  async #restart({ atMs, node: index, version, readsRows }: Restart): Promise<void> {
+  async #restart({ atMs, node: index, version }: Restart): Promise<void> {
     const node = this.#simulation.nodes[index]!
     await this.#simulation.clock.advance(atMs)
     if (node.isRunning)
       await node.whileRunning(node.system.terminate('deploy')).catch(unlessNodeIsDown)
     this.#version = version
-    if (readsRows) this.#withoutRows.delete(node)
-    else this.#withoutRows.add(node)
-    if (!readsRows) this.#count('member without rows')
     await node.restart().catch(unlessNodeIsDown)
   }
 
@@ -435,7 +417,6 @@ class Run {
     return withMethods(store, {
       load: (id, epoch, fence) => {
         this.#loaded.add(id)
-        if (fence?.claimsId) this.#claimed.add(id)
         return store.load(id, epoch, fence)
       },
       write: async (write) => {
@@ -550,11 +531,10 @@ class Run {
       assert.deepEqual(keys, [], `${id} still has rows`)
       assert.equal((await store.events(id, 0, 1)).length, 0, `${id} still has receipts`)
       if (!/^(note|relay)\|/.test(id)) continue
-      // Any record fences epoch 0. A claim is a record that was never written.
+      // Any record fences epoch 0.
       if ((await store.load(id, 0)).type === 'Loaded') continue
       const record = await store.load(id, Number.MAX_SAFE_INTEGER)
-      const isClaim = this.#claimed.has(id) && record.type === 'Loaded' && record.revision === 0
-      assert.ok(isClaim, `${id} still has a record: ${inspect(record)}`)
+      assert.fail(`${id} still has a record: ${inspect(record)}`)
     }
     const listed = { until: Number.MAX_SAFE_INTEGER, limit: 3 }
     assert.deepEqual(await store.due!(listed), [], 'work is still listed')

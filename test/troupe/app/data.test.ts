@@ -4,7 +4,7 @@ import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import { all } from './conformance/backend.ts'
-import { complaints, range, sleep, watchedStore } from './watched-store.ts'
+import { range, sleep, watchedStore } from './watched-store.ts'
 
 const shop = entity('shop', {
   state: { calls: 0 },
@@ -28,13 +28,6 @@ const shop = entity('shop', {
       self.state.calls++
       const value = self.collection('items').get('k0')
       return [await value.catch(() => 'missing'), self.state.calls]
-    },
-    forgiven(self) {
-      try {
-        self.append('sales', '')
-      } catch {
-        self.state.calls++
-      }
     },
     async gather(self, count: number) {
       const values = await Promise.all(
@@ -185,19 +178,6 @@ it('a call is retried when a collection read fails in the store, even if the met
   await t.restart()
   await t.client.shop('s').careless()
   await t.clock.advance('1s')
-})
-
-it('calls that write to a collection or stream wait until every cluster member is known to support row storage', async () => {
-  const { logger, phrases } = complaints()
-  const { store, contentOf } = watchedStore()
-  await using t = await testApp(app, { store, logger, nodes: 1 })
-  const members = vi.spyOn(node.cluster, 'allReadRows', 'get').mockReturnValue(false)
-  await expect(t.client.shop('s', { timeout: '2s' }).forgiven()).rejects.toThrow('every member')
-  const waiting = t.client.shop('s').sell('k')
-  expect([await t.client.shop('s').count(), await t.client.shop('s').size()]).toEqual([1, 0])
-  expect(await contentOf('shop|s')).toMatchObject({ format: 1 })
-  members.mockRestore()
-  expect([await waiting, phrases]).toEqual([1, []])
 })
 
 it("an app fails to start on a store without row support, and the error names the app's collections and streams", async () => {

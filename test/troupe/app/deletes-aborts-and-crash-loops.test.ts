@@ -5,7 +5,7 @@ import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { expect, it, onTestFinished } from 'vitest'
 
-it("a deleted entity's record is removed from the store only once all cluster members support row storage", async () => {
+it("a deleted entity's record is removed from the store once no retry of its calls can arrive", async () => {
   const note = entity('note', {
     state: '',
     methods: {
@@ -17,15 +17,12 @@ it("a deleted entity's record is removed from the store only once all cluster me
   const store = memoryStore()
   // Any record fences epoch 0.
   const hasRecord = async () => (await store.load('note|a', 0)).type === 'Fenced'
-  const old = await testApp(app, { store, cluster: { disabledFeatures: ['EntityRows'] } })
-  await old.nodes[0].client.note('a').put('text')
-  await old.nodes[0].client.note('a').drop()
-  await old.clock.advance('2m')
-  await old.stop()
+  await using t = await testApp(app, { store })
+  await t.nodes[0].client.note('a').put('text')
+  await t.nodes[0].client.note('a').drop()
   expect(await hasRecord()).toBe(true)
 
-  await using t = await testApp(app, { store })
-  await t.clock.advance('30s')
+  await t.clock.advance('2m')
 
   expect(await hasRecord()).toBe(false)
 })

@@ -308,15 +308,6 @@ it('the repair action Purge erases an entity, and a duplicate Purge does not era
   expect((await app.inspect('user', 'u')).state).toMatchObject({ name: 'Bob' })
 })
 
-it('while the cluster lacks the EntityRows feature, the repair action Drop fails with an error that mentions release 0.2.0', async () => {
-  await using app = await testApp(appOf(), { cluster: { disabledFeatures: ['EntityRows'] } })
-  const { work, change } = toolsOf(app)
-  await app.client.user('u').plan('fail', 86_400_000)
-
-  await expect(change('Drop', (await work())[0]!)).rejects.toThrow(/nothing was changed.*0\.2\.0/)
-  expect(await work()).toHaveLength(1)
-})
-
 it('listing stored reminders, sends and tasks fails with an error that names peek() if the store lacks that method', async () => {
   await using app = await testApp(appOf(), {
     store: { ...watchedStore().store, peek: undefined } as never,

@@ -31,7 +31,7 @@ it('a warmed-up entity with 1,600 stored idempotency keys handles a call with a 
   expect(await Promise.all(range(1_600).map(add))).toEqual(first)
 })
 
-it("an entity writes no separate row for a client call's receipt, and stores the full call id at shutdown", async () => {
+it("an entity writes no separate row for a client call's receipt, and keeps it in a client session at shutdown", async () => {
   const { store, contentOf } = watchedStore()
   let node!: RunningNode
   const app = defineApp({
@@ -52,6 +52,6 @@ it("an entity writes no separate row for a client call's receipt, and stores the
 
   await Promise.all([node.system.terminate(), t.clock.advance('1m')])
   const { text } = await contentOf('counter|a')
-  expect(text).toContain(attempt.callId)
-  expect(text).not.toContain('forgotten')
+  expect(text).toContain(`"clients":{"sessions":[["${'a'.repeat(32)}"`)
+  expect(text).not.toContain(attempt.callId)
 })

@@ -18,11 +18,6 @@ import type { RecordEnvironment } from '../record/loaded-record.ts'
 
 export interface Environment extends NodeContext, RecordEnvironment, Pick<Transport, 'page'> {
   readonly persistence: Persistence
-  /**
-   * Whether the store supports rows, and this node may start using them (see `trustsRows`). Existing rows are read
-   * regardless.
-   */
-  readonly keepsRows: boolean
   readonly deps: unknown
   readonly caller: Caller
   readonly guard: CrashGuard

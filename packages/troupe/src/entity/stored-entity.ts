@@ -282,7 +282,7 @@ export class StoredEntity {
   }
 
   async close(): Promise<void> {
-    if (this.record.isUntidy || this.record.history.needsDowngrade(this.now())) this.changed()
+    if (this.record.isUntidy) this.changed()
     await this.durable()
     this.discard({ type: 'Retry', reason: `${this.storeId} has stopped` })
   }
@@ -386,11 +386,9 @@ export class StoredEntity {
 
 /** Fences the entity's earlier owners, and returns what is stored. */
 export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Loaded' }> {
-  const { persistence, keepsRows, mayUseRows } = owner.environment
+  const { persistence, mayUseRows } = owner.environment
   const id = qualified(owner.definition.name, owner.id)
-  // Fencing a whole shard does not stop nodes on release 0.2.0. If the cluster may include such nodes, also fence this
-  // entity individually.
-  const fence = keepsRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
+  const fence = mayUseRows ? { group: groupOf(owner), claimsId: false } : undefined
   const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
   if (loaded.type === 'Loaded') return loaded
   owner.fenced(loaded.epoch)

@@ -120,7 +120,7 @@ export class RepairTools {
 
   async #purge(entity: Target, generation: number): Promise<Repaired> {
     const { persistence } = this.#environment
-    if (!this.#environment.keepsRows)
+    if (!this.#environment.mayUseRows)
       throw refused(
         persistence.hasRows
           ? "the store did not pass the probe of its rows, so no entity is removed; see the warning at this node's start"
@@ -179,20 +179,12 @@ export class RepairTools {
   }
 
   async #askOwner({ type, id }: Target, repair: Repair): Promise<Repaired> {
-    const { caller, cluster, timers } = this.#environment
+    const { caller, timers } = this.#environment
     if (!caller.types.has(type)) {
       const message = `the app has no entity() type ${type}, so no node owns its entities and nothing was changed. If it was removed, deploy it again as entity('${type}', { state: {}, methods: {} })`
       throw new TroupeError('UNKNOWN_ENTITY', message)
     }
     const startedAt = timers.elapsed()
-    // Nodes on release 0.2.0 ignore repair commands. `allReadRows` shows that every member runs a later release.
-    while (!cluster.allReadRows && !timers.isStopped) {
-      if (timers.elapsed() - startedAt >= RELEASES_MS)
-        throw refused(
-          'a member runs Troupe 0.2.0 or does not respond; finish the upgrade, and check troupe status',
-        )
-      await timers.sleep(PAUSE_MS)
-    }
     const create = (replyTo: ActorRef<Reply>): Command => ({ type: 'Repair', repair, replyTo })
     return JSON.parse(await this.#repeat({ type, id }, create, startedAt)) as Repaired
   }
@@ -205,7 +197,7 @@ export class RepairTools {
   ): Promise<string> {
     const { caller, timers } = this.#environment
     const ref = caller.ref(type, id)
-    let reason = 'the owner did not reply, or runs an earlier release of Troupe'
+    let reason = 'the owner did not reply'
     while (timers.elapsed() - startedAt < CALL_TIMEOUT_MS - ASK_MS && !timers.isStopped) {
       const reply = await ref.ask(create, { timeoutMs: ASK_MS }).catch((error: unknown) => {
         if (!(error instanceof ActorError)) throw error
@@ -240,4 +232,3 @@ function refused(reason: string): TroupeError {
 
 const ASK_MS = 8_000
 const PAUSE_MS = 200
-const RELEASES_MS = 3_000

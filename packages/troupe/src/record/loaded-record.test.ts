@@ -26,7 +26,6 @@ const NOW = START + 1
 
 const STORES = {
   'a store with rows': { hasDueIndex: true, mayUseRows: true, fence: FENCE },
-  'a member without rows': { hasDueIndex: true, mayUseRows: false, fence: FENCE },
   'a store without rows': { hasDueIndex: true, mayUseRows: false, fence: undefined },
   'a store without a due index': { hasDueIndex: false, mayUseRows: false, fence: undefined },
 }
@@ -150,7 +149,7 @@ describe.each(Object.keys(STORES) as Store[])('LoadedRecord.nextWrite (store: %s
       state: null,
       forgetUpTo: 8,
       tags: [],
-      ...(mayUseRows ? { removes: true } : { expiresAt: fence && later }),
+      ...(mayUseRows && { removes: true }),
     })
     record.written(later)
     expect(write(later).after).toBe(mayUseRows ? 0 : 9)

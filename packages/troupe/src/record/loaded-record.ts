@@ -303,7 +303,7 @@ export class LoadedRecord {
       // afterward, to remove the receipts.
       const endAt = Math.max(this.history.sessionsEndAt, this.#attempts?.lastExpiry(now) ?? 0)
       if (endAt < now && !record.hasReceipts && !hasRows(record))
-        return this.#removal({ id, epoch, after, fence }, rows, now)
+        return this.#removal({ id, epoch, after, fence }, rows)
       const removableAt = endAt < now ? Infinity : endAt + 1
       dueAt = roundUp(Math.min(this.sweepAt, removableAt), REMOVAL_BATCH_MS)
     }
@@ -371,16 +371,14 @@ export class LoadedRecord {
     return Math.min(this.sweepAt, scrubAt, eraseAt, resultsAt)
   }
 
-  #removal(head: WriteHead, rows: Write['rows'], now: number): Write {
+  #removal(head: WriteHead, rows: Write['rows']): Write {
     const { after, fence } = head
     const emptied = { ...head, events: [], state: null, forgetUpTo: after, tags: [] }
-    const removes = this.#environment.mayUseRows && fence !== undefined
-    // Removing the record requires `mayUseRows`, so otherwise only empty it. If the store supports rows, set an expiry,
-    // which wakes the entity to retry the removal.
-    const expiresAt = removes || fence === undefined ? undefined : now
-    this.#listedAt = expiresAt ?? Infinity
+    // A store without rows cannot remove a record, so there it is only emptied.
+    const removes = fence !== undefined
+    this.#listedAt = Infinity
     this.#writingRevision = removes ? 0 : after + 1
-    return removes ? { ...emptied, removes } : { ...emptied, rows, expiresAt }
+    return removes ? { ...emptied, removes } : { ...emptied, rows }
   }
 }
 

@@ -36,9 +36,8 @@ export interface EntityRecord {
    */
   readonly forgotten?: number | undefined
   /**
-   * The receipts of clients that number their calls. Releases up to 0.3.0 ignore this field, and would rerun those
-   * calls. To make the old releases refuse retries instead, `forgotten` is stored with a later time. The true time is
-   * in `clients.forgotten`.
+   * The receipts of clients that number their calls. While this field holds results, `forgotten` is raised to cover the
+   * deadlines of their calls. The true time is in `clients.forgotten`.
    */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined

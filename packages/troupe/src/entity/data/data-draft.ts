@@ -36,8 +36,6 @@ import type {
 
 export interface DraftOwner {
   checkOpen(): void
-  /** Throws if a cluster member runs a release without collections and streams. */
-  requireRows(): void
   /** Throws `error`, and fails the call even if the method catches it. */
   refuse(error: Error): never
 }
@@ -149,7 +147,6 @@ export class DataDraft implements DataChange {
     const { rows } = this
     if (rows.has(path)) this.bytes -= sizeOf(path, rows.get(path))
     if (text === undefined && this.#base === undefined) return void rows.delete(path)
-    if (this.#entity.record.data === undefined) this.#owner.requireRows()
     rows.set(path, text)
     this.bytes += sizeOf(path, text)
     if (rows.size <= TRANSACTION_ROWS_MAX && this.bytes <= TRANSACTION_BYTES_MAX) return

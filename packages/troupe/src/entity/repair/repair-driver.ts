@@ -31,7 +31,8 @@ export async function repairEntity(
   onPurge: () => void,
 ): Promise<Reply> {
   const { persistence, mayUseRows } = owner.environment
-  if (repair.action === 'Purge' && !mayUseRows) return busy('a member may not read rows')
+  if (repair.action === 'Purge' && !mayUseRows)
+    return busy("the entity's node does not use the store's rows")
   const refusal = loaded && (await setAside(loaded, repair))
   if (refusal !== undefined) return refusal
   const id = qualified(owner.definition.name, owner.id)

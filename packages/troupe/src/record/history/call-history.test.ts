@@ -31,7 +31,7 @@ const CHANGE: Run = { reply: result('1'), hasChanged: true }
 class Entity {
   now = START
   readonly store = new FakeStore()
-  readonly capacity = { mayUseRows: true, mayUseClientSessions: true, resultBytesMax: Infinity }
+  readonly capacity = { mayUseRows: true, resultBytesMax: Infinity }
   history = new CallHistory('e', this.capacity, {}, [], START)
   /** The entity's state: the result of each change, by its name. */
   applied = new Map<string, Reply>()
@@ -114,13 +114,13 @@ class Entity {
   }
 
   /** A new owner takes over. `arrives`: the write in flight is stored, but never confirmed. */
-  reload(arrives = false, isReleased = false): void {
+  reload(arrives = false): void {
     if (arrives) this.#inFlight?.store()
     this.#inFlight = undefined
     this.#isChanged = false
     this.#waiters = []
     this.applied = new Map(this.#storedApplied)
-    const record = { ...this.store.load(), ...(isReleased && { clients: undefined }) }
+    const record = this.store.load()
     const events = record.hasReceipts ? this.store.events : []
     this.history = new CallHistory('e', this.capacity, record, events, this.now)
   }
@@ -351,7 +351,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     expect(
       entity.call(request(numberedId(50, 50), true), () => expect.unreachable()).reply,
     ).toEqual(CHANGE.reply)
-    // The value of `forgotten` for released nodes does not apply here.
+    // The raised value of `forgotten` does not apply here.
     expect(entity.runs(request(numberedId(51, 51), true))).toBe(true)
   })
 
@@ -405,27 +405,15 @@ describe('CallHistory with sequence-numbered client calls', () => {
     },
   )
 
-  it.each([
-    [
-      'the node joined after the last write, and rejects the retry',
-      false,
-      { code: 'CALL_EXPIRED' },
-    ],
-    ['the node was a member at the last write, and returns the stored reply', true, CHANGE.reply],
-  ])(
-    'does not rerun a retried call after failover to a node that ignores stored client sessions (%s)',
-    (_, isMember, reply) => {
-      const entity = new Entity()
-      entity.runs(request(numberedId(1, 1)))
-      entity.capacity.mayUseClientSessions = !isMember
-      entity.flush()
-      entity.reload(false, true)
+  it("raises the record's forgotten over the calls in client sessions, and stores the true time in clients", () => {
+    const entity = new Entity()
+    const call = request(numberedId(1, 1))
+    entity.runs(call)
+    entity.flush()
 
-      expect(
-        entity.call(request(numberedId(1, 1), true), () => expect.unreachable()).reply,
-      ).toMatchObject(reply)
-    },
-  )
+    expect(entity.store.record.forgotten).toBeGreaterThanOrEqual(call.deadline)
+    expect(entity.store.record.clients).toMatchObject({ forgotten: undefined })
+  })
 })
 
 /** One change that its source wants applied once, through any number of requests. */
@@ -489,7 +477,6 @@ class Scenario {
       [3, () => this.#sweep(dice.pick([2, 1_000]))],
       [4, () => this.#finish(this.#some(this.#intents))],
       [1, () => (entity.capacity.mayUseRows = !entity.capacity.mayUseRows)],
-      [2, () => (entity.capacity.mayUseClientSessions = !dice.oneIn(4))],
     )
   }
 

@@ -28,10 +28,11 @@ import { isLive, type Receipt, receiptOf } from './receipt.ts'
 import { isOverdue, Sessions } from './sessions.ts'
 
 export interface Capacity {
-  /** Whether the store supports rows, and every member can read them. */
+  /**
+   * Whether the store supports rows, and this node may start using them (see `trustsRows`). Existing rows are read
+   * regardless.
+   */
   readonly mayUseRows: boolean
-  /** Whether receipts may be stored in `ClientSessions`. The entity's next owner must be able to read that format. */
-  readonly mayUseClientSessions?: boolean
   /** The memory limit for receipts and kept replies, if the entity cannot use rows. */
   readonly resultBytesMax: number
 }
@@ -114,14 +115,6 @@ export class CallHistory {
   /** When the first result in a client session expires. The next write after that time erases the result. */
   get clientResultsEndAt(): number {
     return this.#clients?.firstResultExpiry ?? Infinity
-  }
-
-  /**
-   * Checks whether receipts must move from client sessions to the log, because the next owner may run an older release.
-   */
-  needsDowngrade(now: number): boolean {
-    if (!this.#clients?.bytes || this.#capacity.mayUseClientSessions) return false
-    return this.#clients.lastExpiry >= now
   }
 
   idsOf(call: Call, now: number): string[] {
@@ -243,7 +236,6 @@ export class CallHistory {
   }
 
   write(revision: number, now: number, rows: RowChange[]): HistoryWrite {
-    if (this.needsDowngrade(now)) this.#downgrade(now)
     const clients = this.#clients?.stored(now) ?? []
     if (clients.length === 0) this.#clients = undefined
     const log = this.#log?.write(revision, now)
@@ -253,7 +245,7 @@ export class CallHistory {
       events: log?.events ?? [],
       forgetUpTo: log?.forgetUpTo ?? 0,
       sessions: this.#sessions.stored(now, this.hasRows),
-      forgotten: this.#forgottenByReleased(),
+      forgotten: this.#raisedForgotten(),
       clients: this.#clients && { sessions: clients, forgotten: this.#sessions.forgotten },
       hasReceipts: this.#log !== undefined || undefined,
       receiptRows: this.#rows?.earliest,
@@ -270,27 +262,15 @@ export class CallHistory {
    */
   #addToClient(call: Call, receipt: Receipt, now: number): boolean {
     if (receipt.until > now + CLIENT_SESSION_MS) return false
-    if (call.isRetry || kindOf(call) !== 'Client' || !this.#capacity.mayUseClientSessions)
-      return false
+    if (call.isRetry || kindOf(call) !== 'Client') return false
     return (this.#clients ??= new ClientSessions()).add(receipt)
   }
 
   /**
-   * Moves the receipts in `ClientSessions` to the log, even if the log is full. They cannot go into rows, because a row
-   * lookup may be in progress.
+   * Returns the time to store in `EntityRecord.forgotten`. The format raises it to cover the deadlines of the calls in
+   * `ClientSessions`, and keeps the true time in `clients.forgotten`.
    */
-  #downgrade(now: number): void {
-    const log = (this.#log ??= new ReceiptLog([], now))
-    for (const receipt of this.#clients?.takeReceipts() ?? [])
-      if (log.find(receipt.id, now) === undefined) log.add(receipt)
-  }
-
-  /**
-   * Returns the time to store in `EntityRecord.forgotten`. An entity refuses unknown retries with deadlines up to this
-   * time. Releases up to 0.3.0 cannot read `ClientSessions`, and would rerun the calls recorded there. So the time is
-   * raised to cover their deadlines.
-   */
-  #forgottenByReleased(): number | undefined {
+  #raisedForgotten(): number | undefined {
     const { forgotten } = this.#sessions
     if (!this.#clients?.bytes) return forgotten
     return Math.max(forgotten ?? 0, this.#clients.lastExpiry - SKEW_MS)

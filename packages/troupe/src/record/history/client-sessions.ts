@@ -1,4 +1,4 @@
-import { type CallNumber, formatCallId, parseCallId } from '../../client/call-ids.ts'
+import { type CallNumber, parseCallId } from '../../client/call-ids.ts'
 import { CLIENT_KEY, NOTHING, sizeOf } from '../protocol.ts'
 import type { StoredClient, StoredResult } from '../record.ts'
 import type { Receipt } from './receipt.ts'
@@ -63,18 +63,6 @@ export class ClientSessions {
     session.results.set(number.sequence, result)
     this.bytes += bytesOf(result)
     return true
-  }
-
-  /** Removes and returns all receipts. `isAcknowledged` is unaffected. */
-  takeReceipts(): Receipt[] {
-    const receipts: Receipt[] = []
-    for (const [session, { until, results }] of this.#sessions) {
-      for (const [sequence, floor, value] of results.values())
-        receipts.push({ id: CLIENT_KEY + formatCallId({ session, sequence, floor }), until, value })
-      results.clear()
-    }
-    this.bytes = 0
-    return receipts
   }
 
   stored(now: number): StoredClient[] {
