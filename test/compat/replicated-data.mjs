@@ -10,12 +10,13 @@ import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 
+const CURRENT = resolve(import.meta.dirname, '../..')
 const patient = { timeoutMs: 60_000 }
 
 if (process.send) await serve(...process.argv.slice(2))
 else {
-  const { checkoutOf, COMPARED } = await import('./releases/releases.ts')
-  await drive(checkoutOf(COMPARED.at(-1)), resolve(import.meta.dirname, '../..'))
+  const { checkoutOf, RELEASE } = await import('./releases/releases.ts')
+  await drive(checkoutOf(RELEASE), CURRENT)
 }
 
 async function serve(checkout, path, ...seeds) {
@@ -29,7 +30,8 @@ async function serve(checkout, path, ...seeds) {
   const { lmdbStore } = await load('replicator/lmdb')
   const warn = (_, phrase) => console.log(`  ${checkout}: ${phrase}`)
   const logger = { trace() {}, debug() {}, info() {}, warn, error: warn, child: () => logger }
-  const system = ActorSystem.create(Behaviors.empty, 'mixed', { logger })
+  const beforeUpgrade = checkout !== CURRENT && { defaults: '0.11' }
+  const system = ActorSystem.create(Behaviors.empty, 'mixed', { logger, ...beforeUpgrade })
   const cluster = await Cluster.start(system, { host: '127.0.0.1', port: 0, seeds })
   const data = DistributedData.start(system, {
     expireAfterMs: { 'session-*': 40_000 },

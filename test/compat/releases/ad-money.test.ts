@@ -6,9 +6,9 @@ import { booksOf, Traffic } from '../../bench/ad-money.ts'
 import { type AdProcess, close, openStore, pathsOf } from '../../bench/ad-nodes.ts'
 import { POLL } from '../../processes/support/runtime-process.ts'
 import { root } from '../../repo/repository.ts'
-import { checkoutOf, COMPARED, RUNS_ALL_RELEASES } from './releases.ts'
+import { checkoutOf, RELEASE } from './releases.ts'
 
-const CHECKOUTS = { released: checkoutOf(COMPARED.at(-1)!), current: root }
+const CHECKOUTS = { released: checkoutOf(RELEASE), current: root }
 type Side = keyof typeof CHECKOUTS
 
 const SIZE = { width: 300, height: 250 }
@@ -109,7 +109,7 @@ async function openCluster(expect: ExpectStatic) {
   }
 }
 
-/** One direction, or with `TROUPE_ALL_RELEASES=1` both, and also kills in the middle of the traffic. */
+/** One direction, or with `TROUPE_ALL_CRASHES=1` both, and also kills in the middle of the traffic. */
 function crashesOf(killed: Side, other: Side) {
   const directions = [
     { killed, other },
@@ -119,7 +119,7 @@ function crashesOf(killed: Side, other: Side) {
     .flatMap((isIdle) =>
       directions.map((each) => ({ ...each, isIdle, state: isIdle ? 'idle' : 'serving' })),
     )
-    .slice(0, RUNS_ALL_RELEASES ? undefined : 1)
+    .slice(0, process.env['TROUPE_ALL_CRASHES'] ? undefined : 1)
 }
 
 // The tests mostly wait.

@@ -4,15 +4,15 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { POLL } from '../../processes/support/runtime-process.ts'
 import { program } from '../../processes/support/troupe-command.ts'
 import { enterCatalog, startAdServer } from '../ad-server.ts'
-import { COMPARED_APPS, isAtLeast } from './releases.ts'
+import { RELEASE } from './releases.ts'
 import {
   expectKept,
   fieldsOf,
   metricsOf,
   newStore,
-  patienceOf,
+  PATIENCE,
   type Side,
-  sidesOf,
+  bothSides,
 } from './sides.ts'
 
 type AdServer = Awaited<ReturnType<typeof startAdServer>>
@@ -48,7 +48,7 @@ async function start({ checkout, project }: Side, store: string, name: string) {
 }
 
 /** Sells an ad and checks all replies. Returns the routes, fields, headers and metrics that the server has. */
-async function surfaceOf(server: AdServer, release: string): Promise<string[]> {
+async function surfaceOf(server: AdServer): Promise<string[]> {
   const ad = await server.sell()
   const surface = fieldsOf(ad, 'ad')
   expect((await server.request(ad.impUrl)).status).toBe(204)
@@ -71,23 +71,21 @@ async function surfaceOf(server: AdServer, release: string): Promise<string[]> {
     surface.push(
       ...Object.keys(methods).map((method) => `${method} ${path.replaceAll(/\{\w+\}/g, 'ID')}`),
     )
-  if (isAtLeast(release, '0.3.0')) {
-    await expect.poll(async () => (await server.admin(REPORT)).rows, POLL).not.toEqual([])
-    const csv = await server.request(`/v1/admin/${REPORT}&format=csv`, { headers: AUTHORIZED })
-    const columns = (await csv.text()).split('\r\n')[0]!.split(',')
-    surface.push(
-      ...fieldsOf(await server.admin(REPORT), 'report'),
-      ...columns.map((name, index) => `column ${index}: ${name}`),
-    )
-  }
+  await expect.poll(async () => (await server.admin(REPORT)).rows, POLL).not.toEqual([])
+  const csv = await server.request(`/v1/admin/${REPORT}&format=csv`, { headers: AUTHORIZED })
+  const columns = (await csv.text()).split('\r\n')[0]!.split(',')
+  surface.push(
+    ...fieldsOf(await server.admin(REPORT), 'report'),
+    ...columns.map((name, index) => `column ${index}: ${name}`),
+  )
   const metrics = metricsOf(await (await server.request('/_troupe/metrics')).text())
   expect(metrics).not.toEqual([])
   // Which labels occur depends on the calls that the server has made.
   return [...surface, ...metrics.filter((line) => line.startsWith('# TYPE'))]
 }
 
-describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
-  const { released, current } = sidesOf(release)
+describe(`the ad server of release ${RELEASE}`, () => {
+  const { released, current } = bothSides()
 
   it(
     'keeps its HTTP API, metrics, catalog and spend when it is upgraded to the current code',
@@ -112,11 +110,9 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
 
       const old = await start(released, store, 'only')
       await enterCatalog(old)
-      const surface = await surfaceOf(old, release)
+      const surface = await surfaceOf(old)
       const upgraded = await replace(old, current)
-      expectKept(surface, await surfaceOf(upgraded, release), 'routes, fields, headers or metrics')
-      // Release 0.2.0 cannot read the catalog in parts.
-      if (!isAtLeast(release, '0.3.0')) return
+      expectKept(surface, await surfaceOf(upgraded), 'routes, fields, headers or metrics')
       const rolledBack = await replace(upgraded, released)
       expect((await rolledBack.sell()).creativeId).toBe('compat-tea-box')
       // Each server sold one ad before it was replaced, the first two one more for their surface, and this one the last.
@@ -131,7 +127,7 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
     { timeout: 400_000 },
     async () => {
       const store = await newStore('PostgreSQL')
-      for (const [name, value] of Object.entries(patienceOf(release))) vi.stubEnv(name, value)
+      for (const [name, value] of Object.entries(PATIENCE)) vi.stubEnv(name, value)
       onTestFinished(() => void vi.unstubAllEnvs())
       const old = await start(released, store, 'old')
       await enterCatalog(old)
@@ -139,14 +135,10 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
       const next = await start(current, store, 'next')
       await next.sell()
 
-      // Beside a node of release 0.2.0, the catalog accepts only takedowns.
-      const pairs = isAtLeast(release, '0.3.0')
-        ? ([
-            [old, next],
-            [next, old],
-          ] as const)
-        : []
-      for (const [operator, other] of pairs) {
+      for (const [operator, other] of [
+        [old, next],
+        [next, old],
+      ] as const) {
         await operator.admin('campaigns/compat-tea/pause', 'POST')
         expect((await other.request(SERVE)).status, 'a paused campaign').toBe(204)
         await operator.admin('campaigns/compat-tea/resume', 'POST')

@@ -1,15 +1,12 @@
-import { copyFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { troupeStart } from '../../processes/support/troupe-command.ts'
 import type app from './app.ts'
-import { checkoutOf, isAtLeast } from './releases.ts'
-import type { Side } from './sides.ts'
+import { checkoutOf, RELEASE } from './releases.ts'
+import { installApp, type Side } from './sides.ts'
 
 export const TOKEN = 'compat'
-
-/** Whether a release has collections, streams, indexes, tasks, subscriptions and the repair routes. */
-export const hasRows = (release: string): boolean => isAtLeast(release, '0.3.0')
 
 export type AppNode = Awaited<ReturnType<typeof startAppNode>>
 
@@ -19,14 +16,13 @@ export async function startAppNode(
   store: string,
   variables: Record<string, string> = {},
 ) {
-  const client = join(checkoutOf(side.release), 'packages/troupe/dist/client.js')
+  const client = join(checkoutOf(RELEASE), 'packages/troupe/dist/client.js')
   const released: typeof import('troupe/client') = createRequire(import.meta.url)(client)
-  copyFileSync(join(import.meta.dirname, 'app.ts'), join(side.project, 'app.ts'))
+  installApp(side, readFileSync(join(import.meta.dirname, 'app.ts'), 'utf8'))
   const node = await troupeStart(
     side.project,
     {
       SIDE: side.name,
-      HAS_ROWS: `${hasRows(side.release)}`,
       TROUPE_STORE: store,
       TROUPE_TOKEN: TOKEN,
       ...variables,

@@ -1,4 +1,4 @@
-// The app that `troupe start` runs on both sides. It uses the API of release 0.2.0, and that of 0.3.0 in `defineShelf`.
+// The app that `troupe start` runs on both sides.
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineApp, entity, UserError } from 'troupe'
@@ -58,43 +58,39 @@ const clerk = entity('clerk', {
   },
 })
 
-function defineShelf() {
-  return entity('shelf', {
-    state: { count: 0 },
-    collections: { items: {} as unknown },
-    streams: { log: '' },
-    indexes: { byCount: ({ count }) => ['all', count] },
-    queries: { count: (self) => self.state.count },
-    methods: {
-      put(self, key: string, value: unknown) {
-        self.collection('items').set(key, value)
-        self.append('log', key)
-        self.state.count++
-      },
-      item: (self, key: string) => self.collection('items').get(key),
-      trim: (self, upTo: number) => self.trim('log', upTo),
-      noteAfterMove: (self, to: string) => self.start('moved', { key: `${side} ${to}` }),
+const shelf = entity('shelf', {
+  state: { count: 0 },
+  collections: { items: {} as unknown },
+  streams: { log: '' },
+  indexes: { byCount: ({ count }) => ['all', count] },
+  queries: { count: (self) => self.state.count },
+  methods: {
+    put(self, key: string, value: unknown) {
+      self.collection('items').set(key, value)
+      self.append('log', key)
+      self.state.count++
     },
-    tasks: {
-      moved: {
-        async run(task) {
-          const [from = '', to = ''] = task.key.split(' ')
-          if (from === side) await sleep(3_600_000, undefined, { signal: task.signal })
-          await task.commit((self) => {
-            self.send(ledger, to).note(self.id, from)
-            self.cancelTask('moved', { key: task.key })
-          })
-        },
+    item: (self, key: string) => self.collection('items').get(key),
+    trim: (self, upTo: number) => self.trim('log', upTo),
+    noteAfterMove: (self, to: string) => self.start('moved', { key: `${side} ${to}` }),
+  },
+  tasks: {
+    moved: {
+      async run(task) {
+        const [from = '', to = ''] = task.key.split(' ')
+        if (from === side) await sleep(3_600_000, undefined, { signal: task.signal })
+        await task.commit((self) => {
+          self.send(ledger, to).note(self.id, from)
+          self.cancelTask('moved', { key: task.key })
+        })
       },
     },
-  })
-}
-
-const withRows = process.env['HAS_ROWS'] === 'true' && { shelf: defineShelf() }
+  },
+})
 
 export default defineApp({
   name: 'compat',
-  entities: { box, ledger, clerk, ...(withRows as Exclude<typeof withRows, false>) },
+  entities: { box, ledger, clerk, shelf },
   durableKeys: [Visits.name],
   http:
     ({ cluster, data }) =>

@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { succeed } from '../../processes/support/troupe-command.ts'
-import { COMPARED_APPS } from './releases.ts'
-import { expectKept, type Side, sidesOf } from './sides.ts'
+import { RELEASE } from './releases.ts'
+import { expectKept, type Side, bothSides } from './sides.ts'
 
 const TROUPE = 'packages/troupe/bin/troupe.js'
 const AD_SERVER = 'apps/ad-server/bin/troupe-ad-server.js'
@@ -33,8 +33,8 @@ async function helpOf({ checkout, project }: Side, command: string, ...args: str
   }
 }
 
-describe.each(COMPARED_APPS)('command-line compatibility with release %s', (release) => {
-  const { released, current } = sidesOf(release)
+describe(`command-line compatibility with release ${RELEASE}`, () => {
+  const { released, current } = bothSides()
 
   /** Compares a command and all its subcommands. Returns what the release has in them. */
   async function compare(command: string, ...args: string[]): Promise<string[]> {

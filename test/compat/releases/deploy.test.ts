@@ -2,9 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { POLL } from '../../processes/support/runtime-process.ts'
 import { VALUE } from '../shop.ts'
-import { type AppNode, hasRows, startAppNode } from './app-node.ts'
-import { COMPARED_APPS } from './releases.ts'
-import { newStore, patienceOf, type Side, sidesOf } from './sides.ts'
+import { type AppNode, startAppNode } from './app-node.ts'
+import { RELEASE } from './releases.ts'
+import { newStore, PATIENCE, type Side, bothSides } from './sides.ts'
 
 /** Enough entities that each of two nodes hosts some. */
 const IDS = Array.from({ length: 20 }, (_, index) => `é${index}`)
@@ -33,15 +33,15 @@ async function expectClerkOn(side: Side, { client }: AppNode) {
     .toContain(side.name)
 }
 
-describe.each(COMPARED_APPS)('an app on release %s', (release) => {
-  const { released, current } = sidesOf(release)
+describe(`an app on release ${RELEASE}`, () => {
+  const { released, current } = bothSides()
 
   it(
     'handles each sent message exactly once through a rolling upgrade, a rollback and a second upgrade',
     { timeout: 400_000 },
     async () => {
       const store = await newStore('PostgreSQL')
-      const join = (side: Side) => start(side, store, patienceOf(release))
+      const join = (side: Side) => start(side, store, PATIENCE)
       const sent: string[] = []
       /** Keeps sending through `node` during `change`. A failed call fails the test. */
       async function underTraffic<T>(node: AppNode, change: Promise<T>): Promise<T> {
@@ -78,7 +78,7 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
       expect((await old.view()).visits).toBe(2)
       await expectAllRoutes(old, 'call')
       await expectAllRoutes(canary, 'send')
-      if (hasRows(release)) await expectWatches(old, canary)
+      await expectWatches(old, canary)
 
       await handOver(current, canary, old)
 
@@ -112,7 +112,6 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
     const id = `turn ${turn}`
     await client.box(id, { idempotencyKey: 'once' }).put(VALUE)
     await client.clerk('reminder').noteAfterMove(side.name, `${turn}`)
-    if (!hasRows(release)) return
     await client.shelf('shared').put(id, VALUE)
     await client.shelf('task').noteAfterMove(`${turn}`)
   }
@@ -122,8 +121,7 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
     const id = `turn ${turn}`
     expect(await client.box(id, { idempotencyKey: 'once' }).put(VALUE), 'a repeated call').toBe(1)
     expect(await client.box(id).get()).toEqual({ writes: 1, value: VALUE })
-    await expectLedger(node, `${turn}`, hasRows(release) ? ['reminder', 'task'] : ['reminder'])
-    if (!hasRows(release)) return
+    await expectLedger(node, `${turn}`, ['reminder', 'task'])
     expect(await client.shelf('shared').item(id)).toEqual(VALUE)
     const log = await all(client.shelf.stream('shared', 'log'))
     expect(log[turn]?.entry).toBe(id)

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { expectFormed, POLL, startRuntimeNode } from '../../processes/support/runtime-process.ts'
-import { COMPARED } from './releases.ts'
-import { sidesOf } from './sides.ts'
+import { RELEASE } from './releases.ts'
+import { bothSides } from './sides.ts'
 
-describe.each(COMPARED)('a cluster with a node of release %s', (release) => {
-  const sides = sidesOf(release)
+describe(`a cluster with a node of release ${RELEASE}`, () => {
+  const sides = bothSides()
 
   it.each([
     { founder: 'released', joiner: 'current', preset: 'default' },

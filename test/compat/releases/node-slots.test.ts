@@ -1,23 +1,23 @@
-import { copyFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { launch, replaceAll } from '../../processes/support/replace-all.ts'
 import { root } from '../../repo/repository.ts'
 import { storeKinds } from '../../simulation/seeds.ts'
-import { newStore, sidesOf } from './sides.ts'
+import { RELEASE } from './releases.ts'
+import { installApp, newStore, bothSides } from './sides.ts'
 
-describe('the node slots of release 0.11.0', () => {
-  const { released, current } = sidesOf('0.11.0')
+describe(`the node slots of release ${RELEASE}`, () => {
+  const { released, current } = bothSides()
 
   it.each(storeKinds(['folder', 'PostgreSQL'] as const))(
     'in a %s store keep a flag and a counter through a replacement of all nodes at once, and a rolling rollback',
     async (kind) => {
-      for (const { project } of [released, current])
-        copyFileSync(join(root, 'test/processes/support/churn-sample.ts'), join(project, 'app.ts'))
+      const app = readFileSync(join(root, 'test/processes/support/churn-sample.ts'), 'utf8')
+      for (const side of [released, current]) installApp(side, app)
       const store = await newStore(kind)
       await replaceAll([released, current, current], store, { seed: 3, kills: true })
 
-      // Release 0.11.0 reads only its own slot, so a rollback replaces one node at a time.
       const nodes = [launch(current, store), launch(current, store), launch(current, store)]
       await Promise.all(nodes.map(({ url }) => url))
       for (let i = 0; i < 3; i++) {

@@ -1,20 +1,22 @@
-import { cpSync, existsSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { succeed } from '../../processes/support/troupe-command.ts'
 import { writeExamples } from '../../repo/examples.ts'
-import { COMPARED } from './releases.ts'
-import { sidesOf } from './sides.ts'
+import { filesIn } from '../../repo/repository.ts'
+import { RELEASE } from './releases.ts'
+import { bothSides } from './sides.ts'
+import { afterUpgrade } from './upgrade-steps.ts'
 
-describe.each(COMPARED)('the manual examples and project template of release %s', (release) => {
-  const { released, current } = sidesOf(release)
+describe(`the manual examples and project template of release ${RELEASE}`, () => {
+  const { released, current } = bothSides()
 
-  // `api.txt` has no parameter or return types, so only the compiler finds a change of those.
-  it('compile against the current packages', async () => {
+  it('compile against the current packages after the upgrade steps', async () => {
     const examples = writeExamples(released.checkout, join(current.project, 'manual'))
-    const template = join(released.checkout, 'packages/troupe/template')
-    if (existsSync(template))
-      cpSync(template, join(current.project, 'template'), { recursive: true })
+    const template = join(current.project, 'template')
+    cpSync(join(released.checkout, 'packages/troupe/template'), template, { recursive: true })
+    for (const file of [...examples.map((each) => each.file), ...filesIn(template)])
+      if (file.endsWith('.ts')) writeFileSync(file, afterUpgrade(readFileSync(file, 'utf8')))
     const compilerOptions = {
       target: 'es2023',
       lib: ['es2023', 'esnext.disposable'],

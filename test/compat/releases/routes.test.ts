@@ -2,9 +2,9 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { POLL } from '../../processes/support/runtime-process.ts'
 import { troupe } from '../../processes/support/troupe-command.ts'
-import { type AppNode, hasRows, startAppNode, TOKEN } from './app-node.ts'
-import { COMPARED_APPS, isAtLeast } from './releases.ts'
-import { expectKept, fieldsOf, metricsOf, type Side, sidesOf } from './sides.ts'
+import { type AppNode, startAppNode, TOKEN } from './app-node.ts'
+import { RELEASE } from './releases.ts'
+import { expectKept, fieldsOf, metricsOf, type Side, bothSides } from './sides.ts'
 
 interface Route {
   /** The method, and the path under `/_troupe/`. */
@@ -13,8 +13,6 @@ interface Route {
   readonly headers?: Record<string, string>
   /** The status and error code of both sides. */
   readonly reply: string
-  /** The first release that has it. Default: 0.2.0. */
-  readonly since?: string
 }
 
 const ANONYMOUS = { authorization: '' }
@@ -61,32 +59,30 @@ const ROUTES: readonly Route[] = [
     headers: { 'troupe-timeout': '50' },
     reply: '504 CALL_TIMED_OUT',
   },
-  ...[
-    { request: 'GET client.js', headers: ANONYMOUS, reply: '200' },
-    { request: 'POST entities/shelf/@id/put?id=a%2Fb', body: '["x",1]', reply: '200' },
-    { request: 'POST entities/shelf/@id/put?id=a%2Fb', body: '["y",2]', reply: '200' },
-    { request: 'POST entities/shelf/@id/trim?id=a%2Fb', body: '[1]', reply: '200' },
-    { request: 'POST entities/shelf/b/noteAfterMove', body: '["never"]', reply: '200' },
-    { request: 'GET streams/shelf/@id/log?id=a%2Fb&last=1', reply: '200' },
-    { request: 'GET find/shelf?index=byCount&prefix=["all"]&reverse=true&limit=1', reply: '200' },
-    { request: 'GET entities/shelf/@id?id=a%2Fb', reply: '200' },
-    { request: 'GET repair/work?type=clerk', reply: '200' },
-    { request: 'GET repair/box/a/record', reply: '200' },
-    { request: 'GET repair/box/a/events?after=0', reply: '200' },
-    { request: 'GET repair/shelf/@id/rows?id=a%2Fb', reply: '200' },
-    { request: 'GET repair/work', headers: ANONYMOUS, reply: '401 UNAUTHORIZED' },
-    { request: 'GET streams/shelf/@id/log?id=a%2Fb&after=0', reply: '410 STREAM_TRIMMED' },
-    { request: 'GET streams/shelf/@id/log?id=a%2Fb&after=9', reply: '410 STREAM_RESET' },
-    { request: 'GET streams/shelf/a/none', reply: '404 UNKNOWN_STREAM' },
-    { request: 'GET find/shelf?index=none&prefix=[]', reply: '404 UNKNOWN_INDEX' },
-    { request: 'GET find/shelf?index=byCount&prefix=[]&after=00', reply: '400 INVALID_CURSOR' },
-    {
-      request: 'POST entities/box/a/get',
-      headers: { 'troupe-call-id': 'a-call-that-comes-late', 'troupe-deadline': '1000' },
-      reply: '504 CALL_EXPIRED',
-    },
-  ].map((route) => ({ ...route, since: '0.3.0' })),
-  { request: 'POST repair/box/a/rewrite', reply: '200', since: '0.4.0' },
+  { request: 'GET client.js', headers: ANONYMOUS, reply: '200' },
+  { request: 'POST entities/shelf/@id/put?id=a%2Fb', body: '["x",1]', reply: '200' },
+  { request: 'POST entities/shelf/@id/put?id=a%2Fb', body: '["y",2]', reply: '200' },
+  { request: 'POST entities/shelf/@id/trim?id=a%2Fb', body: '[1]', reply: '200' },
+  { request: 'POST entities/shelf/b/noteAfterMove', body: '["never"]', reply: '200' },
+  { request: 'GET streams/shelf/@id/log?id=a%2Fb&last=1', reply: '200' },
+  { request: 'GET find/shelf?index=byCount&prefix=["all"]&reverse=true&limit=1', reply: '200' },
+  { request: 'GET entities/shelf/@id?id=a%2Fb', reply: '200' },
+  { request: 'GET repair/work?type=clerk', reply: '200' },
+  { request: 'GET repair/box/a/record', reply: '200' },
+  { request: 'GET repair/box/a/events?after=0', reply: '200' },
+  { request: 'GET repair/shelf/@id/rows?id=a%2Fb', reply: '200' },
+  { request: 'GET repair/work', headers: ANONYMOUS, reply: '401 UNAUTHORIZED' },
+  { request: 'GET streams/shelf/@id/log?id=a%2Fb&after=0', reply: '410 STREAM_TRIMMED' },
+  { request: 'GET streams/shelf/@id/log?id=a%2Fb&after=9', reply: '410 STREAM_RESET' },
+  { request: 'GET streams/shelf/a/none', reply: '404 UNKNOWN_STREAM' },
+  { request: 'GET find/shelf?index=none&prefix=[]', reply: '404 UNKNOWN_INDEX' },
+  { request: 'GET find/shelf?index=byCount&prefix=[]&after=00', reply: '400 INVALID_CURSOR' },
+  {
+    request: 'POST entities/box/a/get',
+    headers: { 'troupe-call-id': 'a-call-that-comes-late', 'troupe-deadline': '1000' },
+    reply: '504 CALL_EXPIRED',
+  },
+  { request: 'POST repair/box/a/rewrite', reply: '200' },
 ]
 
 async function send({ url }: AppNode, { request, body, headers }: Omit<Route, 'reply'>) {
@@ -111,8 +107,8 @@ async function send({ url }: AppNode, { request, body, headers }: Omit<Route, 'r
   }
 }
 
-describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (release) => {
-  const { released, current } = sidesOf(release)
+describe(`the HTTP gateway compared with release ${RELEASE}`, () => {
+  const { released, current } = bothSides()
   let old: AppNode
   let next: AppNode
   beforeAll(async () => {
@@ -122,7 +118,7 @@ describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (relea
   }, 200_000)
   afterAll(() => Promise.all([old?.stop('SIGKILL'), next?.stop('SIGKILL')]))
 
-  it.each(ROUTES.filter(({ since = '0.2.0' }) => isAtLeast(release, since)))(
+  it.each(ROUTES)(
     'responds to $request with $reply and the JSON fields that the release returned',
     async (route) => {
       const compare = async () => {
@@ -164,7 +160,8 @@ describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (relea
     'inspect box --tag full --json',
     'inspect clerk a --json',
     'status --json',
-    ...(hasRows(release) ? ['work --type clerk --json', 'inspect box a --raw'] : []),
+    'work --type clerk --json',
+    'inspect box a --raw',
   ])('`troupe %s` still prints the fields that it printed in the release', async (line) => {
     async function printed({ project, checkout }: Side, { url }: AppNode) {
       const args = [...line.split(' '), '--url', url, '--token', TOKEN]

@@ -4,28 +4,27 @@ import { join } from 'node:path'
 import { afterAll, expect, onTestFinished } from 'vitest'
 import { postgresPrograms, startPostgres } from '../../processes/support/postgres-server.ts'
 import { root } from '../../repo/repository.ts'
-import { checkoutOf, isAtLeast } from './releases.ts'
+import { checkoutOf, RELEASE } from './releases.ts'
+import { beforeUpgrade } from './upgrade-steps.ts'
 
 /** One of the two versions that a test compares. */
 export interface Side {
   readonly name: 'released' | 'current'
-  /** The older of the two, whose API a program may use on either side. */
-  readonly release: string
   readonly checkout: string
   /** A folder in which programs import this side's packages. */
   readonly project: string
 }
 
 /** Call it in a `describe`, at whose end the projects are removed. */
-export function sidesOf(release: string): { released: Side; current: Side } {
+export function bothSides(): { released: Side; current: Side } {
   const sideOf = (name: Side['name'], checkout: string): Side => {
     const project = mkdtempSync(join(tmpdir(), `troupe-${name}-`))
     afterAll(() => rmSync(project, { recursive: true, force: true }))
     symlinkSync(join(checkout, 'node_modules'), join(project, 'node_modules'))
     writeFileSync(join(project, 'package.json'), '{"type":"module"}')
-    return { name, release, checkout, project }
+    return { name, checkout, project }
   }
-  return { released: sideOf('released', checkoutOf(release)), current: sideOf('current', root) }
+  return { released: sideOf('released', checkoutOf(RELEASE)), current: sideOf('current', root) }
 }
 
 /** An empty store, as a folder or a URL, that lasts until the test ends. A missing PostgreSQL fails the test. */
@@ -42,9 +41,12 @@ export async function newStore(kind: 'folder' | 'PostgreSQL'): Promise<string> {
   return server.url
 }
 
-/** The variables of nodes that do not crash, so that a busy machine gets none evicted. Release 0.2.0 has none. */
-export function patienceOf(release: string): Record<string, string> {
-  return isAtLeast(release, '0.3.0') ? { TROUPE_ACCEPTABLE_PAUSE_MS: '30000' } : {}
+/** The variables of nodes that do not crash, so that a busy machine gets none evicted. */
+export const PATIENCE = { TROUPE_ACCEPTABLE_PAUSE_MS: '30000' }
+
+/** Writes the source of an app for this checkout as the `app.ts` of `side`. The release gets it as before the upgrade. */
+export function installApp({ name, project }: Side, source: string): void {
+  writeFileSync(join(project, 'app.ts'), name === 'released' ? beforeUpgrade(source) : source)
 }
 
 /** What these fields contain depends on timing: counts by reason, and the results of auctions. */
