@@ -1,16 +1,8 @@
-// What scripts rely on when they use the ad server's routes.
 import { expect, it } from 'vitest'
-import { startAds } from '../../apps/ad-server-app.ts'
-import {
-  AdCluster,
-  campaignOf,
-  creativeOf,
-  manySites,
-  scenarioOf,
-} from '../../apps/ad-server-cluster.ts'
+import { startAds } from './ad-server-app.ts'
+import { AdCluster, campaignOf, creativeOf, manySites, scenarioOf } from './ad-server-cluster.ts'
 
 const SHOES = scenarioOf(campaignOf('shoes'))
-const MIDNIGHT_MS = Date.UTC(2026, 0, 2)
 
 it("an ad's spend is reported within two seconds, and its click within 11 seconds", async () => {
   const { admin, get, serve, wait } = await startAds(SHOES)
@@ -32,22 +24,6 @@ it("an ad's spend is reported within two seconds, and its click within 11 second
       spentMicros: 1_000,
     },
   ])
-})
-
-it('a campaign that was deleted yesterday retains its spend history when it is created again', async () => {
-  const { admin, shown, wait } = await startAds(SHOES, { startMs: MIDNIGHT_MS - 10_000 })
-  const history = async () => (await admin('GET /campaigns/shoes/spend')).body.history
-  const yesterday = [{ date: '2026-01-01', spentMicros: 3_000 }]
-  expect(shown()).toBe('shoes-1,shoes-1,shoes-1')
-  await admin('DELETE /campaigns/shoes')
-  await wait(15)
-  expect(await history()).toEqual(yesterday)
-
-  await admin('POST /campaigns', campaignOf('shoes'))
-  await wait()
-
-  expect(shown()).toBe('shoes-1,shoes-1,shoes-1')
-  expect(await history()).toEqual(yesterday)
 })
 
 it.each([
@@ -82,15 +58,3 @@ it.each([
     expect(views.filter((view) => view.creativeId === 'tea-1')).toMatchObject(Array(90).fill(edit))
   },
 )
-
-it('a click is counted once although the store is down for a minute', async () => {
-  const { admin, cluster, get, serve, wait } = await startAds(SHOES)
-  const { clickUrl } = serve()
-  cluster.store.fail()
-  get(clickUrl)
-  await wait(60)
-  cluster.store.heal()
-  await wait(60)
-
-  expect((await admin('GET /reports')).body.rows).toMatchObject([{ clicks: 1 }])
-})

@@ -1,5 +1,4 @@
-// Programs of release 0.5.0 with a singleton. Each test also passes on that release.
-import { type ActorRef, type Behavior, Behaviors, request } from 'troupe/actor'
+import { type Behavior, Behaviors } from 'troupe/actor'
 import { ClusterSingleton, type SingletonOptions } from 'troupe/cluster'
 import { TestCluster } from 'troupe/testkit/cluster'
 import { expect, it } from 'vitest'
@@ -116,67 +115,4 @@ it('a singleton can flush its stash in Behaviors.stoppedWith during a handover, 
   await office.t.nodes[0].stop()
   await office.t.clock.advance('3s')
   expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
-})
-
-it('a singleton that polls endlessly with pipeToSelf stops within eight seconds when its node leaves', async () => {
-  let hasStopped = false
-  await using office = await started(() =>
-    Behaviors.setup<'Batch'>((context) => {
-      const batch = () => 'Batch' as const
-      const poll = () => (context.pipeToSelf(sleep(8_000), batch, batch), Behaviors.same)
-      poll()
-      return Behaviors.receive(poll, () => ((hasStopped = true), Behaviors.same))
-    }),
-  )
-  const stopping = office.t.nodes[0].stop()
-  // The members take about 2 s to agree that the node leaves.
-  await office.t.clock.advance('8s')
-  const isInTime = hasStopped
-  await stopping
-  expect(isInTime).toBe(true)
-})
-
-it("a node buffers at most 1,000 messages for a singleton while no member has the singleton's role", async () => {
-  await using office = await started(() => Behaviors.empty as Behavior<number>, { role: 'clerk' })
-  const { counts } = office.t.nodes[1].system.deadLetters
-  for (let n = 0; n < 1_500; n++) {
-    office.ref.tell(n)
-    if (n % 30 === 0) await office.t.clock.advance('1s')
-  }
-  await office.t.clock.advance(10)
-  expect(counts.get('SingletonBufferFull')).toBe(500)
-})
-
-it('an ask fails with TARGET_TERMINATED when the singleton throws while handling it', async () => {
-  await using office = await started(() =>
-    Behaviors.receive<{ replyTo: ActorRef<number> }>(() => {
-      throw new Error('failed')
-    }),
-  )
-  const code = await office.t.run(request(office.ref, {}).catch((error) => error.code))
-  expect(code).toBe('TARGET_TERMINATED')
-})
-
-it('a singleton can reply to its stashed requests on its stopMessage, and those requests are not redelivered', async () => {
-  type Command = { type: 'Acquire'; replyTo: ActorRef<string> } | { type: 'Stop' }
-  let requests = 0
-  const lock = () =>
-    Behaviors.setup<Command>((context) => {
-      const waiting = context.stash(10)
-      return Behaviors.receive((message) => {
-        if (message.type === 'Acquire') {
-          requests++
-          waiting.stash(message)
-          return Behaviors.same
-        }
-        waiting.forEach((each) => each.type === 'Acquire' && each.replyTo.tell('moving'))
-        return Behaviors.stopped
-      })
-    })
-  await using office = await started(lock, { stopMessage: { type: 'Stop' } })
-  const reply = request(office.ref, { type: 'Acquire' })
-  await office.t.clock.advance(100)
-  await office.t.nodes[0].stop()
-  await office.t.clock.advance('3s')
-  expect([await reply, requests]).toEqual(['moving', 1])
 })

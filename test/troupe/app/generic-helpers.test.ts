@@ -1,23 +1,26 @@
-// Helpers written to the types of release 0.7.0. Each passes and compiles there too.
 import {
   type App,
+  type Client,
   defineApp,
   type Entities,
-  type Entity,
   entity,
+  type Entity,
+  type EntityClient,
   refOf,
   type RequiredDeps,
+  type Shape,
 } from 'troupe'
 import {
   type ClusterHarness,
-  type expectSteady,
   exploreApp,
   type ExploreOptions,
-  type simulateApp,
   testApp,
   type TestAppOptions,
 } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
+import { type ActorRef, Behaviors } from 'troupe/actor'
+import type { RemoteClient } from 'troupe/client'
+import { EntityType } from 'troupe/sharding'
 
 const counter = entity('counter', {
   state: 0,
@@ -31,6 +34,12 @@ const till = entity('till', {
 const app = defineApp({ name: 'shop', entities: { counter } })
 const priced = defineApp({ name: 'shop', entities: { till }, deps: { rate: () => 2 } })
 type Shop = typeof app.entities
+const Echo = EntityType.create<{ type: 'Ping'; replyTo: ActorRef<string> }>('echo', () =>
+  Behaviors.receive(({ replyTo }) => (replyTo.tell('pong'), Behaviors.same)),
+)
+const entities = { counter }
+const base = defineApp({ name: 'base', entities, deps: { rate: () => 2 } })
+type Base = App<typeof entities, { rate: number }>
 
 it('generic helpers that derive one app from another with defineApp compile and run', async () => {
   const checked = <A extends App>(base: A): App => defineApp(base)
@@ -98,20 +107,6 @@ it('helpers that derive their parameter types from testApp compile and run', asy
   expect([await add(t), await handleOf(other, counter).add(2)]).toEqual([1, 2])
 })
 
-it('the options parameter of testApp is assignable to TestAppOptions', async () => {
-  const small = (options: Parameters<typeof testApp>[1]): TestAppOptions => ({
-    ...options,
-    nodes: 1,
-  })
-  const strictly: typeof testApp = (of, options) => testApp(of, { strict: true, ...options })
-
-  await using t = await strictly(app, small({ strict: 'all' }))
-  expect(t.nodes).toHaveLength(1)
-
-  type Search = typeof exploreApp | typeof simulateApp | typeof expectSteady
-  expectTypeOf<Parameters<Search>[1]['strict']>().toEqualTypeOf<TestAppOptions['strict']>()
-})
-
 it('a generic helper can pass its options and scenario on to exploreApp', async () => {
   const search = <E>(
     of: App<E>,
@@ -124,4 +119,52 @@ it('a generic helper can pass its options and scenario on to exploreApp', async 
     async (t) => void (await t.client.counter('a').add(1)),
   )
   expect(runs).toBe(2)
+})
+
+it('generic helper functions over App, Client and RequiredDeps compile and run', async () => {
+  const appOf = <M>(main: Entity<M>) => defineApp({ name: 'generic', entities: { main } })
+  const widened = <E extends Entities>(app: App<E>): App => app
+  const local = <M, D, S extends Shape>(
+    client: Client<{ main: Entity<M, D, S> }>,
+  ): EntityClient<M, S> => client.main
+  const remote = <M, D, S extends Shape>(
+    client: RemoteClient<{ main: Entity<M, D, S> }>,
+  ): EntityClient<M, S> => client.main
+  const depsOf = <M, D>(deps: RequiredDeps<{ main: Entity<M, D> }>): D => deps
+  expectTypeOf(remote).toBeFunction()
+  expect(depsOf<unknown, { rate: number }>({ rate: 2 }).rate).toBe(2)
+  expect(widened(appOf(counter)).name).toBe('generic')
+
+  await using t = await testApp(appOf(counter), { nodes: 1 })
+  expect(await local(t.client)('a').add(2)).toBe(2)
+})
+
+it("code can read an entity's name from App.entities, whether the entry is a plain entity or a `{ type }` object", () => {
+  const namesOf = ({ entities }: App): string[] =>
+    Object.values(entities).map((entry) => ('type' in entry ? entry.type.name : entry.name))
+  const entities = { counter, echo: { type: Echo, role: 'worker' } }
+  expect(namesOf(defineApp({ name: 'listed', entities }))).toEqual(['counter', 'echo'])
+})
+
+it('Parameters<typeof defineApp> and ReturnType<typeof defineApp> work in helpers that handle any App', () => {
+  const untyped = JSON.parse('{ "name": "loaded", "entities": {} }')
+  const appWith = (options: Partial<Parameters<typeof defineApp>[0]>): App =>
+    defineApp({ name: 'made', entities: {}, ...options })
+  const entitiesOf = (app: ReturnType<typeof defineApp>): Entities => app.entities
+  const apps: App[] = [defineApp(untyped), appWith({})]
+
+  expect(apps.map(entitiesOf)).toEqual([{}, {}])
+})
+
+it('defineApp accepts a configuration whose type has fields that are not app options', () => {
+  interface Config extends Base {
+    readonly owner?: string
+  }
+  const config: Config = base
+  const loose: Base & Record<string, unknown> = { ...base }
+  const untyped = defineApp({ ...JSON.parse('{}'), name: 'base', entities })
+
+  expectTypeOf(defineApp(config)).toEqualTypeOf<Base>()
+  expectTypeOf(defineApp(loose)).toEqualTypeOf<Base>()
+  expect(untyped.entities['counter']).toBe(counter)
 })

@@ -1,4 +1,3 @@
-// Programs of release 0.5.0. Each passes there too, and uses only what that release has.
 import { once } from 'node:events'
 import { get, Server } from 'node:http'
 import type { AddressInfo } from 'node:net'

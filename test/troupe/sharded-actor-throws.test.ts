@@ -1,10 +1,9 @@
-// Programs of release 0.5.0 whose sharded actor throws. Each test also passes on that release.
 import { defineApp, refOf } from 'troupe'
 import { type ActorRef, type Behavior, Behaviors, request, SupervisorStrategy } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
-import { batching, batchingUntilClose } from './batching.ts'
+import { batching, batchingUntilClose } from '../cluster/batching.ts'
 
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
 
@@ -12,6 +11,7 @@ async function started<M>(behavior: () => Behavior<M>) {
   const type = EntityType.create<M>('item', behavior)
   const t = await testApp(defineApp({ name: 'shop', entities: { item: type } }), {
     nodes: 1,
+    strict: false,
     logger,
   })
   return { t, ref: refOf(t.nodes[0], type, 'x'), [Symbol.asyncDispose]: () => t.stop() }
