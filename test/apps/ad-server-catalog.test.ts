@@ -225,24 +225,20 @@ it(
   },
 )
 
-it(
-  '0.2.0 compatibility: a campaign with a budget of 0 is accepted, and serves no ads',
-  { tags: 'long' },
-  async () => {
-    const stopped = { dailyBudgetMicros: 0 }
-    const { admin, shown, wait } = await startAds(
-      scenarioOf(campaignOf('filed', stopped), campaignOf('tea')),
-    )
-    expect(shown()).toBe('tea-1,tea-1,tea-1')
-    expect((await admin('POST /campaigns', campaignOf('new', stopped))).status).toBe(201)
-    expect(await admin('PATCH /campaigns/tea', stopped)).toMatchObject({
-      status: 200,
-      body: { ...stopped, status: 'Active' },
-    })
-    await wait()
-    expect(shown()).toBe('-,-,-')
-  },
-)
+it('a campaign with a budget of 0 is accepted, and serves no ads', { tags: 'long' }, async () => {
+  const stopped = { dailyBudgetMicros: 0 }
+  const { admin, shown, wait } = await startAds(
+    scenarioOf(campaignOf('filed', stopped), campaignOf('tea')),
+  )
+  expect(shown()).toBe('tea-1,tea-1,tea-1')
+  expect((await admin('POST /campaigns', campaignOf('new', stopped))).status).toBe(201)
+  expect(await admin('PATCH /campaigns/tea', stopped)).toMatchObject({
+    status: 200,
+    body: { ...stopped, status: 'Active' },
+  })
+  await wait()
+  expect(shown()).toBe('-,-,-')
+})
 
 describe('a node that has missed a catalog change during a partition', () => {
   async function start(route: string, body?: object) {
@@ -291,7 +287,7 @@ describe('a node that has missed a catalog change during a partition', () => {
   )
 })
 
-it('0.2.0 compatibility: the ad server accepts a catalog file with a relative landing URL and a budget of 100 micro-dollars', async () => {
+it('the ad server accepts a catalog file with a relative landing URL and a budget of 100 micro-dollars', async () => {
   const file = fileOf('tea', { dailyBudgetMicros: 100 })
   Object.assign(file.campaigns[0]?.creatives[0] as object, { landingUrl: '/tea' })
   const { admin } = await startAds(file)

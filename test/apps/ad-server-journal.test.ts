@@ -2,28 +2,31 @@ import { LWWMapKey } from '@troupe/replicator'
 import { expect, it } from 'vitest'
 import type { Line } from '../../apps/ad-server/src/shared/budget-protocol.ts'
 import { SpendJournal } from '../../apps/ad-server/src/shared/spend-journal.ts'
-import { JOURNAL, LEASE_ID, MIXED, SPEND, startBooks } from '../compat/ad-books.ts'
+import { JOURNAL, LEASE_ID, SPEND, startBooks, TOTALS } from '../compat/ad-books.ts'
 
-it("SpendJournal itemizes a lease's spend by creative and site as soon as a member runs a release that requires itemized spend", async () => {
+const self = { uid: 'self' }
+const HEALTHY = { members: [{ node: self }], unreachable: [] }
+const CUT_OFF = { ...HEALTHY, unreachable: ['other'] }
+
+it("SpendJournal writes this node's mark, and a lease's total without its lines, to the in-memory map", async () => {
   await using t = await startBooks()
-  const members = { ...MIXED }
-  const journal = new SpendJournal(t.nodes[0].data, members)
-  const write = async () => {
-    journal.write('memory', new Map([[LEASE_ID, SPEND]]))
-    await t.clock.advance(50)
-    // Without `isLost`, this reads the same entries as release 0.3.0.
-    return journal.spendOf(LEASE_ID, 0)
-  }
+  const { data } = t.nodes[0]
+  const journal = new SpendJournal(data, { self, state: HEALTHY })
 
-  expect(await write()).toBeUndefined()
-  members.allReadClientSessions = false
-  expect(await write()).toEqual(SPEND)
+  journal.forgetSettled(t.clock.now())
+  journal.write('memory', new Map([[LEASE_ID, SPEND]]))
+  await t.clock.advance(50)
+
+  expect(data.read(TOTALS)?.toJSON()).toEqual({
+    'node|self': 1,
+    [`${LEASE_ID}|`]: SPEND.spentMicros,
+  })
 })
 
 it('SpendJournal rewrites only the changed entries of a lease with many line items', async () => {
   await using t = await startBooks()
   const { data } = t.nodes[0]
-  const journal = new SpendJournal(data, MIXED)
+  const journal = new SpendJournal(data, { self, state: CUT_OFF })
   const maps = ['lease-spend', 'lease-spend-durable'].map((name) => LWWMapKey.create(name))
   const lines: Line[] = []
   const write = async (spends: Parameters<SpendJournal['write']>[1]) => {
@@ -51,18 +54,15 @@ it('SpendJournal rewrites only the changed entries of a lease with many line ite
   expect(maps.map((key) => data.read(key)?.size)).toEqual([0, 0])
 })
 
-const HEALTHY = { members: [{ node: MIXED.self }], unreachable: [] }
-
 it.each([
-  ['a member runs an earlier release', MIXED.state, undefined],
-  ['a member is unreachable', { ...HEALTHY, unreachable: ['new'] }, undefined],
+  ['a member is unreachable', CUT_OFF, undefined],
   ["the lease's campaign does not reply", HEALTHY, new Set([LEASE_ID])],
 ])(
   "SpendJournal switches from writing a lease's total to itemizing the spend by creative and site when %s",
   async (_, state, unanswered) => {
     await using t = await startBooks()
     const { data } = t.nodes[0]
-    const members = { ...MIXED, state: HEALTHY }
+    const members = { self, state: HEALTHY }
     const journal = new SpendJournal(data, members)
     journal.forgetSettled(t.clock.now())
     const write = async (spend: typeof SPEND, leaseIds?: Set<string>) => {
@@ -93,7 +93,7 @@ it.each([
 
 it("SpendJournal starts itemizing a lease's spend after three unconfirmed writes of the lease's total", async () => {
   await using t = await startBooks()
-  const journal = new SpendJournal(t.nodes[0].data, { ...MIXED, state: HEALTHY })
+  const journal = new SpendJournal(t.nodes[0].data, { self, state: HEALTHY })
   journal.forgetSettled(t.clock.now())
   await t.clock.advance('1s')
 

@@ -1,5 +1,4 @@
 import { entity } from 'troupe'
-import { refuseUntilUpgraded } from './mixed-cluster.ts'
 import type { Part } from './parts.ts'
 import type { Retired } from './retired.ts'
 
@@ -86,16 +85,6 @@ export const catalogEntity = entity('catalog', {
       self.state = { current: next, ...(next.imported === undefined && { imported }) }
       return true
     },
-
-    // During an upgrade, nodes on release 0.2.0 still call these two methods, which now change nothing. `update`
-    // succeeds only as a read of a catalog that is still in the 0.2.0 format. `import` succeeds only if `file` equals
-    // `state.imported`.
-    update: ({ state }, _takedowns: unknown, change?: unknown) =>
-      change === undefined && state.current.catalog ? state.current : refuseUntilUpgraded(),
-    import: ({ state }, file: Uint8Array) =>
-      state.imported && Buffer.compare(file, state.imported) === 0
-        ? state.current
-        : refuseUntilUpgraded(),
   },
 })
 

@@ -100,8 +100,8 @@ const NODE_BYTES = 27_000_000
 const OBJECT_BYTES = 400
 const LIST_BYTES = 32
 /**
- * The estimated heap bytes per item. The figures are deliberately lower than the actual use in release 0.9.0, so that
- * an upgrade does not reject a catalog that used to fit.
+ * The estimated heap bytes per item. The figures are deliberately lower than the actual use, so that a catalog
+ * that fits is not rejected.
  */
 const ITEM_BYTES = new Map(Object.entries({ creatives: 985, sites: 1_280, pages: 865, slots: 545 }))
 const CHARACTER_BYTES = 4.5

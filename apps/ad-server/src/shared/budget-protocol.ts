@@ -9,7 +9,7 @@ export interface BudgetState {
 
   readonly leasesGranted: number
   readonly leases: readonly LeaseState[]
-  /** Always written empty. Kept because release 0.2.0 reads it. */
+  /** Part of the stored format, and always written empty. */
   readonly recentIds: readonly string[]
   /**
    * The spend of up to 90 previous days, oldest first, omitting days without spend. Absent if release 0.1.0 stored this
@@ -66,7 +66,7 @@ export type Line = readonly [
 /** A lease's cumulative spend. */
 export interface Spend {
   readonly spentMicros: number
-  /** The breakdown by creative and site. Nodes on release 0.2.0 do not send it. */
+  /** The breakdown by creative and site. Absent if only the total is known. */
   readonly lines?: readonly Line[]
 }
 

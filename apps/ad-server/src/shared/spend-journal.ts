@@ -18,7 +18,7 @@ import type { Line, Spend } from './budget-protocol.ts'
  * | `LEASE|` | The lease's latest total, which may exceed its lines |
  * | `LEASE|N` | `CREATIVE|SITE` of line N, written once |
  * | `LEASE|counts|N` | The impressions and micros of 32 lines from N on, grouped to keep writes small |
- * | `node|UID` | In memory: marks a node on release 0.7 or later |
+ * | `node|UID` | In memory: each member's mark. A peer may keep its tombstones until all members have one |
  */
 export class SpendJournal {
   readonly #data: DistributedData
@@ -119,9 +119,6 @@ export class SpendJournal {
     const mark = markOf(this.#members.self)
     if (!this.#data.read(KEYS.memory)?.has(mark))
       void this.#data.update(KEYS.memory, (map) => map.put(mark, 1))
-    // Keep tombstones while any node runs a release before 0.7, because that node would replicate forgotten tombstones
-    // back.
-    if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
     // Dropping tombstones needs a full scan, so do it only in the first seconds of each minute. One scan is not enough:
     // a slower node may resend tombstones, or the replicator may overwrite the time given to `compareRemovalsSince`.
@@ -150,29 +147,16 @@ export class SpendJournal {
       void this.#data.update(key, (map) => old.forEach((leaseId) => map.remove(leaseId)))
   }
 
-  /** Whether all members have written their mark, which means that they run release 0.7 or later. */
-  get areAllMarked(): boolean {
-    const map = this.#data.read(KEYS.memory)
-    return this.#members.state.members.every(({ node }) => map?.has(markOf(node)))
-  }
-
   #omitsLines(to: keyof typeof KEYS): boolean {
-    const members = this.#members
-    // Release 0.3.0 ignores an in-memory total without its breakdown by creative and site, so omit that breakdown only
-    // once all nodes run 0.4 or later.
-    if (to === 'memory') return members.allReadClientSessions
+    if (to === 'memory') return true
     // Include spend lines after a write fails or stays unconfirmed for several seconds. Tolerate shorter delays,
     // because writing lines adds load.
     if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
-    // Omit spend lines only if all nodes are reachable and run release 0.7 or later. Older releases charge a total at
-    // once, without its breakdown by creative and site.
-    return this.areAllMarked && members.state.unreachable.length === 0
+    return this.#members.state.unreachable.length === 0
   }
 }
 
 export interface JournalMembers {
-  /** True when all members run release 0.4 or later. */
-  readonly allReadClientSessions: boolean
   readonly self: { readonly uid: string }
   readonly state: {
     readonly members: readonly { readonly node: JournalMembers['self'] }[]

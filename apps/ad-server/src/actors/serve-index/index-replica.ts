@@ -99,11 +99,11 @@ export class IndexReplica {
    * Early pruning is safe: the index is not persisted, so only a running node can resurrect an entry. A resurrected ad
    * is not served if the catalog disallows it, and the next auction removes it again.
    */
-  forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // Postpone pruning in three cases. A node on a release before 0.7 would send pruned tombstones back. An unreachable
-    // node may have missed removals. After a membership change, all nodes should resume pruning together.
+  forgetRemovals(wallMs: number, state: Cluster['state']): void {
+    // Postpone pruning in two cases. An unreachable node may have missed removals. After a membership change, all nodes
+    // should resume pruning together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
-    if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
+    if (state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)
     this.#memberIds = memberIds
     for (const [name, cutoffMs] of this.#tombstones.takeDue(wallMs))

@@ -148,8 +148,7 @@ export class Leases {
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
     if (request === purse.reserveRequest) {
-      // If the reserve is too small or too short-lived, wait longer before requesting another. Campaign entities on
-      // release 0.2.0 grant reserves that expire too soon to cover a store outage.
+      // If the reserve is too small, or expires too soon to cover a store outage, wait longer before requesting another.
       const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
       replaceReserve(purse, block, isWhole, now)
     } else {
