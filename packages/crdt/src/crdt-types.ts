@@ -1,6 +1,6 @@
 import { BoundedCounter } from './bounded-counter.ts'
 import type { Crdt, CrdtType } from './crdt.ts'
-import type { Dotted, DottedType } from './dotted.ts'
+import type { Dotted } from './dotted.ts'
 import { DisableWinsFlag, EnableWinsFlag } from './flag.ts'
 import { GCounter } from './g-counter.ts'
 import { GSet } from './g-set.ts'
@@ -17,7 +17,7 @@ import { PNCounter } from './pn-counter.ts'
 import { PNCounterMap } from './pn-counter-map.ts'
 import { ResettableCounter } from './resettable-counter.ts'
 
-const DOTTED: readonly DottedType<Dotted>[] = [
+const DOTTED: readonly CrdtType<Dotted>[] = [
   DisableWinsFlag,
   EnableWinsFlag,
   MVRegister,
@@ -49,7 +49,7 @@ export function crdtTypeNamed(typeName: string): CrdtType<Crdt> | undefined {
   return crdtTypes.find((type) => type.typeName === typeName) ?? dottedTypeNamed(typeName)
 }
 
-function dottedTypeNamed(typeName: string): DottedType<Dotted> | undefined {
+function dottedTypeNamed(typeName: string): CrdtType<Dotted> | undefined {
   const [, inner] = /^ORMap<(.+)>$/.exec(typeName) ?? []
   if (inner === undefined) return DOTTED.find((type) => type.typeName === typeName)
   const type = dottedTypeNamed(inner)

@@ -1,6 +1,6 @@
 import { noteResult } from './ignored-results.ts'
-import type { RecordSample, Replica } from './crdt.ts'
-import { Dotted, type DottedPart, type DottedType, partOf, Place } from './dotted.ts'
+import type { CrdtType, RecordSample, Replica } from './crdt.ts'
+import { Dotted, type DottedPart, partOf, Place } from './dotted.ts'
 import type { Path } from './internal/dot-wire.ts'
 import { checkMapKey } from './internal/map-key.ts'
 
@@ -10,12 +10,12 @@ import { checkMapKey } from './internal/map-key.ts'
  * Source: ORMap with a shared causal context (Almeida, Shoker, Baquero, 2018), as in Riak data types.
  */
 export abstract class DottedMap<K extends string, V extends Dotted> extends Dotted {
-  readonly #type: DottedType<V>
+  readonly #type: CrdtType<V>
   readonly #parts = new Map<K, Part<V>>()
   /** An empty nested value, used to query properties of the nested type. */
   #anyPart: DottedPart | undefined
 
-  protected constructor(replica: Replica, type: DottedType<V>) {
+  protected constructor(replica: Replica, type: CrdtType<V>) {
     super(replica)
     this.#type = type
   }

@@ -1,4 +1,4 @@
-import type { Crdt, CrdtType, Digest, Digests, RecordSample, Replica } from './crdt.ts'
+import type { Crdt, Digest, Digests, RecordSample, Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 import type { Dot } from './internal/author.ts'
 import { compareByContent } from './internal/content.ts'
@@ -230,6 +230,3 @@ export class Place implements Replica {
     return true
   }
 }
-
-/** A CRDT type that can be nested in an `ORMap`. */
-export type DottedType<V extends Dotted> = CrdtType<V>

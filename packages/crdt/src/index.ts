@@ -18,7 +18,7 @@ export {
 export { crdtTypeNamed, crdtTypes } from './crdt-types.ts'
 export { DigestTree, type Hashed } from './digest-tree.ts'
 export { CrdtError, type CrdtErrorCode } from './errors.ts'
-export { type Dotted, type DottedType } from './dotted.ts'
+export { type Dotted } from './dotted.ts'
 export { DisableWinsFlag, EnableWinsFlag, type ReadonlyFlag } from './flag.ts'
 export { GCounter, type ReadonlyGCounter } from './g-counter.ts'
 export { GSet, type ReadonlyGSet } from './g-set.ts'

@@ -1,5 +1,5 @@
-import type { Digest, Replica } from './crdt.ts'
-import type { Dotted, DottedType } from './dotted.ts'
+import type { CrdtType, Digest, Replica } from './crdt.ts'
+import type { Dotted } from './dotted.ts'
 import { DottedMap } from './dotted-map.ts'
 
 /** A read-only view of a map of replicated values. Do not update it while iterating. */
@@ -39,20 +39,20 @@ export class ORMap<K extends string, V extends Dotted>
   /** The type's name in messages and stores, such as `ORMap<ORSet>`. */
   readonly typeName: string
 
-  private constructor(replica: Replica, type: DottedType<V>, typeName: string) {
+  private constructor(replica: Replica, type: CrdtType<V>, typeName: string) {
     super(replica, type)
     this.typeName = typeName
   }
 
   /** Returns the type of maps whose values are of `type`. */
-  static of<K extends string, V extends Dotted>(type: DottedType<V>): DottedType<ORMap<K, V>> {
+  static of<K extends string, V extends Dotted>(type: CrdtType<V>): CrdtType<ORMap<K, V>> {
     const typeName = `ORMap<${type.typeName}>`
     if (!mapTypes.has(type))
       mapTypes.set(type, {
         typeName,
         create: (replica) => new ORMap<K, V>(replica, type, typeName),
       })
-    return mapTypes.get(type) as DottedType<ORMap<K, V>>
+    return mapTypes.get(type) as CrdtType<ORMap<K, V>>
   }
 
   get(key: K): V | undefined {
@@ -78,4 +78,4 @@ export class ORMap<K extends string, V extends Dotted>
 }
 
 /** Map types, cached by nested type. Two objects with one name would count as different custom types. */
-const mapTypes = new WeakMap<object, DottedType<Dotted>>()
+const mapTypes = new WeakMap<object, CrdtType<Dotted>>()

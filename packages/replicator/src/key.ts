@@ -4,7 +4,6 @@ import {
   type CrdtType,
   DisableWinsFlag,
   type Dotted,
-  type DottedType,
   EnableWinsFlag,
   GCounter,
   GSet,
@@ -231,10 +230,10 @@ export const ORMapKey: {
    */
   create<K extends string, V extends Dotted>(
     name: string,
-    type: DottedType<V>,
+    type: CrdtType<V>,
   ): Key<ORMap<K, V>, ReadonlyORMap<K, V>>
 } = {
-  create: <K extends string, V extends Dotted>(name: string, type: DottedType<V>) =>
+  create: <K extends string, V extends Dotted>(name: string, type: CrdtType<V>) =>
     keyOf<ORMap<K, V>, ReadonlyORMap<K, V>>(name, ORMap.of<K, V>(type)),
 }
 

@@ -1,8 +1,8 @@
 import { ActorError, reasonOf } from '../errors.ts'
 import type { Disk } from '../platform.ts'
-import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
+import type { DurableProducerQueue } from './durable-producer-queue.ts'
 import { extractBytes, type MessageCodec, requireBytes } from './message-codec.ts'
-import type { Entry } from './producer-window.ts'
+import type { Entry, Restored } from './producer-window.ts'
 import { encodeRecord, QueueState, readLog, type StoredEntry } from './queue-log.ts'
 
 /** Options for `DiskProducerQueue`. */
@@ -45,7 +45,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     this.#compactAtBytes = compactBytes
   }
 
-  load(): Promise<DurableState<A>> {
+  load(): Promise<Restored<A>> {
     return this.#runInOrder(async () => {
       const bytes = (await this.#disk.read(this.#file)) ?? new Uint8Array()
       const { state, tornBytes } = readLog(bytes, this.#file)

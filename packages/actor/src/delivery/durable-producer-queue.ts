@@ -9,7 +9,7 @@ import type { Entry, Restored } from './producer-window.ts'
  */
 export interface DurableProducerQueue<in out A> {
   /** Loads the stored state. Each controller calls this first, when it starts. */
-  load(): Promise<DurableState<A>>
+  load(): Promise<Restored<A>>
   /** Throws if `message` can never be stored. The controller then refuses that message, and keeps running. */
   check?(message: A): void
   /** Stores entries with ascending sequence numbers. All chunks of a message are stored together. */
@@ -17,6 +17,3 @@ export interface DurableProducerQueue<in out A> {
   /** Marks entries as confirmed, so they can be deleted. */
   storeConfirmed(seqNrs: readonly number[]): Promise<void>
 }
-
-/** The state loaded from a durable queue. */
-export type DurableState<A> = Restored<A>

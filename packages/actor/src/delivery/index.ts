@@ -1,6 +1,6 @@
 /** Reliable delivery with flow control between local or remote actors. See docs/runtime/delivery.md. */
 export { ConsumerController, type ConsumerControllerOptions } from './consumer-controller.ts'
-export { type DurableProducerQueue, type DurableState } from './durable-producer-queue.ts'
+export { type DurableProducerQueue } from './durable-producer-queue.ts'
 export { DiskProducerQueue, type DiskProducerQueueOptions } from './disk-producer-queue.ts'
 export { type Chunking, jsonCodec, type MessageCodec } from './message-codec.ts'
 export type {

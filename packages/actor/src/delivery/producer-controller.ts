@@ -3,7 +3,6 @@ import type { Behavior } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
 import { checkKnownOptions } from '../system/unknown-name.ts'
-import type { DurableState } from './durable-producer-queue.ts'
 import type {
   ConsumerControllerCommand,
   RegisterConsumer,
@@ -16,7 +15,12 @@ import {
   type ProducerControllerOptions,
   ProducerDriver,
 } from './producer-driver.ts'
-import { type Payload, type ProducerEffect, ProducerWindow } from './producer-window.ts'
+import {
+  type Payload,
+  type ProducerEffect,
+  ProducerWindow,
+  type Restored,
+} from './producer-window.ts'
 import { producerControllerSettings } from './settings.ts'
 
 /** The messages of a producer controller. Applications send `Start` and `RegisterConsumer`. */
@@ -122,7 +126,7 @@ class PointToPointDriver<A> extends ProducerDriver<
     }
   }
 
-  protected restore(state: DurableState<A>): void {
+  protected restore(state: Restored<A>): void {
     const { currentSeqNr, unconfirmed } = state
     if (unconfirmed.some(({ seqNr }, i) => seqNr !== currentSeqNr - unconfirmed.length + 1 + i)) {
       throw new ActorError(

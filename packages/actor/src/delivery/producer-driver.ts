@@ -6,7 +6,7 @@ import { reasonOf } from '../errors.ts'
 import { failAsk } from '../refs/undelivered.ts'
 import type { Signal } from '../signal.ts'
 import { captureTrace, withTrace } from '../system/tap.ts'
-import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
+import type { DurableProducerQueue } from './durable-producer-queue.ts'
 import { type Chunking, payloadsOf } from './message-codec.ts'
 import {
   type MessageWithConfirmation,
@@ -16,7 +16,7 @@ import {
   type Sequenced,
   toSequenced,
 } from './messages.ts'
-import type { Entry, Payload, Send } from './producer-window.ts'
+import type { Entry, Payload, Send, Restored } from './producer-window.ts'
 import { QueueClient, type QueueEvent } from './queue-client.ts'
 import type { ProducerControllerSettings } from './settings.ts'
 import { ValueAudit } from '../telemetry/value-audit.ts'
@@ -109,7 +109,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
   }
 
   /** Creates `machine`, and registers the consumers that are already known. */
-  protected abstract restore(state: DurableState<A>): void
+  protected abstract restore(state: Restored<A>): void
   protected abstract handle(message: Own): Behavior<Own | DriverMessage<A>>
   protected abstract perform(effects?: readonly Effect[]): void
   /** Handles the termination of a watched actor other than the producer. */

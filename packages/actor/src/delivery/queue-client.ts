@@ -1,15 +1,15 @@
 import type { ActorContext } from '../actor-context.ts'
 import { ActorError, reasonOf } from '../errors.ts'
 import { type Platform, timerTask, type TimerTask } from '../platform.ts'
-import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
-import type { Entry } from './producer-window.ts'
+import type { DurableProducerQueue } from './durable-producer-queue.ts'
+import type { Entry, Restored } from './producer-window.ts'
 import type { ProducerControllerSettings } from './settings.ts'
 
 type QueueSettings = Pick<ProducerControllerSettings, 'queueTimeoutMs' | 'queueAttempts'>
 
 /** The outcomes of durable queue calls, as messages to the controller. */
 export type QueueEvent<A> =
-  | { readonly type: 'Loaded'; readonly state: DurableState<A> }
+  | { readonly type: 'Loaded'; readonly state: Restored<A> }
   | { readonly type: 'Stored'; readonly entries: readonly Entry<A>[] }
   /** The controller must call `onConfirmationsStored`. */
   | { readonly type: 'ConfirmationsStored' }

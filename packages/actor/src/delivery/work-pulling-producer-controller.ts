@@ -6,7 +6,6 @@ import { Receptionist } from '../receptionist.ts'
 import type { Listing, ServiceKey } from '../receptionist/messages.ts'
 import { internal } from '../refs/internal-ref.ts'
 import { checkKnownOptions } from '../system/unknown-name.ts'
-import type { DurableState } from './durable-producer-queue.ts'
 import type {
   ConsumerControllerCommand,
   RegisterConsumer,
@@ -19,7 +18,7 @@ import {
   type ProducerControllerOptions,
   ProducerDriver,
 } from './producer-driver.ts'
-import type { Payload } from './producer-window.ts'
+import type { Payload, Restored } from './producer-window.ts'
 import { producerControllerSettings } from './settings.ts'
 import { WorkDistribution, type WorkEffect } from './work-distribution.ts'
 
@@ -207,7 +206,7 @@ class WorkPullingDriver<A> extends ProducerDriver<
     else this.discardConfirmationRef(seqNr)
   }
 
-  protected restore(state: DurableState<A>): void {
+  protected restore(state: Restored<A>): void {
     const works = new WorkDistribution(this.settings, this.queueClient !== undefined, state)
     this.machine = works
     for (const incarnation of this.#workers.keys()) this.perform(works.onWorkerAdded(incarnation))

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { reasonOf } from '../errors.ts'
 
 /** The part of `pg.Client` that logs in. */
@@ -51,9 +51,7 @@ function parse(url: string): {
     sslrootcert,
     sslmode,
   } = Object.fromEntries(new URLSearchParams(query))
-  // An existing file named `system` takes precedence, for compatibility with releases up to 0.7.0.
-  if (sslrootcert !== 'system' || (existsSync(sslrootcert) && statSync(sslrootcert).isFile()))
-    return { connectionString: url, passwordFile }
+  if (sslrootcert !== 'system') return { connectionString: url, passwordFile }
   // Anyone can get a certificate from a public authority, so only the host name identifies the server.
   if (sslmode !== undefined && sslmode !== 'verify-full')
     throw new Error(

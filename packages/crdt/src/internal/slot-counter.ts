@@ -29,7 +29,7 @@ export type SlotKind = 'Grows' | 'GrowsAndShrinks'
  * every replica has the transfer, it is dropped along with the old slot.
  *
  * A node that takes over many replicas keeps their counts in a second slot, its *estate*. Otherwise each of its own
- * increments would carry all those transfers. To earlier releases, an estate is a replica like any other.
+ * increments would carry all those transfers. When encoded, an estate is a replica like any other.
  */
 export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   abstract readonly typeName: string

@@ -7,7 +7,7 @@ import {
   type Signal,
   StatusReply,
 } from '@troupe/actor'
-import type { DurableProducerQueue, DurableState, Entry } from '@troupe/actor/delivery'
+import type { DurableProducerQueue, Entry, Restored } from '@troupe/actor/delivery'
 import {
   captureTrace,
   checkKnownOptions,
@@ -343,7 +343,7 @@ class ProducerDriver<A> {
     this.#replyToBySeqNr.delete(seqNr)
   }
 
-  #onQueueLoaded({ currentSeqNr, unconfirmed }: DurableState<Addressed<A>>): void {
+  #onQueueLoaded({ currentSeqNr, unconfirmed }: Restored<Addressed<A>>): void {
     const letters = unconfirmed.map(fromQueueEntry)
     this.#perform(this.#outbox.restore({ currentSeqNr, unconfirmed: letters }, this.#now()))
     const early = this.#stashedWhileLoading ?? []

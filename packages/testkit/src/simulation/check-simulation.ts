@@ -8,7 +8,6 @@ import {
   runSimulation,
   type RunResult,
   type SimulationBody,
-  type SimulationHarness,
   type SimulationOptions,
 } from './run-simulation.ts'
 import { seedsOf } from './seeds.ts'
@@ -42,7 +41,7 @@ const OPTIONS: Readonly<Record<keyof (SimulationOptions & PlayOptions), true>> =
 export async function checkSimulation(
   name: string,
   options: SimulationOptions & PlayOptions,
-  body: SimulationBody<SimulationHarness>,
+  body: SimulationBody,
 ): Promise<void> {
   for (const { run, isSkipped } of checksOf(name, options, body, replayCommand)) {
     if (isSkipped !== true) await run()
@@ -60,7 +59,7 @@ export interface Check {
 export function checksOf(
   name: string,
   options: SimulationOptions & PlayOptions,
-  body: SimulationBody<SimulationHarness>,
+  body: SimulationBody,
   command: ReplayCommand,
 ): readonly Check[] {
   checkKnownOptions(options, OPTIONS)
@@ -114,7 +113,7 @@ export function checksOf(
 async function shrunkStory(
   first: RunResult,
   world: SimulationOptions,
-  body: SimulationBody<SimulationHarness>,
+  body: SimulationBody,
   runsMax: number,
 ): Promise<Shrunk | undefined> {
   if (runsMax === 0) return undefined

@@ -20,7 +20,7 @@ export interface SimulationOptions extends Omit<TestClusterOptions, 'seed' | 'is
 }
 
 /** The context passed to a simulation's body. */
-export interface Simulation {
+export interface Simulation extends MessageTools {
   /** The nodes; all of them have formed a cluster when the body begins. */
   readonly nodes: Nodes
   /** The simulated network, for injecting faults. */
@@ -42,15 +42,8 @@ export interface Simulation {
   readonly workload: <T>(name: string, operations: readonly T[]) => readonly T[]
 }
 
-/** A `Simulation` with message tools. It is a separate type so that existing `Simulation` objects stay valid. */
-export interface SimulationHarness extends Simulation, MessageTools {}
-
-/**
- * The scenario that runs once for each seed.
- *
- * @typeParam Given - `SimulationHarness` for a scenario that uses probes or messages.
- */
-export type SimulationBody<Given = Simulation> = (simulation: Given) => Promise<void>
+/** The scenario that runs once for each seed. */
+export type SimulationBody = (simulation: Simulation) => Promise<void>
 
 /** How one run ended. */
 export interface RunResult {
@@ -84,7 +77,7 @@ export interface RunResult {
 export async function runSimulation(
   seed: number,
   options: SimulationOptions,
-  body: SimulationBody<SimulationHarness>,
+  body: SimulationBody,
   isTraced = false,
   script?: Story,
 ): Promise<RunResult> {

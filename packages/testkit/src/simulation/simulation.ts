@@ -2,12 +2,7 @@ import { relative, sep } from 'node:path'
 import { expect, it } from 'vitest'
 import { checksOf, failureReport, type PlayOptions, type Remains } from './check-simulation.ts'
 import { type ReplayCommand, replayCommand } from './replay-command.ts'
-import type {
-  RunResult,
-  SimulationBody,
-  SimulationHarness,
-  SimulationOptions,
-} from './run-simulation.ts'
+import type { RunResult, SimulationBody, SimulationOptions } from './run-simulation.ts'
 
 /**
  * A vitest test that runs `body` once for each seed, on a new cluster. The same seed gives the same run. A failing run
@@ -19,7 +14,7 @@ import type {
 export function simulation(
   name: string,
   options: SimulationOptions & PlayOptions,
-  body: SimulationBody<SimulationHarness>,
+  body: SimulationBody,
 ): void {
   const checks = checksOf(name, options, body, commandFor(name))
   for (const { title, isSkipped, run } of checks)

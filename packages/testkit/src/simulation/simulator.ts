@@ -10,7 +10,6 @@ export {
   type RunResult,
   type Simulation,
   type SimulationBody,
-  type SimulationHarness,
   type SimulationOptions,
 } from './run-simulation.ts'
 export { readReplay, type Replay, writeReplay } from './replay-file.ts'
