@@ -28,7 +28,7 @@ function copyOf(
   const system = ActorSystem.create(Behaviors.empty, name, { platform, logger })
   const { seeds } = nodes[0].cluster.settings
   const settings = { host: at.name, port: 2551, seeds, secret: SECRET }
-  return { system, started: Cluster.start(system, { ...settings, tolerateUnsealedFrames: true }) }
+  return { system, started: Cluster.start(system, settings) }
 }
 
 it('a joining node with a duplicate uid is rejected with a logged error, and terminates (akka #32161)', async () => {

@@ -129,31 +129,3 @@ describe('monitoring of the links to a peer', () => {
     ])
   })
 })
-
-describe('nodes with different feature sets', () => {
-  it('exchange messages and watch notifications although one node has a feature disabled', async () => {
-    await using cluster = await TestCluster.start({
-      nodes: 3,
-      settings: ({ name }) => ({ disabledFeatures: name === 'a' ? ['MessageContext'] : [] }),
-    })
-    const [a, b, c] = cluster.nodes
-    const [inB, inA] = [counterOn(b, a), counterOn(a, c)]
-    const watcher = watcherOn(a)
-    const speaker = speakerOn(c)
-    watcher.watch(c.refFor(a, speaker))
-
-    for (let number = 0; number < 100; number++) {
-      inB.ref.tell({ number })
-      inA.ref.tell({ number })
-    }
-    await cluster.clock.advance('1s')
-    speaker.tell({ type: 'Stop' })
-    await cluster.clock.advance('1s')
-
-    expect(inB.numbers).toHaveLength(100)
-    expect(inA.numbers).toHaveLength(100)
-    expect(watcher.heard).toHaveLength(1)
-    await a.restart()
-    await cluster.clock.until(() => cluster.isFormed())
-  })
-})

@@ -1,21 +1,27 @@
 import { localClusterSettings } from '@troupe/cluster'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
-import { describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
+import { changeOfferedFeatures } from './offered-features.ts'
+
+/** An optional feature. */
+const BIT = 2 ** 20
 
 const answersOf = (nodes: readonly SimulatedNode[]): boolean[] =>
-  nodes.map(({ cluster }) => cluster.allReadRows)
+  nodes.map(({ cluster }) => cluster.allMembersHave(BIT))
 
-describe('Cluster.allReadRows', () => {
-  it('is false while a member lacks the EntityRows feature, even if that member is unreachable', async () => {
-    let isOld = true
+describe('Cluster.allMembersHave', () => {
+  let lacking: string | undefined
+  beforeEach(() => {
+    lacking = undefined
+    changeOfferedFeatures((name, features) => (name === lacking ? features : features | BIT))
+  })
+
+  it('is false while a member lacks the feature, even if that member is unreachable', async () => {
+    lacking = 'c'
     await using cluster = await TestCluster.start({
       arbiter: false,
       nodes: 3,
-      settings: ({ name }) => ({
-        ...localClusterSettings(),
-        stableAfterMs: 300_000,
-        ...(name === 'c' && isOld ? { disabledFeatures: ['FrameMac', 'EntityRows'] } : {}),
-      }),
+      settings: { ...localClusterSettings(), stableAfterMs: 300_000 },
     })
     const { clock, nodes } = cluster
     const [a, b, c] = nodes
@@ -25,7 +31,7 @@ describe('Cluster.allReadRows', () => {
     await clock.until(() => a.cluster.state.unreachable.length === 1, '10s')
     expect(answersOf([a, b])).toEqual([false, false])
 
-    isOld = false
+    lacking = undefined
     await c.start()
     await clock.until(() => cluster.isFormed(), '30s')
     expect(answersOf(nodes)).toEqual([true, true, true])

@@ -401,32 +401,23 @@ describe('singleton handover when the host node leaves', LONG, () => {
     expect(t.deadLetters.get('NotSerializable')).toBe(1)
   })
 
-  it.each([
-    ['the last node stops', { nodes: 1 }],
-    [
-      'the successor runs an earlier release',
-      { settings: ({ name }) => ({ disabledFeatures: name === 'a' ? [] : ['SingletonBacklog'] }) },
-    ],
-  ] satisfies [string, Options][])(
-    'logs a warning and rejects pending asks without waiting for their timeout if %s',
-    async (_, options) => {
-      const hanging = () =>
-        Behaviors.setup<Job>(
-          ({ self }) => (self.tell({ n: -1 }), Behaviors.receive(() => new Promise(() => {}))),
-        )
-      await using t = await start(hanging, { ...options, stopTimeoutMs: 1_000 })
-      const asked = t.refs['a']?.ask((replyTo) => ({ n: 0, replyTo }), { timeoutMs: 60_000 })
-      const outcome = asked?.catch(String)
-      t.tell('a', [1])
-      await t.leave(0)
+  it('logs a warning and rejects pending asks without waiting for their timeout if the last node stops', async () => {
+    const hanging = () =>
+      Behaviors.setup<Job>(
+        ({ self }) => (self.tell({ n: -1 }), Behaviors.receive(() => new Promise(() => {}))),
+      )
+    await using t = await start(hanging, { nodes: 1, stopTimeoutMs: 1_000 })
+    const asked = t.refs['a']?.ask((replyTo) => ({ n: 0, replyTo }), { timeoutMs: 60_000 })
+    const outcome = asked?.catch(String)
+    t.tell('a', [1])
+    await t.leave(0)
 
-      expect(await outcome).toContain('ActorStopped')
-      expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([
-        { level: 'warn', fields: { messages: 2 } },
-      ])
-      expect(t.logs.matching({ pattern: /timed out/ })).toEqual([])
-    },
-  )
+    expect(await outcome).toContain('ActorStopped')
+    expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([
+      { level: 'warn', fields: { messages: 2 } },
+    ])
+    expect(t.logs.matching({ pattern: /timed out/ })).toEqual([])
+  })
 })
 
 describe('a singleton whose node leaves during a long pipeToSelf call', LONG, () => {

@@ -166,5 +166,5 @@ export function recording(network: Network, frames: Map<number, Uint8Array[]>): 
 
 /** Where a Hello says which stream it opens: after magic, version, features and the cluster's name. */
 function streamIn(hello: Uint8Array): number {
-  return hello[1 + 'troupe'.length + 1 + 1 + 1 + CLUSTER.length] ?? -1
+  return hello[1 + 'troupe'.length + 1 + 2 + 1 + CLUSTER.length] ?? -1
 }

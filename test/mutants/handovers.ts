@@ -85,13 +85,6 @@ export const handoverMutants: readonly Mutant[] = [
     tests: handovers,
   },
   {
-    name: 'handover: a backlog goes to a release that drops it',
-    file: at('backlog'),
-    search: '& FEATURES.SingletonBacklog) === 0',
-    replacement: '& FEATURES.SingletonBacklog) < 0',
-    tests: handovers,
-  },
-  {
     name: 'handover: a leaving node drops its buffer',
     file: at('singleton-proxy-actor'),
     search: 'if (!this.#isFlushing()) request',

@@ -207,13 +207,6 @@ export const housekeepingMutants: readonly Mutant[] = [
     ...tested,
   },
   {
-    name: 'housekeeping: an earlier release inherits stored rights',
-    file: replicator('housekeeping/value-pruner'),
-    search: '!isDurable ||',
-    replacement: 'true ||',
-    ...tested,
-  },
-  {
     name: 'housekeeping: the leader keeps the rights of a retired replica',
     file: replicator('housekeeping/pruning'),
     search: 'this.heirByRetiredId.set(replica, heir)',
@@ -242,25 +235,11 @@ export const housekeepingMutants: readonly Mutant[] = [
     ...tested,
   },
   {
-    name: 'housekeeping: ids are dropped while a copy of an earlier release is valid',
+    name: 'housekeeping: ids are dropped while a copy without facts is valid',
     file: replicator('housekeeping/housekeeping'),
     search: "timeOf('OutlivedEarlierRelease')",
     replacement: "timeOf('Running')",
     ...tested,
-  },
-  {
-    name: 'housekeeping: ids that an earlier release brings back stay',
-    file: replicator('housekeeping/housekeeping'),
-    search: "if (fact.kind === 'Forgotten')",
-    replacement: "if (fact.kind === 'Deleted')",
-    ...tested,
-  },
-  {
-    name: 'housekeeping: a member that refuses an expiry reports its uses to an earlier release',
-    file: replicator('housekeeping/housekeeping'),
-    search: "step.step === 'Idle' && this",
-    replacement: "step.step === 'Idle' || this",
-    tests: ['test/replicator/expiry-steps.test'],
   },
   {
     name: 'housekeeping: concurrent callers request rights for only one of them',

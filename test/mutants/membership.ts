@@ -100,4 +100,11 @@ export const membershipMutants: readonly Mutant[] = [
     replacement: 'if (!features.wasQueried)',
     tests: ['test/cluster/member-features'],
   },
+  {
+    name: 'a node forms a second cluster beside a seed that lacks a required feature',
+    file: at('joining-driver'),
+    search: 'if (outdated !== undefined)',
+    replacement: 'if (outdated === null)',
+    tests: ['test/cluster/outdated-peers'],
+  },
 ]

@@ -15,6 +15,8 @@ import { type BoundedCounter, encodeState, type LWWMap, type PNCounterMap } from
 import { MemoryStore } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { encodeFact } from '../../packages/replicator/src/wire/facts.ts'
+import { replicatorProtocol } from '../../packages/replicator/src/wire/protocol.ts'
 import { dataOf, replicatedCluster } from './fixture.ts'
 import { three } from './machines.ts'
 
@@ -596,15 +598,12 @@ describe('the decrement rights of a bounded counter', () => {
     expect(rightsOf(a)).toEqual([100])
   })
 
-  it.each(['a handover', 'a handover to an earlier release', 'a grant'])(
+  it.each(['a handover', 'a grant'])(
     'are not duplicated by a transfer that the sender stored but never replicated (%s)',
     { tags: 'long' },
     async (transfer) => {
       await using cluster = await replicatedCluster({
         replicator: durable({ pruneAfterMs: 10_000 }),
-        settings: ({ name }) => ({
-          disabledFeatures: name === 'c' && transfer.endsWith('release') ? ['ReplicaAges'] : [],
-        }),
       })
       const [a, b, c] = cluster.nodes
       const cut = () => void cluster.network.partition([a, c], [b])
@@ -629,19 +628,6 @@ describe('the decrement rights of a bounded counter', () => {
       expect(rightsOf(a, b, c)).toEqual([40, 0, 0])
     },
   )
-
-  it('are not handed over by a leaving node to a node on an earlier release if the key is durable', async () => {
-    await using cluster = await replicatedCluster({
-      nodes: 2,
-      replicator: durable({}),
-      settings: { disabledFeatures: ['ReplicaAges'] },
-    })
-    const [a, b] = cluster.nodes
-    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
-    await b.stop()
-
-    expect(rightsOf(a)).toEqual([0])
-  })
 
   it('pass from a replica id that is passed to retire() to the node that made the call', async () => {
     await using cluster = await replicatedCluster({
@@ -731,40 +717,64 @@ describe('garbage collection across restarts', { tags: 'long' }, () => {
     expect([seen[0], seen[2]]).toEqual(['1 DataDeleted', '0 UpdateSuccess'])
   })
 
-  it.each(['wrote', 'loads'])(
-    "forgets a departed replica's id without double-counting, although a node on an earlier release %s one of the stores",
-    async (verb) => {
-      let isEarlier = verb === 'wrote'
-      await using cluster = await replicatedCluster({
-        replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 100_000 }),
-        settings: ({ name }) => ({
-          disabledFeatures: name === 'b' && isEarlier ? ['ReplicaAges'] : [],
-        }),
-      })
-      const [a, b, c] = cluster.nodes
-      const Likes = PNCounterMapKey.create<string>('likes')
-      const like = (node: SimulatedNode) =>
-        cluster.run(dataOf(node).update(Likes, (likes) => likes.increment('ada')))
-      const { self: departed } = dataOf(c)
-      await like(c)
-      await Promise.all([b.stop(), c.stop()])
-      b.crash({ losesDisk: true })
-      await start(cluster, b)
-      await cluster.clock.advance('120s')
-      await b.stop()
-      await cluster.clock.advance('60s')
-      await like(a)
-      isEarlier = !isEarlier
-      await start(cluster, b)
-      await cluster.clock.advance('5s')
-      await b.stop()
-      await cluster.clock.advance('160s')
+  it("forgets a departed replica's id without double-counting, although an older store that has the id returns", async () => {
+    await using cluster = await replicatedCluster({
+      replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 100_000 }),
+    })
+    const [a, b, c] = cluster.nodes
+    const Likes = PNCounterMapKey.create<string>('likes')
+    const like = (node: SimulatedNode) =>
+      cluster.run(dataOf(node).update(Likes, (likes) => likes.increment('ada')))
+    const { self: departed } = dataOf(c)
+    await like(c)
+    await Promise.all([b.stop(), c.stop()])
+    b.crash({ losesDisk: true })
+    await start(cluster, b)
+    await cluster.clock.advance('120s')
+    await b.stop()
+    await cluster.clock.advance('60s')
+    await like(a)
+    await start(cluster, b)
+    await cluster.clock.advance('5s')
+    await b.stop()
+    await cluster.clock.advance('160s')
 
-      const likes = dataOf(a).read(Likes) as PNCounterMap<string>
-      expect(likes.get('ada')).toBe(2)
-      expect(new TextDecoder().decode(encodeState(likes))).not.toContain(departed)
-    },
-  )
+    const likes = dataOf(a).read(Likes) as PNCounterMap<string>
+    expect(likes.get('ada')).toBe(2)
+    expect(new TextDecoder().decode(encodeState(likes))).not.toContain(departed)
+  })
+
+  it("keeps a departed replica's id for tombstoneMs after a peer reports that a store without facts may return", async () => {
+    await using cluster = await replicatedCluster({
+      replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 100_000 }),
+    })
+    const [a, b, c] = cluster.nodes
+    const Likes = PNCounterMapKey.create<string>('likes')
+    const { self: departed } = dataOf(c)
+    const hasId = () =>
+      new TextDecoder()
+        .decode(encodeState(dataOf(a).read(Likes) as PNCounterMap<string>))
+        .includes(departed)
+    await cluster.run(dataOf(c).update(Likes, (likes) => likes.increment('ada')))
+    await c.stop()
+    await cluster.clock.advance('110s')
+
+    const ages = [encodeFact({ kind: 'OutlivedEarlierRelease', at: 0 }, 0)]
+    for (const [from, to] of [
+      [a, b],
+      [b, a],
+    ] as const)
+      from.cluster.remoting.post(to.cluster.self, replicatorProtocol, {
+        type: 'Ages',
+        number: 0,
+        ages,
+      })
+    await cluster.clock.advance('95s')
+    expect(hasId()).toBe(true)
+
+    await cluster.clock.advance('60s')
+    expect(hasId()).toBe(false)
+  })
 
   it('does not let an old store restore a removed set element, long after the node that added the element has left', async () => {
     await using cluster = await replicatedCluster({

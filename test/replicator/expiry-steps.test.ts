@@ -2,18 +2,16 @@ import { expect, it } from 'vitest'
 import { three, Views } from './machines.ts'
 
 it.each([
-  { step: 'Idle', sharesAges: true, sent: ['StepTaken to a', 'Ages to a'] },
-  { step: 'Idle', sharesAges: false, sent: ['StepTaken to a'] },
-  { step: 'Expire', sharesAges: true, sent: ['StepTaken to a', 'Delta to a', 'Delta to c'] },
-  { step: 'Ask', sharesAges: true, sent: ['StepTaken to a'] },
+  { step: 'Idle', sent: ['StepTaken to a', 'Ages to a'] },
+  { step: 'Expire', sent: ['StepTaken to a', 'Delta to a', 'Delta to c'] },
+  { step: 'Ask', sent: ['StepTaken to a'] },
 ] as const)(
   'a member that vetoes the cleanup of a key in use sends its vote and, depending on the step, its last-use time or the value: %j',
-  ({ step, sharesAges, sent }) => {
+  ({ step, sent }) => {
     const { nodes, a, b } = three({ expireAfterMs: { views: 60_000 } })
     b.update(Views, (views) => views.increment())
     nodes.deliver()
     nodes.advance(1_000)
-    b.sharesAges = sharesAges
     b.replicator.receive(a.address, { type: 'Step', round: 1, step, names: [Views.name] })
     b.flush()
 

@@ -13,7 +13,7 @@ const canonical = { a: new Set([1, 2]), z: Uint8Array.of(104, 105) }
 const mapOf = (id: string) =>
   LWWMap.create<string, unknown>(new HybridClock(id, { wallMs: () => 1 }))
 const Values = LWWMapKey.create<string, unknown>('values')
-/** Recorded from release 0.1.0 for the sample. */
+/** The sample's delta without a layout, and its digest. */
 const RELEASED = {
   delta: '0001016d064c57574d61700019010001610200016b0d020161017a0f02030103020802686900',
   digest: '974cf2d0dc9de035',
@@ -27,8 +27,8 @@ function written() {
   return { map, state: writer.finish(), layout: writer.layout() }
 }
 
-it('a delta rewritten for nodes on release 0.1.0 has the same bytes as in that release, and the map has the same digest', () => {
-  const { map, state, layout } = written()
+it('a delta without a layout, and the digest of its map, keep their recorded bytes', () => {
+  const { map, state } = written()
   const codec = replicatorProtocol.codec(undefined as never)
   const delta = {
     type: 'Delta',
@@ -40,9 +40,7 @@ it('a delta rewritten for nodes on release 0.1.0 has the same bytes as in that r
   } as const
   const released = new Uint8Array(Buffer.from(RELEASED.delta, 'hex'))
 
-  expect(replicatorProtocol.fallback?.rewrite(encode(codec, { ...delta, layout }))).toEqual(
-    released,
-  )
+  expect(encode(codec, delta)).toEqual(released)
   expect(decode(codec, released)).toEqual(delta)
   expect(formatDigest(map.digest)).toBe(RELEASED.digest)
 })
@@ -84,10 +82,8 @@ it("corrupted layout metadata (a value's property order and classes) is either r
   }
 })
 
-it('a cluster converges without anti-entropy repairs when one node has the ValueLayouts feature disabled', async () => {
+it('a cluster converges without anti-entropy repairs on values whose layouts travel in deltas that are cut into pieces', async () => {
   await using cluster = await replicatedCluster({
-    settings: ({ name }) =>
-      name === 'c' ? { disabledFeatures: ['FrameMac', 'ValueLayouts'] } : {},
     replicator: { messageBytesMax: 1_024 },
   })
   // Several deltas, of which the later ones are cut into pieces.
@@ -104,7 +100,7 @@ it('a cluster converges without anti-entropy repairs when one node has the Value
     cluster.nodes.map((node) =>
       inspect([...(dataOf(node).read(Values)?.values() ?? [])], { depth: 5 }),
     ),
-  ).toEqual([sample(), sample(), canonical].map((value) => inspect(padded(value), { depth: 5 })))
+  ).toEqual([sample(), sample(), sample()].map((value) => inspect(padded(value), { depth: 5 })))
   expect(areEqual(cluster)).toBe(true)
   expect(cluster.nodes.map((node) => dataOf(node).metrics.repairs)).toEqual([0, 0, 0])
 })

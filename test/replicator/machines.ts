@@ -34,7 +34,6 @@ export class Node implements TimerService {
   readonly #next: (() => void)[] = []
   now = 0
   wantsFlush = false
-  sharesAges = true
 
   constructor(name: string, settings: Partial<ReplicatorSettings> = {}) {
     this.address = { address: `${name}:1`, uid: name.toUpperCase() }
@@ -58,8 +57,6 @@ export class Node implements TimerService {
       randomBelow: () => 0,
       post: (to, message) => void this.sent.push({ to, message }),
       hasRoom: () => true,
-      supportsFacts: () => this.sharesAges,
-      supportsSpentIds: () => true,
       isCutOff: () => false,
       hasLeft: () => false,
       requestFlush: () => void (this.wantsFlush = true),

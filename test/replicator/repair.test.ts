@@ -144,14 +144,14 @@ describe('the removal of an element that a node never received', () => {
   })
 
   it('causes no digest mismatch after the id of the replica that added the element has been pruned', () => {
-    const { nodes, a, b, c } = three()
+    const { nodes, a, c } = three()
     c.update(Tags, (tags) => tags.add('new'))
     a.update(Tags, (tags) => tags.add('old'))
     nodes.deliver()
     c.update(Tags, (tags) => tags.remove('new'))
     nodes.deliver()
     expect(nodes.areEqual()).toBe(true)
-    a.replicator.receive(b.address, { type: 'Forget', replicas: ['C'] })
+    a.replicator.parts.housekeeping.valuePruner.forgetReplicas(() => ['C'])
     const fresh = new Node('d')
     nodes.members([
       [a, 'Up'],

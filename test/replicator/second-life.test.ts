@@ -203,12 +203,12 @@ describe('a durable counter that expired and was recreated while one member kept
   })
 
   it("drops its metadata about a departed replica once that replica's id is forgotten, without changing the counter's value", () => {
-    const { a, c } = afterExpiry()
+    const { c } = afterExpiry()
     const { table } = c.replicator
     const markBytes = () => table.encodeDelta(table.find('k')!, 0).layout!.length
     c.update(Hits, (hits) => hits.prune('A', 'C'))
     const before = markBytes()
-    c.replicator.receive(a.address, { type: 'Forget', replicas: ['A'] })
+    c.replicator.parts.housekeeping.valuePruner.forgetReplicas(() => ['A'])
 
     expect(markBytes()).toBeLessThan(before)
     expect(valueOf(c).toJSON()).toBe(8)

@@ -48,23 +48,6 @@ it("an ORSet forgets a departed replica's id once pruneAfterMs has passed since 
   expect(areEqual(cluster)).toBe(true)
 })
 
-it(
-  "an ORSet keeps a departed replica's id while a member runs an earlier release",
-  { tags: 'long' },
-  async () => {
-    await using cluster = await replicatedCluster({
-      replicator: PRUNING,
-      settings: ({ name }) => ({ disabledFeatures: name === 'b' ? ['SpentIds'] : [] }),
-    })
-    const id = await writeAndLeave(cluster)
-    await removeGuest(cluster)
-
-    await cluster.clock.advance('3m')
-
-    expect(cluster.nodes.map((node) => hasId(node, id))).toEqual([true, true, true])
-  },
-)
-
 it.each(['is durable', 'was durable'])(
   "a returning node's old store does not resurrect a removed ORSet element that a departed replica had added (the key %s)",
   { tags: 'long' },

@@ -123,8 +123,8 @@ export class ShopModel {
   }
 
   /**
-   * `node` could not learn what has expired: it is of an earlier release, or no newer copy was running. The
-   * sessions that it has restored must expire again.
+   * `node` could not learn what has expired, because no newer copy was running. The sessions that it has restored must
+   * expire again.
    */
   restoredBlindly(node: SimulatedNode): void {
     for (const name of dataOf(node).keys()) this.#expired.delete(name)

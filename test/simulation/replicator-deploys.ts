@@ -7,16 +7,10 @@ import { CART_EXPIRY_MS, LivesModel } from './replicator-deploys-lives.ts'
 import { dataOf, EXPIRY_MS, ShopModel, Stock } from './replicator-deploys-model.ts'
 import { arbiter } from './seeds.ts'
 
-/** Nodes that neither send nor get ages, like those of release 0.4. */
-const withoutAges = new WeakSet<SimulatedNode>()
-
 export const DEPLOYS: SimulationOptions = {
   nodes: 6,
   arbiter,
   virtualTimeMax: '60m',
-  settings: (node) => ({
-    disabledFeatures: withoutAges.has(node) ? ['FrameMac', 'ReplicaAges'] : ['FrameMac'],
-  }),
 }
 
 /** Three of six machines run. With an even seed, all keys are durable, and machines return with their disks. */
@@ -84,15 +78,12 @@ export async function replaceProcesses(world: Simulation): Promise<void> {
     async rollBackRelease() {
       const canaries = spare().slice(1)
       const old = running().slice(1)
-      for (const node of canaries) withoutAges.add(node)
       await start(...canaries)
-      for (const node of canaries) model.restoredBlindly(node)
       await stop(...old)
       await model.work()
       await clock.advance(random.below(EXPIRY_MS))
       await start(...old)
       await stop(...canaries)
-      for (const node of canaries) withoutAges.delete(node)
     },
     async rollBackSettings() {
       hasExpiry = false

@@ -34,13 +34,13 @@ async function startOnCopy(run: Run) {
 describe.each(SEEDS)(
   'a cluster whose arbiter store is copied, restored, failed over or slow, seed %i',
   (seed) => {
-    it('nodes on a copy of the store form a separate cluster, even if the original members admit any node, as release 0.2 does', async () => {
+    it('nodes on a copy of the store form a separate cluster, even if the original members admit any node', async () => {
       using _ = vi.spyOn(JoinGate.prototype, 'check').mockReturnValue('Admit')
       using run = await arbitrated(5, seed, 3)
       await startOnCopy(run)
     })
 
-    it('members refuse a node on a copy of the store that, like a node on release 0.2, does not detect the copy itself', async () => {
+    it('members refuse a node on a copy of the store that does not detect the copy itself', async () => {
       using run = await arbitrated(5, seed, 3)
       // Nodes that appear after the first read count as proven.
       const propose = Reflect.get(Arbitration.prototype, 'proposeRoster')

@@ -131,6 +131,12 @@ export interface Network {
   listen(host: string, port: number, onLink: (link: Link) => void): Promise<Listener>
   /** Opens a link. It reports `onOpen` or `onClose`; frames sent before `onOpen` are an error. */
   connect(host: string, port: number, handlers: LinkHandlers): Link
+  /**
+   * Whether links stay within the process, so that their frames need no authentication.
+   *
+   * @internal
+   */
+  readonly isPrivate?: boolean
 }
 
 /** Accepts links until it is closed. */

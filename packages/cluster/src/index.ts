@@ -22,7 +22,7 @@ export {
   type StandardSchema,
 } from './serialization/message-types.ts'
 export { type SecuritySettings, type TlsSettings } from './security-settings.ts'
-export { type FeatureName, type StreamName } from './links/protocol.ts'
+export { type StreamName } from './links/protocol.ts'
 export { type StreamSnapshot } from './links/outbound-stream.ts'
 export { ClusterSingleton, type SingletonOptions } from './singleton/cluster-singleton.ts'
 export { type BootstrapOptions, bootstrapSeeds } from './discovery/bootstrap.ts'

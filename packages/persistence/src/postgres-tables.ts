@@ -154,9 +154,9 @@ const DUE = postgresFunction(
 )
 
 /**
- * Optimizations that change no result. They have no schema version, because older nodes reject unknown versions.
+ * Optimizations that change no result. They have no schema version, because a node rejects an unknown version.
  *
- * Only release 0.1.0 reads `entities_by_tag`, yet every change of a tag or due time writes it. Version 3's `read_due`
+ * No query reads `entities_by_tag`, yet every change of a tag or due time writes it. Version 3's `read_due`
  * scans a whole page beyond its upper bound, including dead entries that a long transaction retains.
  */
 const TUNING = `
@@ -171,8 +171,8 @@ const TUNING = `
     ).replace('create function', 'create or replace function')}`
 
 /**
- * Schema versions 1 to 3. The SQL above, except TUNING, belongs to version 3. Only release 0.2.0 calls `load_entities`
- * and `write_entities`.
+ * Schema versions 1 to 3. The SQL above, except TUNING, belongs to version 3. Its `load_entities` and
+ * `write_entities` are unused, but a released migration never changes.
  */
 export const LAYOUT: PostgresLayout = {
   versionTable: 'migrations',

@@ -8,7 +8,6 @@ import {
   ValueAudit,
 } from '@troupe/actor/spi'
 import { Cluster, type UniqueAddress } from '@troupe/cluster'
-import { FEATURES } from '@troupe/cluster/spi'
 import { HybridClock, type Replica } from '@troupe/crdt'
 import type { ReplicatorSettings } from './settings.ts'
 import { type ReplicatorMessage, replicatorProtocol } from './wire/protocol.ts'
@@ -45,12 +44,6 @@ export interface Environment {
   /** Backpressure: false while the link to the node is filling up. */
   hasRoom(to: UniqueAddress): boolean
   /**
-   * Whether both this node and `node` support the protocol feature `ReplicaAges`. False before their first handshake.
-   */
-  supportsFacts(node: UniqueAddress): boolean
-  /** Whether both this node and `node` support the protocol feature `SpentIds`. False before their first handshake. */
-  supportsSpentIds(node: UniqueAddress): boolean
-  /**
    * Whether this node has lost contact with both a member and the arbiter's store, and so may have been evicted. See
    * `Cluster.isCutOff`.
    */
@@ -84,10 +77,6 @@ export function createEnvironment(
     randomBelow: (bound) => random.below(bound),
     post: (to, message) => cluster.remoting.post(to, replicatorProtocol, message),
     hasRoom: (to) => cluster.remoting.hasRoom(to.address, replicatorProtocol.stream),
-    supportsSpentIds: (node) =>
-      ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.SpentIds) !== 0,
-    supportsFacts: (node) =>
-      ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.ReplicaAges) !== 0,
     isCutOff: () => cluster.isCutOff,
     hasArbiter: cluster.settings.arbiter !== undefined,
     ...hooks,

@@ -523,8 +523,8 @@ export class Replicator {
         return this.#housekeeping.stepReceived(from, message)
       case 'StepTaken':
         return this.#housekeeping.stepReplyReceived(node, message)
-      case 'Forget':
-        return this.#housekeeping.valuePruner.forgetReplicas(() => message.replicas)
+      case 'Reserved':
+        return
       case 'Ages':
         return this.#housekeeping.factsReceived(from, message)
       case 'AgesTaken':

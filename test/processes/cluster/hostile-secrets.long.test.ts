@@ -99,10 +99,14 @@ describe('a node with a cluster secret', () => {
   it('refuses a peer that does not authenticate its frames, unless tolerateUnsealedFrames is set', async () => {
     await using strict = await first({ secret: OLD })
     await using tolerant = await first({ secret: OLD, tolerateUnsealedFrames: true })
-    const old = { secret: OLD, disabledFeatures: ['FrameMac'] as const }
+    const unsealed = (port: number) =>
+      startNode({ seeds: [`127.0.0.1:${port}`], secret: OLD }, 'test', {
+        ...webSocketNetwork(),
+        isPrivate: true,
+      })
 
-    await using _refused = await startNode({ seeds: [`127.0.0.1:${strict.port}`], ...old })
-    await using taken = await startNode({ seeds: [`127.0.0.1:${tolerant.port}`], ...old })
+    await using _refused = await unsealed(strict.port)
+    await using taken = await unsealed(tolerant.port)
 
     await taken.cluster.whenUp({ timeoutMs: 10_000 })
     await until(() => refusals(strict).length > 0, 10_000)

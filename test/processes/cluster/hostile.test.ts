@@ -3,6 +3,7 @@ import type { Link } from '@troupe/actor'
 import { webSocketNetwork } from '@troupe/cluster/spi'
 import { ByteWriter } from '@troupe/crdt/wire'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { ALL_FEATURES, REQUIRED_FEATURES } from '../../../packages/cluster/src/links/protocol.ts'
 import { CLOSE, frame, PING, reversal, Stranger, TEXT, upgrade } from '../support/raw-stranger.ts'
 import { freePorts, type RealNode, startNode, until } from '../support/real-nodes.ts'
 
@@ -51,7 +52,7 @@ describe('the HTTP server on the cluster port', () => {
     ['without an upgrade', 'GET /troupe HTTP/1.1\r\nHost: x\r\n\r\n', 426],
     ['to another path', upgrade({ path: '/' }), 404],
     ['to the link path with a query', upgrade({ path: '/troupe?x' }), 404],
-    ['to swap the WebSocket roles on a wrong path', reversal('/'), 404],
+    ['to another protocol than WebSocket', reversal(), 400],
     ['from a browser', upgrade({ more: 'Origin: https://evil.example\r\n' }), 403],
     ['from a page with a null origin', upgrade({ more: 'Origin: null\r\n' }), 403],
     ['without a subprotocol', upgrade({ protocol: '' }), 400],
@@ -90,24 +91,21 @@ describe('the HTTP server on the cluster port', () => {
   it.each([
     [
       'pipelined behind other requests',
-      `${'GET / HTTP/1.1\r\nHost: x\r\nExpect: x\r\n\r\n'.repeat(5)}${reversal()}`,
+      `${'GET / HTTP/1.1\r\nHost: x\r\nExpect: x\r\n\r\n'.repeat(5)}${upgrade()}`,
     ],
     [
       'with a body that arrives after the response',
-      reversal().replace('\r\n', '\r\nContent-Length: 2\r\n'),
+      upgrade().replace('\r\n', '\r\nContent-Length: 2\r\n'),
     ],
-  ])(
-    'closes the connection after a malformed request to swap the WebSocket client and server roles (%s)',
-    async (_, request) => {
-      const stranger = connected()
-      stranger.say(request)
-      await stranger.status()
-      stranger.say('body')
+  ])('closes the connection after a malformed upgrade request (%s)', async (_, request) => {
+    const stranger = connected()
+    stranger.say(request)
+    await stranger.status()
+    stranger.say('body')
 
-      await stranger.closed
-      expect(remember(await Stranger.upgraded(port)).isClosed).toBe(false)
-    },
-  )
+    await stranger.closed
+    expect(remember(await Stranger.upgraded(port)).isClosed).toBe(false)
+  })
 
   it('upgrades to a WebSocket without compression even if the client offers permessage-deflate', async () => {
     const stranger = connected()
@@ -116,29 +114,6 @@ describe('the HTTP server on the cluster port', () => {
     expect(await stranger.status()).toBe(101)
     stranger.say(frame('never mind'))
     expect((await stranger.closed).toString('latin1')).not.toContain('permessage-deflate')
-  })
-})
-
-describe('a client that asks the cluster port to swap the WebSocket client and server roles', () => {
-  const switching = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\n'
-
-  it.each([
-    ['sends text that is not HTTP', 'hello\r\n\r\n'],
-    ['replies with status 403', 'HTTP/1.1 403 Forbidden\r\n\r\n'],
-    ['switches to another protocol', `${switching}Upgrade: x\r\n\r\n`],
-    [
-      'sends a wrong Sec-WebSocket-Accept',
-      `${switching}Upgrade: websocket\r\nSec-WebSocket-Accept: x\r\n\r\n`,
-    ],
-    ['sends a 64 KiB header', `${switching}X: ${'x'.repeat(65_536)}\r\n\r\n`],
-  ])('is disconnected if, after the swap, it %s', async (_, answer) => {
-    const stranger = connected()
-    stranger.say(reversal())
-    expect(await stranger.status()).toBe(101)
-    stranger.say(answer)
-
-    await stranger.closed
-    expect(stranger.isClosed).toBe(true)
   })
 })
 
@@ -240,8 +215,13 @@ describe('a link from an untrusted client', () => {
     ],
     [
       'a Hello that does not offer frame authentication',
-      () => [frame(hello({ features: 0 }))],
+      () => [frame(hello({ features: REQUIRED_FEATURES }))],
       4004,
+    ],
+    [
+      'a Hello that lacks a required feature',
+      () => [frame(hello({ features: 0b1111_1111 }))],
+      4002,
     ],
   ])(
     'is closed with the appropriate WebSocket close code after invalid input: %s',
@@ -285,7 +265,7 @@ describe('a link from an untrusted client', () => {
       const own = open.cluster.self.address
       const stranger = remember(await Stranger.upgraded(Number(own.split(':')[1])))
       stranger.socket.setNoDelay(true)
-      stranger.say(frame(hello({ to: own, features: 0 })))
+      stranger.say(frame(hello({ to: own, features: REQUIRED_FEATURES })))
       stranger.say(frame(Uint8Array.of(2, 0)))
       const bytes = frame(Buffer.alloc(4 * 1_024 * 1_024, 0xff))
 
@@ -318,8 +298,6 @@ describe('a slow client of the cluster port', () => {
         ['GET /troupe HTTP/1.1\r\nX: ', 9_000, 'x'],
         ['POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n', 9_000],
         [upgrade(), 4_000],
-        [reversal(), 7_000],
-        [reversal(), 7_000, 'HTTP/1.1 101 Switching Protocols\r\nX: x'],
         [`${upgrade()}\x82\xfe`, 4_000],
       ]
       const ends = slow.map(async ([bytes, withinMs, later]) => {
@@ -416,7 +394,14 @@ interface Hello {
 /** A Hello written by hand, without knowledge of the secret; all in order but for what is changed. */
 function hello(changes: Hello = {}): Buffer {
   const own = `127.0.0.1:${port}`
-  const { version = 1, features = 3, cluster = 'test', stream = 1, from, to = own } = changes
+  const {
+    version = 1,
+    features = ALL_FEATURES,
+    cluster = 'test',
+    stream = 1,
+    from,
+    to = own,
+  } = changes
   const writer = new ByteWriter()
   writer.uint(0)
   writer.raw(new TextEncoder().encode('troupe'))

@@ -60,11 +60,11 @@ type InstanceCommand<M> =
   | ShardedSubscribers<M>
   | { readonly type: 'Sweep' }
 
-/** A publication from another instance, for this instance's subscribers only. Older releases send no `origin`. */
+/** A publication from another instance, for this instance's subscribers only. */
 type MessagePublished<M> = {
   readonly type: 'MessagePublished'
   readonly message: M
-  readonly origin?: Origin<M>
+  readonly origin: Origin<M>
 }
 
 /** The publishing instance, its restart count, and the message's sequence number. */
@@ -205,7 +205,6 @@ class TopicInstance<M> {
     for (const subscriber of this.#subscribers.values()) subscriber.tell(message)
     if (this.#shardedSubscribers.size === 0) return
     const sharded = [...this.#shardedSubscribers.values()]
-    if (origin === undefined) return sharded.forEach((subscriber) => subscriber.tell(message))
     const [publisher, restarts, number] = origin
     if (publisher.equals(self)) return this.#tellDeduplicated(sharded, message, number)
     for (let i = 0; i < sharded.length; i += REPLY_SUBSCRIBERS_MAX) {

@@ -55,6 +55,8 @@ export class ArbiterDriver {
     if (peer === undefined) return 'it is waiting for the other nodes that use the store'
     const failure =
       this.#remoting.failureOf(peer.address) ?? `it cannot reach ${this.#remoting.self.address}`
+    if (this.#remoting.isOutdated(peer.address))
+      return `another node uses the same store; ${failure}`
     const isLocal = [peer, this.#remoting.self].some(({ address }) =>
       isLoopback(parseAddress(address).host),
     )
@@ -232,7 +234,7 @@ export class ArbiterDriver {
       this.#sendHeartbeats()
       // Only a running peer counts: the address of a crashed one may now belong to another cluster.
       const [peer] = this.machine.silentLivePeers(this.#now())
-      if (peer !== undefined && REFUSAL.test(this.#remoting.failureOf(peer.address) ?? ''))
+      if (peer !== undefined && this.#isRefused(peer.address))
         all.push({ type: 'ShutDown', reason: this.joinProblem })
     }
     if (all.some(({ type }) => type === 'ShutDown')) {
@@ -241,6 +243,13 @@ export class ArbiterDriver {
     }
     for (const effect of all) this.#membership?.tell(effect)
     this.#node.onArbiterRound()
+  }
+
+  /** Whether the link to `address` fails for a reason that a retry cannot fix. */
+  #isRefused(address: string): boolean {
+    return (
+      this.#remoting.isOutdated(address) || REFUSAL.test(this.#remoting.failureOf(address) ?? '')
+    )
   }
 
   #withTimeout<T>(call: Promise<T>): Promise<T> {
@@ -270,7 +279,7 @@ const arbiterHeartbeatProtocol: Protocol<{
   isUrgent: true,
 }
 
-/** Link failures that a retry cannot fix. */
+/** The link failures of a wrong secret or certificate. */
 const REFUSAL = /authenticat|certificate/
 const CALL_TIMEOUT_MS = 3_000
 /** The most compare-and-swap attempts for one roster update. */

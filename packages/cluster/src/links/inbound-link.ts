@@ -17,7 +17,6 @@ import { BatchReader, sendersByFrame } from './batch.ts'
 import { type LinkEnvironment, reportRefusedLink } from './environment.ts'
 import { DecodeFailureLimit } from './decode-failure-limit.ts'
 import {
-  FEATURES,
   FRAME_BYTES_MAX,
   HANDSHAKE_FRAME_BYTES_MAX,
   LEFT,
@@ -44,8 +43,8 @@ export class InboundLink {
   #reader: BatchReader | undefined
   #validation: ValidationQueue | undefined
   #frameVerifier: FrameVerifier | undefined
-  /** The message count in the last receipt; undefined if the link has no receipts. */
-  #acknowledgedCount: number | undefined
+  /** The message count in the last receipt. */
+  #acknowledgedCount = 0
   /** Whether the last frame held a single message. */
   #wasSingleMessageFrame = false
   #isClosed = false
@@ -91,7 +90,7 @@ export class InboundLink {
   /** Sends the peer the number of received messages, if it has grown. */
   sendAcknowledgement(): void {
     const messages = this.#reader?.count
-    if (messages === undefined || this.#acknowledgedCount === undefined) return
+    if (messages === undefined) return
     // Skip the receipt while the peer is not reading, so that the send buffer stays bounded.
     if (messages === this.#acknowledgedCount || this.#link.bufferedBytes > RECEIPTS_BYTES_MAX)
       return
@@ -160,7 +159,6 @@ export class InboundLink {
       return
     }
     this.#env.platform.timers.cancel(this.#handshakeTimer)
-    if ((features & FEATURES.Receipts) !== 0) this.#acknowledgedCount = 0
     this.#peer = peer
     this.#stream = stream
     const failureLimit = new DecodeFailureLimit()

@@ -6,6 +6,7 @@ import { LinkCounters } from './link-counters.ts'
 import { defaultLinkSettings } from './link-settings.ts'
 import type { StreamName } from './protocol.ts'
 import { Quarantine } from './quarantine.ts'
+import { REQUIRED_FEATURES } from './protocol.ts'
 
 const B = { address: 'b:1', uid: 'uid-b' }
 
@@ -18,7 +19,13 @@ function inboundLinks() {
       random: { bytes: () => new Uint8Array(32) },
       timers: { start: () => {}, cancel: () => {} },
     },
-    identity: { cluster: 'bank', self: B, secrets: [], features: 0, toleratesUnsealed: true },
+    identity: {
+      cluster: 'bank',
+      self: B,
+      secrets: [],
+      features: REQUIRED_FEATURES,
+      toleratesUnsealed: true,
+    },
     settings: defaultLinkSettings,
     translator: () => ({ self: B, peer: B }),
     quarantine: new Quarantine(),
@@ -33,7 +40,13 @@ function inboundLinks() {
   const open = (name: string, address: string, uid: string, stream: StreamName): void => {
     let handlers: LinkHandlers | undefined
     const self = { address, uid }
-    const identity = { cluster: 'bank', self, secrets: [], features: 0, toleratesUnsealed: true }
+    const identity = {
+      cluster: 'bank',
+      self,
+      secrets: [],
+      features: REQUIRED_FEATURES,
+      toleratesUnsealed: true,
+    }
     const dialler = new DiallerHandshake(identity, B.address, stream, new Uint8Array(32))
     const link: Link = {
       remote: name,

@@ -5,7 +5,7 @@ import { MessageTooLarge } from '../serialization/message-writer.ts'
 import { PayloadCodec, type RefTranslator } from '../serialization/payload-codec.ts'
 import type { LinkEnvironment } from './environment.ts'
 import { dropServiceMessage, type ServiceMessage } from './service-message.ts'
-import { FEATURES, FRAME_BYTES_MAX, type Protocol, ROOM_FOR_NAMES } from './protocol.ts'
+import { FRAME_BYTES_MAX, type Protocol, ROOM_FOR_NAMES } from './protocol.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
 
 /**
@@ -106,22 +106,16 @@ export class LinkEncoder {
   readonly batch: BatchWriter = new BatchWriter()
   readonly #messageEncoder: MessageEncoder
   readonly #payloadCodec: PayloadCodec
-  readonly #features: number
-  readonly #supportsContext: boolean
   /** Each protocol's target name in a batch, cached because a new string must be hashed for every lookup. */
   readonly #targetNames = new Map<Protocol<unknown>, string>()
 
-  /** `features` holds the feature bits that both ends support. */
   constructor(
     env: LinkEnvironment,
     refs: RefTranslator,
-    features: number,
     messageBytesMax: number = env.settings.messageBytesMax,
   ) {
     this.#payloadCodec = new PayloadCodec(refs)
     this.#messageEncoder = new MessageEncoder(env, this.#payloadCodec, messageBytesMax)
-    this.#features = features
-    this.#supportsContext = (features & FEATURES.MessageContext) !== 0
   }
 
   /** Adds a user message to the batch. Returns false if it was dropped. */
@@ -135,9 +129,8 @@ export class LinkEncoder {
 
   /** Adds an already encoded user message to the batch. */
   addEncodedUserMessage(ref: RemoteRef, bytes: Uint8Array, context?: MessageContext): void {
-    const carried = this.#supportsContext ? context : undefined
-    if (ref.isTemporary) this.batch.addForSingleUseTarget(ref.nameOnLink, bytes, carried)
-    else this.batch.add(ref.nameOnLink, bytes, carried)
+    if (ref.isTemporary) this.batch.addForSingleUseTarget(ref.nameOnLink, bytes, context)
+    else this.batch.add(ref.nameOnLink, bytes, context)
   }
 
   /** Adds a service message to the batch. Returns false if it was dropped. */
@@ -154,10 +147,7 @@ export class LinkEncoder {
   addEncodedServiceMessage({ protocol, context }: ServiceMessage, bytes: Uint8Array): void {
     let target = this.#targetNames.get(protocol)
     if (target === undefined) this.#targetNames.set(protocol, (target = `p${protocol.name}`))
-    const { fallback } = protocol
-    const isLacking = fallback !== undefined && (this.#features & FEATURES[fallback.feature]) === 0
-    const sent = isLacking ? fallback.rewrite(bytes) : bytes
-    this.batch.add(target, sent, this.#supportsContext ? context : undefined)
+    this.batch.add(target, bytes, context)
   }
 
   #addRecordDefinitions(): void {

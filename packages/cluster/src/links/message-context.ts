@@ -23,8 +23,8 @@ export function encodeContext(carried: unknown): Uint8Array | undefined {
 }
 
 /**
- * Encodes the result of an observer's `toHeaders`, omitting any header that is too long. Observers of release 0.1.0
- * fail on headers, so the bytes start with a marker that makes those nodes ignore them.
+ * Encodes the result of an observer's `toHeaders`, omitting any header that is too long. The bytes start with the
+ * marker `HEADERS`.
  */
 export function encodeHeaders(headers: unknown): Uint8Array | undefined {
   if (typeof headers !== 'object' || headers === null) return undefined

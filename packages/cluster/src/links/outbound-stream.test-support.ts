@@ -11,6 +11,7 @@ import { PayloadCodec } from '../serialization/payload-codec.ts'
 import type { ServiceMessage } from './service-message.ts'
 import type { Protocol, StreamName } from './protocol.ts'
 import { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
+import { REQUIRED_FEATURES } from './protocol.ts'
 
 const A = { address: 'a:1', uid: 'uid-a' }
 export const B = { address: 'b:1', uid: 'uid-b' }
@@ -112,7 +113,13 @@ export function stream(
       },
     },
     log: { info: (_: object, phrase: string) => void logged.push(phrase) } as unknown as Logger,
-    identity: { cluster: 'bank', self: A, secrets: [], features: 0, toleratesUnsealed: false },
+    identity: {
+      cluster: 'bank',
+      self: A,
+      secrets: [],
+      features: REQUIRED_FEATURES,
+      toleratesUnsealed: false,
+    },
     settings: {
       ...defaultLinkSettings,
       linkQueueMax: 3,
@@ -129,7 +136,7 @@ export function stream(
           cluster: world.cluster,
           self: B,
           secrets: [],
-          features: 0,
+          features: REQUIRED_FEATURES,
           toleratesUnsealed: false,
         }
         const link = new ScriptedLink(handlers, new AcceptorHandshake(identity, new Uint8Array(32)))

@@ -1,5 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { commonFeatures, FEATURES, featuresWithout, STREAM_NAMES } from './protocol.ts'
+import {
+  ALL_FEATURES,
+  commonFeatures,
+  FEATURES,
+  REQUIRED_FEATURES,
+  STREAM_NAMES,
+} from './protocol.ts'
 
 describe('the wire protocol constants', () => {
   it('keep their fixed stream numbers and feature bits', () => {
@@ -17,6 +23,11 @@ describe('the wire protocol constants', () => {
     })
   })
 
+  it('offer bits 0 to 8, and require all of them except FrameMac', () => {
+    expect(ALL_FEATURES).toBe(511)
+    expect(REQUIRED_FEATURES).toBe(511 - FEATURES.FrameMac)
+  })
+
   it('give each feature a distinct bit below 2^31', () => {
     const bits = Object.values(FEATURES)
 
@@ -29,10 +40,5 @@ describe('the feature flags of a link', () => {
   it("are the intersection of both ends' flags, ignoring unknown high bits", () => {
     expect(commonFeatures(0b011 + 2 ** 45, 0b110 + 2 ** 45)).toBe(0b010)
     expect(commonFeatures(0, 0xff)).toBe(0)
-  })
-
-  it('exclude the features passed to featuresWithout', () => {
-    expect(featuresWithout([]) & FEATURES.MessageContext).toBe(FEATURES.MessageContext)
-    expect(featuresWithout(['MessageContext']) & FEATURES.MessageContext).toBe(0)
   })
 })

@@ -1,5 +1,6 @@
 import { SharedStore } from '../arbiter/shared-store.ts'
 import type { UniqueAddress } from '../node-address.ts'
+import { outdatedPeerReason } from '../security/handshake.ts'
 import { type ClusterSettings, joinConfigOf } from '../settings.ts'
 import type { MembershipEnvironment } from './environment.ts'
 import { membersAt } from './gossip.ts'
@@ -66,6 +67,11 @@ export class JoiningDriver {
     const status = this.#status
     if (status !== undefined && status !== 'Joining' && status !== 'WeaklyUp') return 'Done'
     if (this.#env.settings.arbiter !== undefined && this.#seeds.length === 0) return 'NotYet'
+    const outdated = this.#outdatedPeer
+    if (outdated !== undefined) {
+      this.#onOutdatedPeer(outdated)
+      return 'NotYet'
+    }
     if (status === undefined && now >= this.#nextWarningAt) this.#warnNotJoined(now)
     if (status === undefined || !this.#joining.isDone) this.#perform(this.#joining.tick(now))
     else if (now - this.#welcomedAt > this.#env.settings.seedTimeoutMs) {
@@ -73,6 +79,27 @@ export class JoiningDriver {
       this.#perform(this.#joining.restart())
     }
     return 'NotYet'
+  }
+
+  /** The address of a seed or member that lacks a required feature, if this node has dialed one. */
+  get #outdatedPeer(): string | undefined {
+    const { membership, remoting } = this.#env
+    const members = Array.from(membership.gossip.members.values(), ({ node }) => node.address)
+    return [...this.#seeds, ...members].find((address) => remoting.isOutdated(address))
+  }
+
+  /**
+   * Shuts this joining node down. It would take the peer for silent, and so form a second cluster beside it, or have it
+   * downed.
+   */
+  #onOutdatedPeer(address: string): void {
+    if (this.#env.node.isShutDown) return
+    const reason = outdatedPeerReason(address)
+    this.#env.log.error(
+      { peer: address, reason },
+      'cannot join because a seed or member runs a release before 0.12; shutting down. Upgrade that node to 0.12.0 first',
+    )
+    this.#env.node.shutDown(reason)
   }
 
   /** Logs each seed's link status, which shows causes such as a wrong secret, a closed port or a missing first seed. */

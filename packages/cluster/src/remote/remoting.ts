@@ -25,6 +25,7 @@ import { dropServiceMessage } from '../links/service-message.ts'
 import { LEFT, type Protocol, REMOVED, type StreamName } from '../links/protocol.ts'
 import { Quarantine } from '../links/quarantine.ts'
 import { formatAddress, nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
+import { outdatedPeerReason } from '../security/handshake.ts'
 import { type Credentials, identityOf } from '../security/identity.ts'
 import { MessageTypes } from '../serialization/message-types.ts'
 import type { RefTranslator } from '../serialization/payload-codec.ts'
@@ -413,6 +414,15 @@ export class Remoting implements RefTransport {
   }
 
   /**
+   * The feature bits that this node offers.
+   *
+   * @internal
+   */
+  get features(): number {
+    return this.#env.identity.features
+  }
+
+  /**
    * The feature bits that this node shares with `node`; undefined before a handshake with it.
    *
    * @internal
@@ -424,6 +434,15 @@ export class Remoting implements RefTransport {
   /** Returns why the last link to `address` failed, if it did. */
   failureOf(address: string): string | undefined {
     return this.#associations.get(address)?.failure
+  }
+
+  /**
+   * Whether the last dial to `address` reached a node that lacks a required feature.
+   *
+   * @internal
+   */
+  isOutdated(address: string): boolean {
+    return this.failureOf(address) === outdatedPeerReason(address)
   }
 }
 

@@ -1,6 +1,7 @@
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { REQUIRED_FEATURES } from '../links/protocol.ts'
 import { AcceptorHandshake, DiallerHandshake, type Identity } from './handshake.ts'
 import { FrameVerifier, FrameSealer } from './secure-frames.ts'
 
@@ -38,7 +39,7 @@ const A = { address: 'a:1', uid: 'uid-a' }
 const B = { address: 'b:1', uid: 'uid-b' }
 
 function identity(self: Identity['self'], secrets: readonly Uint8Array[]): Identity {
-  return { cluster: 'bank', self, secrets, features: 0, toleratesUnsealed: false }
+  return { cluster: 'bank', self, secrets, features: REQUIRED_FEATURES, toleratesUnsealed: false }
 }
 
 /** What an acceptor with two secrets says to a proof that `change` has made of one of `secret`, and what it does for it. */

@@ -5,7 +5,7 @@ import {
   type HandshakeResult,
   type Identity,
 } from './handshake.ts'
-import { FEATURES } from '../links/protocol.ts'
+import { ALL_FEATURES, FEATURES, REQUIRED_FEATURES } from '../links/protocol.ts'
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value)
 const nonce = (fill: number): Uint8Array => new Uint8Array(32).fill(fill)
@@ -18,7 +18,7 @@ function identity(self = A, changes: Partial<Identity> = {}): Identity {
     cluster: 'bank',
     self,
     secrets: SECRETS,
-    features: 0,
+    features: REQUIRED_FEATURES,
     toleratesUnsealed: false,
     ...changes,
   }
@@ -49,19 +49,44 @@ describe('the link handshake', () => {
     const { dialled, accepted } = meet()
 
     expect(dialled).toMatchObject({ type: 'Opened', peer: B })
-    expect(accepted).toEqual({ type: 'Accepted', peer: A, stream: 'control', features: 0 })
+    expect(accepted).toEqual({
+      type: 'Accepted',
+      peer: A,
+      stream: 'control',
+      features: REQUIRED_FEATURES,
+    })
   })
 
   it('negotiates the features that both sides support, and ignores unknown feature bits', () => {
     const later = 2 ** 40
     const { dialled, accepted } = meet({
-      dialler: { features: 0b011 + later },
-      acceptor: { features: 0b110 + later },
+      dialler: { features: REQUIRED_FEATURES + (0b011 << 20) + later },
+      acceptor: { features: REQUIRED_FEATURES + (0b110 << 20) + later },
     })
 
-    expect(dialled).toMatchObject({ features: 0b010 })
-    expect(accepted).toMatchObject({ features: 0b010 })
+    expect(dialled).toMatchObject({ features: REQUIRED_FEATURES + (0b010 << 20) })
+    expect(accepted).toMatchObject({ features: REQUIRED_FEATURES + (0b010 << 20) })
   })
+
+  it.each(Object.entries(FEATURES).filter(([name]) => name !== 'FrameMac'))(
+    'refuses a peer that lacks %s, whichever side dials, and names it',
+    (_, bit) => {
+      const outdated = { features: REQUIRED_FEATURES - bit }
+      const refusalOf = (address: string) => ({
+        type: 'Refused',
+        code: 4002,
+        reason: `upgrade ${address} to 0.12.0 first: it runs a release before 0.12, or sets disabledFeatures`,
+      })
+      const dialling = new DiallerHandshake(identity(A), B.address, 'control', nonce(1))
+      const challenge = new AcceptorHandshake(identity(B, outdated), nonce(2)).receive(
+        dialling.start(),
+      )
+      if (challenge.type !== 'Send') throw new Error('no challenge')
+
+      expect(dialling.receive(challenge.frame)).toEqual(refusalOf(B.address))
+      expect(meet({ dialler: outdated }).accepted).toEqual(refusalOf(A.address))
+    },
+  )
 
   it('works without a secret when both sides have none', () => {
     const { accepted } = meet({ dialler: { secrets: [] }, acceptor: { secrets: [] } })
@@ -229,7 +254,7 @@ describe('the link handshake during secret rotation', () => {
 })
 
 describe('the key that authenticates the frames of a link', () => {
-  const SEALING = { features: FEATURES.FrameMac }
+  const SEALING = { features: ALL_FEATURES }
 
   it('is the same at both ends of a link, and differs between links', () => {
     const keyOf = (meeting: Meeting): readonly unknown[] => {

@@ -16,6 +16,7 @@ import {
   commonFeatures,
   FEATURES,
   HANDSHAKE_FRAME_BYTES_MAX,
+  REQUIRED_FEATURES,
   STREAM_NAMES,
   type StreamName,
 } from '../links/protocol.ts'
@@ -138,6 +139,8 @@ export class DiallerHandshake {
         `the node at ${this.#peerAddress} advertises a different address`,
       )
     }
+    if (isOutdated(message.features))
+      return refuse(WRONG_VERSION, outdatedPeerReason(message.from.address))
     const features = commonFeatures(message.features, this.#identity.features)
     if (lacksRequiredMac(this.#identity, features)) return refuse(NOT_AUTHENTIC, UNSEALED)
     const { secret } = proven
@@ -207,6 +210,8 @@ export class AcceptorHandshake {
         `${self.address} is already the address of this node; each node needs its own`,
       )
     }
+    if (isOutdated(message.features))
+      return refuse(WRONG_VERSION, outdatedPeerReason(message.from.address))
     const features = commonFeatures(message.features, this.#identity.features)
     if (lacksRequiredMac(this.#identity, features)) return refuse(NOT_AUTHENTIC, UNSEALED)
     const challenge = {
@@ -239,6 +244,18 @@ export class AcceptorHandshake {
     const frameKey = frameKeyIfSealed(proven.secret, features, transcript)
     return { type: 'Accepted', peer: from, stream, features, frameKey }
   }
+}
+
+function isOutdated(offered: number): boolean {
+  return commonFeatures(offered, REQUIRED_FEATURES) !== REQUIRED_FEATURES
+}
+
+/**
+ * Returns the reason for refusing a peer that lacks a required feature. Both nodes log it. The advice comes first,
+ * because a close frame holds only 123 bytes.
+ */
+export function outdatedPeerReason(address: string): string {
+  return `upgrade ${address} to 0.12.0 first: it runs a release before 0.12, or sets disabledFeatures`
 }
 
 /** Whether this node requires frame MACs and the peer lacks them. */

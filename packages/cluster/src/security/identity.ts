@@ -1,7 +1,7 @@
 import type { UniqueAddress } from '../node-address.ts'
 import type { Identity } from './handshake.ts'
 import type { LinkSettings } from '../links/link-settings.ts'
-import { FEATURES, featuresWithout } from '../links/protocol.ts'
+import { ALL_FEATURES, FEATURES } from '../links/protocol.ts'
 
 /** The cluster name and secrets with which a node authenticates. */
 export interface Credentials {
@@ -16,9 +16,9 @@ export interface Credentials {
 export function identityOf(
   { cluster, secrets, isPrivate }: Credentials,
   self: UniqueAddress,
-  { disabledFeatures, tolerateUnsealedFrames }: LinkSettings,
+  { tolerateUnsealedFrames }: LinkSettings,
 ): Identity {
   const mayBeSealed = secrets.length > 0 && !isPrivate
-  const features = featuresWithout(disabledFeatures) & ~(mayBeSealed ? 0 : FEATURES.FrameMac)
+  const features = ALL_FEATURES & ~(mayBeSealed ? 0 : FEATURES.FrameMac)
   return { cluster, self, secrets, features, toleratesUnsealed: tolerateUnsealedFrames }
 }

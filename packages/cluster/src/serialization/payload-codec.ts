@@ -296,10 +296,7 @@ const MINE = 0
 const YOURS = 1
 const THIRD = 2
 
-/**
- * Encodes a ref. One with a long path becomes a wire value, because release 0.1.0 cannot read it, but does report an
- * unknown value kind to the caller.
- */
+/** Encodes a ref. One with a path above `SHORT_PATH_MAX` becomes the wire value `LongRef`. */
 function taggedRef(wire: WireRef): Tagged {
   const { length } = wire[1]
   if (length <= SHORT_PATH_MAX) return [REF, wire]
@@ -350,10 +347,7 @@ function readAttempt(
   return [ref as ReplyRef, [request, number, leftMs, isAnswered === true]]
 }
 
-/**
- * The index of the `AttemptTerms` in an encoded reply ref, after its longest form. Releases before 0.8 do not read that
- * far.
- */
+/** The index of the `AttemptTerms` in an encoded reply ref, after its longest form. */
 const TERMS_AT = 5
 const SHORT_PATH_MAX = 2_048
 /** The longest ref path, which fits any percent-encoded entity id. */

@@ -12,7 +12,7 @@ export interface WireValue<T extends object> {
   readonly Class: abstract new (...args: never[]) => T
   /**
    * Converts a value to plain data, which may contain refs and other wire values. Bytes given to `attach` reach `read`
-   * too, if they fit in the message; release 0.1.0 ignores them.
+   * too, if they fit in the message.
    */
   write(value: T, attach: (bytes: Uint8Array) => void): unknown
   /** Rebuilds the value on the receiving `system`. Throws for data that `write` could not have produced. */

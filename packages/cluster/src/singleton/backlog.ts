@@ -10,7 +10,6 @@ import {
   withTrace,
 } from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
-import { FEATURES } from '../links/protocol.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
 import { SingletonInlet, type InletOwner } from './inlet.ts'
@@ -190,10 +189,9 @@ export class SingletonBacklog implements Gate, InletOwner {
     if (this.#messages.length === 0) this.#messages = messages
   }
 
-  /** Sends a copy, and keeps the messages until `clear`. False if that node cannot receive them. */
-  sendToSuccessor(to: UniqueAddress): boolean {
+  /** Sends a copy, and keeps the messages until `clear`. */
+  sendToSuccessor(to: UniqueAddress): void {
     const { remoting } = this.#cluster
-    if (((remoting.featuresOf(to) ?? 0) & FEATURES.SingletonBacklog) === 0) return false
     const name = this.#name
     this.#pacedSender?.takeAll()
     this.#pacedSender = new PacedSender(this.#system, {
@@ -207,7 +205,6 @@ export class SingletonBacklog implements Gate, InletOwner {
         ),
     })
     for (const each of [...this.#messages, undefined]) this.#pacedSender.send(each)
-    return true
   }
 
   clear(): BacklogEntry[] {

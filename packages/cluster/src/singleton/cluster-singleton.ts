@@ -280,7 +280,7 @@ const singletonExtension: Extension<ClusterSingleton> = {
 
 const FROM_HOST: readonly string[] = ['InstanceAt', 'TakeOverFromMe']
 const BUFFER_MAX = 1_000_000
-/** The default of `bufferSize` in a long outage, and its only default in earlier releases. */
+/** The default of `bufferSize` in a long outage. */
 const OUTAGE_BUFFER_SIZE = 1_000
 const STOP_TIMEOUT_MAX = 3_600_000
 /** The time allowed for a handover after the instance stops, enough for a few retries. */

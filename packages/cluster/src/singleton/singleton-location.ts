@@ -44,11 +44,8 @@ export class SingletonLocation {
     this.#declinedNodes.add(nodeKey(node))
   }
 
-  /**
-   * Updates the members. With `servesWhileExiting`, an Exiting host stays in use, because it passes on its backlog and
-   * announces when it stops.
-   */
-  onMembersChanged(members: readonly Member[], servesWhileExiting = false): void {
+  /** Updates the members. An Exiting host stays in use, because it passes on its backlog and announces when it stops. */
+  onMembersChanged(members: readonly Member[]): void {
     const candidates = members.filter((member) => this.#mayHost(member)).sort(compareAge)
     this.#oldest = candidates[0]?.node
     this.#upCandidates = candidates.flatMap(({ status, node }) => (status === 'Up' ? node : []))
@@ -58,8 +55,8 @@ export class SingletonLocation {
     const found = this.#instance
     if (found === undefined) return
     const host = members.find(({ node }) => sameNode(node, found.node))
-    const isServing = servesWhileExiting && host?.status === 'Exiting'
-    if (!isServing && (host === undefined || !this.#mayHost(host))) this.onInstanceGone(found.epoch)
+    const isServing = host !== undefined && (host.status === 'Exiting' || this.#mayHost(host))
+    if (!isServing) this.onInstanceGone(found.epoch)
   }
 
   /** Records an instance's location. Returns false for a known or stale epoch. */

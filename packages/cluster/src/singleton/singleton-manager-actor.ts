@@ -315,7 +315,7 @@ class SingletonManagerDriver<M> {
           this.#stopNow()
           break
         case 'PassOn':
-          if (!this.#backlog.sendToSuccessor(effect.to)) this.#backlog.dropAll()
+          this.#backlog.sendToSuccessor(effect.to)
           break
         case 'DropBacklog':
           this.#backlog.dropAll()

@@ -2,7 +2,6 @@ import { type ActorContext, type ActorRef, Behaviors } from '@troupe/actor'
 import { type ActorCell, captureTrace, type SystemCore, withTrace } from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
-import { FEATURES } from '../links/protocol.ts'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
 import { SingletonInlet } from './inlet.ts'
 import { backlogProtocol, type LocationMessage, type SingletonMessage } from './messages.ts'
@@ -189,10 +188,7 @@ class SingletonProxy<M> {
 
   onMembersChanged(): void {
     const before = this.#location.oldest
-    const { remoting, self, state } = this.#cluster
-    const host = this.#location.instance?.node ?? self
-    const features = sameNode(host, self) ? ~0 : (remoting.featuresOf(host) ?? 0)
-    this.#location.onMembersChanged(state.members, (features & FEATURES.SingletonBacklog) !== 0)
+    this.#location.onMembersChanged(this.#cluster.state.members)
     this.#forgetInstanceIfGone()
     if (this.#location.oldest?.uid === before?.uid) return
     this.#stuckTicks = 0
@@ -284,7 +280,6 @@ class SingletonProxy<M> {
     const recipient = this.#location.successor
     if (recipient === undefined) return false
     if (this.#now() < (this.#relayAt ??= this.#now() + RELAY_AFTER_MS)) return true
-    if (((remoting.featuresOf(recipient) ?? 0) & FEATURES.SingletonBacklog) === 0) return false
     const { name } = this.#singleton
     this.#relayTarget = recipient
     this.#flushTo(recipient, (value) =>

@@ -20,9 +20,7 @@ import { reasonOf, TlsLink, WebSocketLink } from './websocket-link.ts'
 import {
   refusePlainHttp,
   refuseIfInvalid,
-  openReverseWebSocket,
   requestWebSocket,
-  REVERSE_HTTP,
   webSocketServer,
 } from './websocket-upgrade.ts'
 
@@ -101,28 +99,19 @@ function listen(
   const accepted = new Set<WebSocket>()
   const accept = (webSocket: WebSocket, socket: Socket): void => {
     const link = acceptedLink(socket, poll)
-    const open = (): void => {
-      pending.remove(remoteAddressOf(socket))
-      link.bindSocket(webSocket)
-      onLink(link)
-      limitHandshakeBytes(link, webSocket, socket)
-    }
     accepted.add(webSocket)
     webSocket.on('close', () => accepted.delete(webSocket))
     webSocket.on('error', () => {})
-    if (webSocket.readyState === WebSocket.OPEN) open()
-    else webSocket.on('open', open)
+    pending.remove(remoteAddressOf(socket))
+    link.bindSocket(webSocket)
+    onLink(link)
+    limitHandshakeBytes(link, webSocket, socket)
   }
   server.on('upgrade', (request, socket, head) => {
     socket.on('error', () => socket.destroy())
     try {
       if (refuseIfInvalid(request, socket)) return
-      if (request.headers.upgrade === REVERSE_HTTP)
-        accept(openReverseWebSocket(request.socket), request.socket)
-      else
-        sockets.handleUpgrade(request, socket, head, (webSocket) =>
-          accept(webSocket, request.socket),
-        )
+      sockets.handleUpgrade(request, socket, head, (webSocket) => accept(webSocket, request.socket))
     } catch (error) {
       onRefused?.(remoteAddressOf(request.socket), reasonOf(error))
       socket.destroy()

@@ -1,17 +1,9 @@
 import type { IncomingMessage, RequestListener } from 'node:http'
-import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type ClientOptions, WebSocket, WebSocketServer } from 'ws'
 import { FRAME_BYTES_MAX } from '../links/protocol.ts'
 
 // Upgrades HTTP requests to the WebSockets of cluster links.
-
-/**
- * The upgrade token of Reverse HTTP (draft-lentczner-rhttp-00), after which the accepting side sends the requests.
- *
- * Nodes of release 0.1.0 dial with it, so it is still accepted. This node never requests it.
- */
-export const REVERSE_HTTP = 'PTTH/1.0'
 
 const PATH = '/troupe'
 
@@ -21,17 +13,6 @@ export function requestWebSocket(origin: string, options: ClientOptions): WebSoc
     ...options,
     ...socketOptions(),
   })
-}
-
-/** Accepts a Reverse HTTP upgrade, and opens a WebSocket back over the same socket. */
-export function openReverseWebSocket(socket: Socket): WebSocket {
-  const granted = ['HTTP/1.1 101 Switching Protocols', 'Connection: Upgrade']
-  socket.write([...granted, `Upgrade: ${REVERSE_HTTP}`, '\r\n'].join('\r\n'))
-  // `ws` passes the signal to the HTTP request, although its types do not declare it. Its own timeout covers only
-  // inactivity.
-  const inTime: object = { signal: AbortSignal.timeout(REQUEST_BACK_TIMEOUT_MS) }
-  const options = { ...inTime, createConnection: () => socket }
-  return requestWebSocket('ws://dialler', options)
 }
 
 export function webSocketServer(): WebSocketServer {
@@ -86,7 +67,6 @@ function refusalOf(
   // An assertion of Node.js would end the process if a link used it too.
   if (connection.bytesWritten > 0 || socket !== connection)
     return ['400 Bad Request', 'the upgrade must be the first request, and have no body']
-  if (headers.upgrade === REVERSE_HTTP) return undefined
   if (headers['sec-websocket-version'] !== '13') {
     return ['400 Bad Request', 'version 13 of WebSocket expected']
   }
@@ -98,8 +78,6 @@ function refusalOf(
 }
 
 const SUBPROTOCOL = 'troupe.v1'
-/** How long a Reverse HTTP dialer may take to complete the WebSocket handshake. */
-const REQUEST_BACK_TIMEOUT_MS = 5_000
 /**
  * Options that the types of `ws` lack. A proxy may split the largest frame into fragments of 1 KiB. `closeTimeout`
  * limits the closing handshake, in milliseconds.

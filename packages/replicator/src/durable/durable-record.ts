@@ -12,9 +12,9 @@ export type DurableRecord =
       readonly valueType: string
       readonly state: Uint8Array
       /**
-       * Details that `state` omits, such as property order (see `LayoutWriter`). Release 0.1.0 ignores this trailing
-       * field, so it needs no new format version. If it is absent, byte arrays are decoded as the class that the store
-       * returns, which is Buffer for LMDB.
+       * Details that `state` omits, such as property order (see `LayoutWriter`). Records from release 0.1.0 lack
+       * this trailing field. If it is absent, byte arrays are decoded as the class that the store returns, which is
+       * Buffer for LMDB.
        */
       readonly layout?: Uint8Array | undefined
     }
@@ -28,10 +28,7 @@ export type DurableRecord =
 /** The id reserved for the header record, which holds the format version and a `Header`. */
 export const HEADER_ID = 0
 
-/**
- * Housekeeping metadata, stored as JSON at the end of the header. Releases up to 0.4 ignore and drop it, so it needs no
- * new format version.
- */
+/** Housekeeping metadata, stored as JSON at the end of the header. Absent in stores from releases up to 0.4. */
 export interface HeaderNotes {
   readonly ages?: readonly EncodedFact[]
   /** The wall-clock time at which `ages` was computed. */

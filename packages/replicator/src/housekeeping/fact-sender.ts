@@ -20,9 +20,8 @@ export class FactSender {
     this.#env = env
   }
 
-  /** Queues facts for a peer, unless it lacks the `ReplicaAges` feature. */
+  /** Queues facts for a peer. */
   send(to: UniqueAddress, facts: Iterable<Fact>): void {
-    if (!this.#env.supportsFacts(to)) return
     const pages = [...splitIntoPages(facts, factNameOf)]
     const outbox = this.#outboxes.get(nodeKey(to))
     if (outbox === undefined) this.#sendNext({ to, pages, number: 0 })

@@ -76,7 +76,6 @@ export class Housekeeping {
    */
   readonly #expirySettingHash: string
   readonly #gracefulLeavers = new Set<string>()
-  readonly #membersOnOldRelease = new Set<string>()
   /** The uids of the processes that count as outlived once recovery has merged and stored their copies. */
   readonly #deferredDepartures = new Set<string>()
   #isLeaving = false
@@ -148,8 +147,7 @@ export class Housekeeping {
     if (!this.#isLeaving) return
     // Send the access time directly, because this leaving process may exit before its queued messages are acknowledged.
     const ages = [encodeFact({ kind: 'Used', name: entry.name, at: 0 }, 0)]
-    for (const to of this.#members.peers)
-      if (this.#env.supportsFacts(to)) this.#env.post(to, { type: 'Ages', number: 0, ages })
+    for (const to of this.#members.peers) this.#env.post(to, { type: 'Ages', number: 0, ages })
   }
 
   entryWritten(entry: Entry): void {
@@ -203,8 +201,6 @@ export class Housekeeping {
         this.#expiry.markAllUsed(at)
         if (this.#durable !== undefined) this.#pruning.deferUntilCopyRestored(name, at)
       }
-      if (this.#membersOnOldRelease.delete(name))
-        this.#applyFact({ kind: 'OutlivedEarlierRelease', at })
       // If this node is itself downed or exiting, it cannot know whether it will outlive the removed member.
       const { isSelfVoter: isMember, status } = this.#members
       if (isMember || status === 'Joining' || status === 'WeaklyUp') {
@@ -237,16 +233,6 @@ export class Housekeeping {
   /** Sends deletion times, pruning state and other housekeeping facts to `node`, once it has all this node's data. */
   peerSynced(node: UniqueAddress): void {
     const now = this.#env.now()
-    // A peer on an earlier release cannot report when departed members last used each key, so treat all keys as just
-    // used.
-    if (!this.#env.supportsFacts(node)) {
-      this.#expiry.markAllUsed(now)
-      this.#membersOnOldRelease.add(node.uid)
-      // The peer's store may have restored replica ids that were already pruned, so prune them again.
-      for (const fact of this.#history.facts())
-        if (fact.kind === 'Forgotten') this.#pruning.trackRemnant(fact.name, Infinity)
-    }
-    if (!this.#env.supportsSpentIds(node)) this.#unusedIds.markStorageUnknown(node.uid)
     if (this.#syncedPeers.has(nodeKey(node))) return
     this.#syncedPeers.set(nodeKey(node), node)
     if (this.#members.isSynced) this.#counterTakeoverGate.recordClusterStart(now)
@@ -379,14 +365,9 @@ export class Housekeeping {
       this.valuePruner.inheritRights(predecessor, entries)
   }
 
-  /**
-   * Whether `node` has acknowledged this node's announcement of which durable store it has loaded. False for a node of
-   * an earlier release: it receives no announcement, and does not report the cluster's uptime, which `#isClusterYoung` needs.
-   */
+  /** Whether `node` has acknowledged this node's announcement of which durable store it has loaded. */
   readonly #hasAckedCopyFacts = (node: UniqueAddress): boolean =>
-    this.#env.supportsFacts(node) &&
-    this.#syncedPeers.has(nodeKey(node)) &&
-    !this.factSender.isSendingTo(nodeKey(node))
+    this.#syncedPeers.has(nodeKey(node)) && !this.factSender.isSendingTo(nodeKey(node))
 
   get #isClusterYoung(): boolean {
     return this.#counterTakeoverGate.isClusterYoung(
@@ -588,8 +569,7 @@ export class Housekeeping {
 
   /** Returns the pairs of CRDT type and departed replica that the leader can propose to forget. */
   #forgettableRemnants(now: number): readonly string[] {
-    if (!this.#members.peers.every((node) => this.#env.supportsFacts(node))) return []
-    // Wait while a store written by an earlier release could return. It would restore the replica ids, without the
+    // Wait while a store written by release 0.4 or earlier could return. It would restore the replica ids, without the
     // facts needed to prune them again.
     if (this.#durable !== undefined && this.#history.timeOf('OutlivedEarlierRelease') !== undefined)
       return []
@@ -597,17 +577,7 @@ export class Housekeeping {
   }
 
   #droppableIds(now: number): Iterable<string> {
-    return this.#allSupportSpentIds
-      ? this.#unusedIds.droppableIds(replicasByType(this.#pruning.unprunedReplicas.active), now)
-      : []
-  }
-
-  /**
-   * Whether all members have the protocol feature `SpentIds`. Only then may the leader drop replica ids from single
-   * keys, and prune counters in the compact format.
-   */
-  get #allSupportSpentIds(): boolean {
-    return this.#members.peers.every((node) => this.#env.supportsSpentIds(node))
+    return this.#unusedIds.droppableIds(replicasByType(this.#pruning.unprunedReplicas.active), now)
   }
 
   #takeOverDeparted(): void {
@@ -616,8 +586,7 @@ export class Housekeeping {
     )
     const departed = replicasByType(this.#pruning.remnants)
     // The next tick continues an unfinished takeover, after a new roll call.
-    if (!this.valuePruner.takeOverDeparted(departed, heirs, this.#allSupportSpentIds))
-      this.#scannedAt = -Infinity
+    if (!this.valuePruner.takeOverDeparted(departed, heirs)) this.#scannedAt = -Infinity
   }
 
   get #agreements(): readonly Agreement<HousekeepingStep>[] {
@@ -652,7 +621,7 @@ export class Housekeeping {
     const { refused } = taken
     this.#env.post(from, { type: 'StepTaken', ...taken })
     if (refused.length === 0) return
-    if (step.step === 'Idle' && this.#env.supportsFacts(from)) {
+    if (step.step === 'Idle') {
       // Send the access times, so that the leader stops proposing these keys until they are due.
       const now = this.#env.now()
       const ages = Array.from(this.#expiry.lastUseFacts(now, refused), (fact) =>

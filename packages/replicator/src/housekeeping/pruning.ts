@@ -215,8 +215,8 @@ function parseTypeAndReplica(remnant: string): readonly [type: string, replica: 
 /** The only CRDT type in which taking over a departed replica's share from stale data is unsafe. */
 export const RIGHTS: string = BoundedCounter.typeName
 /**
- * The type of the remnants that `deferUntilCopyRestored` creates. No value has it, so earlier releases store, forward and forget
- * them like any other.
+ * The type of the remnants that `deferUntilCopyRestored` creates. No value has it, and the remnants are stored and
+ * forwarded like any other.
  */
 const UNSENT = 'troupe/unsent'
 const LONG_AGO_MS = 3_650 * 86_400_000

@@ -22,7 +22,7 @@ export class StoreHeaderBuilder {
   recoveryStarted(header: Header | undefined): void {
     if (header === undefined) return void (this.#previousHeader = {})
     const { replica, writer = replica, unsent, ages = [] } = header
-    // A header from an earlier release has no description of its store (`Copy`), so supply a default.
+    // A header from release 0.4 or earlier has no description of its store (`Copy`), so supply a default.
     const copy = { writer, survivors: [], departed: [writer], active: [] }
     const all = ages.length > 0 ? ages : [encodeFact({ kind: 'Copy', copy, at: 0 }, 0)]
     this.#previousHeader = { writer, unsent, ages: all.filter(({ kind }) => kind !== 'HandedOver') }

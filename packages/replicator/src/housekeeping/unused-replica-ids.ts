@@ -23,7 +23,7 @@ export class UnusedReplicaIds {
   readonly #tombstoneMs: number
   /** A fingerprint of the `durable.keys` setting. */
   readonly #durableSettingHash: string
-  /** The members with a different `durable.keys` setting, or on an earlier release. They may store any key. */
+  /** The members with a different `durable.keys` setting. They may store any key. */
   readonly #unknownStorageMembers = new Set<string>()
   /** When a member of `#unknownStorageMembers` last departed. */
   #unknownStorageLeftAt = -Infinity
@@ -46,7 +46,7 @@ export class UnusedReplicaIds {
 
   factReceived(name: string, at: number, from: string): void {
     if (name.startsWith('stores ') && name !== this.#durableSettingHash)
-      this.markStorageUnknown(from)
+      this.#unknownStorageMembers.add(from)
     if (name === 'merged') this.#wasCopiedByApp = true
     if (name === 'other left') this.#unknownStorageLeftAt = Math.max(this.#unknownStorageLeftAt, at)
   }
@@ -57,11 +57,6 @@ export class UnusedReplicaIds {
    */
   recordCopyByApp(): boolean {
     return !this.#wasCopiedByApp && (this.#wasCopiedByApp = true)
-  }
-
-  /** Records that `member` may store any key. */
-  markStorageUnknown(member: string): void {
-    this.#unknownStorageMembers.add(member)
   }
 
   memberDeparted(member: string, at: number): void {

@@ -42,16 +42,12 @@ export class ValuePruner {
 
   /**
    * Moves departed replicas' counts and rights to this node. If `heirs` maps a replica to a member, passes its rights
-   * on to that member. `isCompact` selects the format that keeps a counter's later deltas small.
+   * on to that member.
    *
    * One call makes about `TAKEOVER_CHANGES_MAX` changes at most, and returns whether it has finished. Bounded
    * counters are exempt, because an app cannot spend their rights until then.
    */
-  takeOverDeparted(
-    departed: ActiveReplicas,
-    heirs: ReadonlyMap<string, string>,
-    isCompact: boolean,
-  ): boolean {
+  takeOverDeparted(departed: ActiveReplicas, heirs: ReadonlyMap<string, string>): boolean {
     const { uid } = this.#env.self
     const skipped = this.#takeoverCursor
     let [left, position] = [TAKEOVER_CHANGES_MAX, 0]
@@ -66,9 +62,7 @@ export class ValuePruner {
       for (const gone of value.activeReplicas?.() ?? replicas) {
         if (!replicas.has(gone)) continue
         const [heir, before, changes] = [heirs.get(gone), localRightsIn(entry), entry.changes]
-        this.#write(entry, () =>
-          isCompact ? takeOver(value, gone, uid, left) : value.prune?.(gone, uid),
-        )
+        this.#write(entry, () => takeOver(value, gone, uid, left))
         if (heir !== undefined) this.#transferRights(entry, heir, localRightsIn(entry) - before)
         if (!hasRights) left -= entry.changes - changes
       }
@@ -91,11 +85,7 @@ export class ValuePruner {
   giveRightsTo(heirs: readonly UniqueAddress[], granters: RightsGranters): void {
     for (const entry of this.#table.entries) {
       if (localRightsIn(entry) === 0) continue
-      // A transfer of rights that is restored late from a store can duplicate them. Nodes of earlier releases cannot
-      // undo that (see `returnDuplicatedRights`), so they get no rights of a durable counter.
-      const isDurable = this.#durable?.isDurable(entry.name) === true
-      const safe = heirs.filter((node) => !isDurable || this.#env.supportsFacts(node))
-      const heir = granters.heirOf(entry.name, safe)
+      const heir = granters.heirOf(entry.name, heirs)
       if (heir !== undefined) this.#transferRights(entry, heir.uid, localRightsIn(entry))
     }
   }

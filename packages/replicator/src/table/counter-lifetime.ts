@@ -13,8 +13,8 @@ import { type ByteReader, decode, encode, map, record, string, uint } from '@tro
 type Counter = GCounter | PNCounter | BoundedCounter
 
 /**
- * Metadata that distinguishes a counter from earlier ones with its name. It travels in the `layout` field, which
- * earlier releases ignore, and is excluded from the digest.
+ * Metadata that distinguishes a counter from earlier ones with its name. It travels in the `layout` field, and is
+ * excluded from the digest.
  */
 interface Lifetime {
   /** Each process's mark: the time of its first write. A process gets a new mark only after dropping the key. */

@@ -26,7 +26,7 @@ it.each<[EncodedFact['kind'], string, Fact]>([
   },
 )
 
-it('encodeFact serializes a Grants fact as the use of a key that never expires, so that nodes on an earlier release ignore it', () => {
+it('encodeFact serializes a Grants fact as the use of a key that never expires', () => {
   const { name } = encodeFact({ kind: 'Grants', names: ['stock'], at }, at)
 
   expect(new Expiry({ '*': 5 }, () => undefined).idleTimeoutMs(name)).toBe(Infinity)

@@ -13,7 +13,7 @@ export type Fact = { readonly at: number } & (
   | { readonly kind: 'HandedOver'; readonly name: string } // The sender has reported all its key accesses. `name` hashes its expiry settings.
   | { readonly kind: 'Retired'; readonly replica: string; readonly heir: string }
   | { readonly kind: 'Outlived'; readonly name: string } // The cluster kept running without the member `name`, so that member's store is stale.
-  | { readonly kind: 'OutlivedEarlierRelease' } // The cluster kept running after a member without the `ReplicaAges` feature left.
+  | { readonly kind: 'OutlivedEarlierRelease' } // A member whose store has no facts (release 0.4 or earlier) has left. Only read from stores and peers.
   | { readonly kind: 'Expires'; readonly afterMs: Readonly<Record<string, number>> } // A member's `expireAfterMs`.
   | { readonly kind: 'Copy'; readonly copy: CopyInfo } // Describes a node's stored data; see `ClusterHistory`.
   | { readonly kind: 'Grants'; readonly names: Granted } // The counters whose rights the sender grants; never stored or forwarded.
@@ -89,11 +89,8 @@ export function* splitIntoPages<T>(
   if (page.length > 0) yield page
 }
 
-/**
- * The prefix with which a `Grants` fact is disguised as a `Used` fact on the wire. Release 0.5 takes it for an access
- * to an internal key, which never expires, and so ignores it.
- */
+/** `Grants` facts are encoded as `Used` facts with this prefix, which names an internal key that never expires. */
 const GRANTS = 'sharding||grants|'
-/** `Ids` facts are encoded as `Used` facts with this prefix, which releases up to 0.6 ignore. */
+/** `Ids` facts are encoded as `Used` facts with this prefix. */
 const IDS = 'sharding||ids|'
 const PAGE_LENGTH = 48_000

@@ -4,8 +4,6 @@ import {
   boolean,
   bytes,
   type Codec,
-  decode,
-  encode,
   float,
   list,
   literal,
@@ -121,8 +119,8 @@ export type ReplicatorMessage =
       readonly refused: readonly string[]
       readonly leftOver: readonly string[]
     }
-  /** Tells the receiver to drop these replica ids, whose writes were taken over. Only earlier releases send it. */
-  | { readonly type: 'Forget'; readonly replicas: readonly string[] }
+  /** Never sent. It reserves its tag, because a message's tag on the wire is its position in the codec. */
+  | { readonly type: 'Reserved' }
   /** Requests a key's state. `digest` describes the sender's own value. */
   | {
       readonly type: 'Read'
@@ -255,10 +253,7 @@ const withoutLayout: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
   Wanted: record({ type: literal('Wanted'), of, ids: words }),
   Step: record({ type: literal('Step'), round: uint(), step: oneOf(STEPS), names }),
   StepTaken: record({ type: literal('StepTaken'), round: uint(), refused: names, leftOver: names }),
-  Forget: record({
-    type: literal('Forget'),
-    replicas: list(string({ maxBytes: 64 }), { max: 10_000 }),
-  }),
+  Reserved: record({ type: literal('Reserved') }),
   Read: record({ type: literal('Read'), id: uint(), name, digest }),
   ReadPart: record({
     type: literal('ReadPart'),
@@ -302,10 +297,6 @@ export const replicatorProtocol: Protocol<ReplicatorMessage> = {
   name: 'replicator',
   stream: 'ordinary',
   codec: () => messageCodec,
-  fallback: {
-    feature: 'ValueLayouts',
-    rewrite: (sent) => encode(withoutLayout, decode(messageCodec, sent)),
-  },
   expiresAfterMs: 2_000,
   isRepeated: true,
 }

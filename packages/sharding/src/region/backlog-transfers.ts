@@ -1,12 +1,10 @@
 import type { Logger } from '@troupe/actor'
 import { RateLimitedLog } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
-import { FEATURES } from '@troupe/cluster/spi'
 import type { Environment } from '../environment.ts'
 import { hostingMembers } from '../hosting-members.ts'
-import type { Envelope, HandOffMessage, ShardHome } from '../messages.ts'
+import type { HandOffMessage, ShardHome } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
-import { CarriedTimer } from './carried-timer.ts'
 import type { Region } from './region.ts'
 
 /**
@@ -20,8 +18,6 @@ export class BacklogTransfers {
   readonly #log: RateLimitedLog
   /** The stopped shards for which `BacklogFollows` was sent, with the uids of hosts that have not replied. */
   readonly #announced = new Map<ShardId, { readonly peers: Set<string>; readonly until: number }>()
-  /** The uids of hosts that have ever replied to `BacklogFollows`. Nodes on the first release never do. */
-  readonly #supportingHosts = new Set<string>()
 
   constructor(env: Environment, region: Region, log: Logger) {
     this.#env = env
@@ -52,7 +48,7 @@ export class BacklogTransfers {
     if (now < announced.until) return false
     this.#log.warn(
       { shard, nodes: [...announced.peers] },
-      'shard backlog moves without a reply from the listed nodes; if one of them gets the shard, later messages may overtake it. Expected during an upgrade',
+      'shard backlog moves without a reply from the listed nodes; if one of them gets the shard, later messages may overtake it',
     )
     return true
   }
@@ -66,7 +62,6 @@ export class BacklogTransfers {
 
   /** Handles a host's `BacklogAwaited`. Returns false if it is for another epoch than the hosted one. */
   onAcknowledged({ uid }: UniqueAddress, { shard, epoch }: HandOffMessage): boolean {
-    this.#supportingHosts.add(uid)
     if (epoch !== this.#region.epochOf(shard)) return false
     this.#announced.get(shard)?.peers.delete(uid)
     return true
@@ -74,18 +69,6 @@ export class BacklogTransfers {
 
   endAnnouncement(shard: ShardId): void {
     this.#announced.delete(shard)
-  }
-
-  /** Sends a message to its shard's owner. Drops a backlog's timer if the owner's release may not accept it. */
-  forward(envelope: Envelope, to: UniqueAddress): void {
-    const { cluster, links } = this.#env
-    if (envelope.message instanceof CarriedTimer && !this.#supportingHosts.has(to.uid)) {
-      // The host may have missed the announcement of the backlog. Each release with entity rows accepts timers.
-      const features = cluster.remoting.featuresOf(to)
-      if (((features ?? 0) & FEATURES.EntityRows) === 0)
-        return links.drop(envelope, features === undefined ? 'NotSent' : 'OlderRelease')
-    }
-    links.queueForPeer(to, { type: 'Envelope', ...envelope })
   }
 
   /** Warns of each backlog that has not arrived in time, and calls `stopWaiting` for it. */

@@ -352,7 +352,7 @@ class RegionDriver<M> implements LeaveFacts {
           this.#router.deliver(effect.envelope)
           break
         case 'Forward':
-          this.#backlogs.forward(effect.envelope, effect.to)
+          links.queueForPeer(effect.to, { type: 'Envelope', ...effect.envelope })
           break
         case 'StopEntities':
           this.handOffs.stopShard(effect.shard, effect.isHard)

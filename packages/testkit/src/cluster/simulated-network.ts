@@ -305,6 +305,8 @@ export class SimulatedNetwork {
       listen: (host, port, onLink) => Promise.resolve(this.#listen(host, port, onLink)),
       connect: (host, port, handlers) =>
         isUp() ? this.#connect(node, host, port, handlers) : NO_LINK,
+      // A simulation has no attackers, so authenticating frames would only cost time.
+      isPrivate: true,
     }
   }
 

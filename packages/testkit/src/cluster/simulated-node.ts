@@ -169,9 +169,6 @@ export class SimulatedNode implements Machine {
       new Promise((resolve) => platform.timers.start(timerTask(resolve), this.#storeMs))
     const cluster = await Cluster.start(system, {
       arbiter: rosters.get(this.#world)?.arbiterOf(this.name, travel),
-      // A simulation has no attackers, so authenticating frames would only cost time.
-      disabledFeatures: ['FrameMac'],
-      tolerateUnsealedFrames: true,
       ...(typeof settings === 'function' ? settings(this) : settings),
       host: this.name,
       port: PORT,
