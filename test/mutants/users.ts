@@ -34,8 +34,8 @@ export const userMutants: readonly Mutant[] = [
   mutant(
     'an earlier token passes for that of the connection',
     'client/socket-client',
-    'if (!welcome.checksTokens)\n      for',
-    'if (true)\n      for',
+    'of this.#calls) this.#needsCheck(identity)',
+    'of [...this.#calls, ...this.#subscriptions.values()]) identity.user ??= user',
   ),
   mutant(
     'a subscription resumes under the current token',

@@ -152,8 +152,6 @@ export class Device {
   sleptMs = 0
   /** Of each direction of its link. */
   bytesPerSecond = Infinity
-  /** Its nodes act like those of 0.3.0, which check no tokens and take no confirmations. */
-  hasOldNode = false
   /** Takes the place of the next call id. */
   replayedId: string | undefined
   readonly usedIds: string[] = []
@@ -204,11 +202,7 @@ export class Device {
             if (/^\{"t":"call".*"isRetry":true/.test(frame as string)) count('call sent again')
             if (/^\{"t":"follow".*"era":/.test(frame as string)) count('follower resumed')
             if ((frame as string).startsWith('{"t":"check"')) count('token checked')
-            socket.send(
-              this.hasOldNode
-                ? (frame as string).replace(',"confirms":true', '')
-                : (frame as string),
-            )
+            socket.send(frame as string)
           },
           close: () => socket.close(),
         }

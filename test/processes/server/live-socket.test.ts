@@ -39,7 +39,7 @@ async function raw(token: string | undefined, path = 'live') {
   await once(socket, 'open')
   const send = (head: object, value = '') => socket.send(`${JSON.stringify(head)}\n${value}`)
   if (token !== undefined) {
-    send({ t: 'hello', version: 1, token })
+    send({ t: 'hello', version: 1, token, isRefusable: true, confirms: true })
     await Promise.race([once(socket, 'message'), closed])
   }
   return { socket, frames, closed, send }
@@ -183,6 +183,23 @@ describe('a WebSocket connection to the live endpoint', () => {
       expect(await closed).toMatch(expected)
     }
   })
+
+  it.each([
+    ['live', 'ann', {}],
+    ['live', 'ann', { isRefusable: true }],
+    ['live', 'ann', { confirms: true }],
+    ['live', 'ann', { isRefusable: true, confirms: false }],
+    ['socket', 'any', {}],
+  ])(
+    'is closed with advice to upgrade the client if its hello lacks a flag (path: %s, token: %s, flags: %j)',
+    async (path, token, flags) => {
+      const { send, closed, frames } = await raw(undefined, path)
+      send({ t: 'hello', version: 1, token, ...flags })
+
+      expect(await closed).toMatch(/^1002 .*too old.*upgrade the client to 0\.12\.0 or later$/)
+      expect(frames).toEqual([])
+    },
+  )
 
   it('gets the result of a large call that a proxy has split into fragments of 1 KiB', async () => {
     await service.room('split').members(['ann'])

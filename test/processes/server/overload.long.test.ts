@@ -1,12 +1,10 @@
-import { execFileSync, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { buildSync } from 'esbuild'
 import pg from 'pg'
 import { defineApp, entity, serveGateway, serveLive, start, UserError } from 'troupe'
 import { Behaviors } from 'troupe/actor'
@@ -16,7 +14,7 @@ import { GCounterKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { root } from '../../repo/repository.ts'
-import { complaints, range, sleep } from '../../troupe/app/watched-store.ts'
+import { complaints, range } from '../../troupe/app/watched-store.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { program, troupe } from '../support/troupe-command.ts'
 
@@ -148,52 +146,6 @@ it('the metric troupe_app_failures_total is exported with the value 0 per error 
   await expect(node.client.counter('a').refuse()).rejects.toThrow(UserError)
   expect(await counts()).toEqual({ ...zeros, USER_ERROR: 1 })
 })
-
-const hasHistory = spawnSync('git', ['cat-file', '-e', '26f12ded'], { cwd: root }).status === 0
-
-it.skipIf(!hasHistory).each([
-  ['0.2.0', 'fb5a1f37', { token }],
-  ['0.3.0', '26f12ded', { token }],
-  ['0.3.0', '26f12ded', { token, transport: 'websocket' }],
-  ['0.3.0', '26f12ded', { userToken: 'ann' }],
-])(
-  'a client of an older release waits out an overload, and its calls are applied once (release %s, commit %s, options %j)',
-  async (_, commit, options) => {
-    const released = await releasedClient(commit)
-    const { app, url, fill } = await serve()
-    const { counter } = released.connect<typeof app>(url, options as { token: string })
-    await counter('a').add()
-    const release = fill()
-    const calls = []
-    for (let i = 0; i < 10; i++, await sleep(100)) calls.push(counter('a').add())
-    const early = await Promise.race([calls.at(-1), sleep(500)])
-    await release()
-
-    expect(early).toBeUndefined()
-    expect(new Set(await Promise.all(calls))).toEqual(new Set(range(10).map((i) => i + 2)))
-  },
-)
-
-async function releasedClient(commit: string): Promise<typeof import('troupe/client')> {
-  const folder = mkdtempSync(join(scratch, commit))
-  const input = execFileSync('git', ['archive', commit, 'packages/troupe/src'], {
-    cwd: root,
-    maxBuffer: 1e8,
-  })
-  execFileSync('tar', ['-x', '-C', folder], { input })
-  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
-  const outfile = join(folder, 'client.mjs')
-  const entryPoints = [join(folder, 'packages/troupe/src/client.ts')]
-  buildSync({
-    entryPoints,
-    outfile,
-    bundle: true,
-    format: 'esm',
-    packages: 'external',
-    target: 'node20',
-  })
-  return await import(pathToFileURL(outfile).href)
-}
 
 it.skipIf(spawnSync('prometheus', ['--version']).error)(
   "the project template's Grafana queries return data from a real Prometheus server",

@@ -281,7 +281,8 @@ const ODD_HEADERS = [
 function framesToNode(protocol: string): string[] {
   const file = new URL(`../../compat/fixtures/0.6.1/${protocol}/expected.json`, import.meta.url)
   const { toNode, negotiated } = JSON.parse(readFileSync(file, 'utf8'))
-  return [...toNode, ...(negotiated?.toNode ?? [])]
+  // The first frame must be a greeting that the node accepts, which in the live protocol is the one with flags.
+  return [...(negotiated?.toNode ?? []), ...toNode]
 }
 
 const LIVE = framesToNode('live-protocol').map((text) => Buffer.from(text))

@@ -60,7 +60,10 @@ async function start(options: TestAppOptions = {}, settings = {}) {
         session.read(frame.length)
         session.receive(frame)
       },
-      hello: (given: string) => peer.send(frameOf({ t: 'hello', version: 1, token: given })),
+      hello: (given: string) =>
+        peer.send(
+          frameOf({ t: 'hello', version: 1, token: given, isRefusable: true, confirms: true }),
+        ),
       request(type: ToNode['t'], name: string, args = '[]') {
         const call = {
           callId: `${++refs}`.padStart(16, '0'),
@@ -249,7 +252,7 @@ describe('a WebSocket session', () => {
     await s.advance(1)
     for (const _ of range(20)) peer.request('follow', 'log')
     await s.advance('1s')
-    expect(peer.count('entries')).toBe(2)
+    expect(peer.count('part')).toBe(2)
     expect(peer.session.bufferedBytes).toBeGreaterThan(20 * 600_000)
     await s.expectNothingHeld()
   })

@@ -37,17 +37,13 @@ const outcome = (call: Promise<unknown>): Promise<string> =>
     ({ code, name }) => (typeof code === 'string' ? code : name),
   )
 
-describe.each([
-  ['a current node', false],
-  ['a node that simulates release 0.3.0', true],
-])('a browser client whose token changes (connected to %s)', (_, hasOldNode) => {
+describe('a browser client whose token changes', () => {
   test("makes later calls as the new user, and ends the previous user's watch with UNAUTHENTICATED", async ({
     open,
     sleep,
   }) => {
     let token = 'ann'
-    const { shop, device } = open({ token: () => token })
-    device.hasOldNode = hasOldNode
+    const { shop } = open({ token: () => token })
     const anns = read(shop.watch('s').me())
     await shop('s').me()
 
@@ -67,8 +63,7 @@ describe.each([
     sleep,
   }) => {
     let token = 'ann'
-    const { shop, device } = open({ token: () => token })
-    device.hasOldNode = hasOldNode
+    const { shop } = open({ token: () => token })
     const anns = read(shop.watch('s').me())
     await sleep(5_000)
 
@@ -83,14 +78,13 @@ describe.each([
   }) => {
     let token = 'ann free'
     const { shop, device } = open({ token: () => token })
-    device.hasOldNode = hasOldNode
     const watch = read(shop.watch('s').me())
     await shop('s').me()
 
     token = 'ann paid'
 
     expect(await shop('s').me()).toEqual({ id: 'ann', plan: 'paid' })
-    expect([device.connections, watch.end]).toEqual([hasOldNode ? 2 : 1, undefined])
+    expect([device.connections, watch.end]).toEqual([1, undefined])
   })
 
   test('keeps a watch open while the token function returns a fresh token each time, and ends the watch on sign-out', async ({
@@ -100,11 +94,10 @@ describe.each([
   }) => {
     let [signed, user] = [0, 'ann']
     const { shop, device } = open({ token: () => user && `${user} free ${++signed}` })
-    device.hasOldNode = hasOldNode
     const watch = read(shop.watch('s').view())
     for (const i of range(40)) await Promise.all([service('show', `${i}`), sleep(1_000)])
     expect(watch.values.at(-1)!.banner).toBe('39')
-    expect(device.connections).toBeLessThan(hasOldNode ? 8 : 2)
+    expect(device.connections).toBeLessThan(2)
 
     user = ''
     await sleep(1_100)
@@ -117,8 +110,7 @@ describe.each([
     orders,
   }) => {
     let signed = 0
-    const { shop, device } = open({ token: () => `ann free ${++signed}` })
-    device.hasOldNode = hasOldNode
+    const { shop } = open({ token: () => `ann free ${++signed}` })
 
     await Promise.all(
       range(100).map((i) =>
@@ -130,9 +122,7 @@ describe.each([
 
     expect(await orders()).toHaveLength(200)
   })
-})
 
-describe('a browser client whose token changes', () => {
   test('rejects a call made as user B, instead of sending it as user A, when the token switches from A to B and back', async ({
     open,
     orders,

@@ -41,9 +41,12 @@ export type ToNode =
       readonly t: 'hello'
       readonly version: number
       readonly token?: string | undefined
-      /** Whether the client retries after OVERLOADED. Absent up to release 0.3.0. */
+      /** States that the client retries after OVERLOADED. The node refuses a client that does not set it. */
       readonly isRefusable?: boolean | undefined
-      /** Whether the client sends `got` frames and reassembles `part` frames. Absent up to release 0.3.0. */
+      /**
+       * States that the client sends `got` frames and reassembles `part` frames. The node refuses a client that does not
+       * set it.
+       */
       readonly confirms?: boolean | undefined
     }
   /** Acknowledges received frames of this total length. */
@@ -76,14 +79,15 @@ export type ToClient =
       /** The node's wall clock. */
       readonly time: number
       readonly user?: string | undefined
-      /** The cluster's size, sent only to services. Absent up to release 0.3.0. */
+      /** The cluster's size, sent only to services. */
       readonly nodes?: number | undefined
       /** The maximum number of open calls. `characters` limits their arguments' total length. */
       readonly calls: number
       readonly characters: number
-      /** Whether the node accepts `got` frames. Set only if the client's hello had `confirms`. */
-      readonly confirms?: boolean | undefined
-      readonly checksTokens?: boolean | undefined
+      /** States that the node accepts `got` frames. Always sent, because a client may wait for it. */
+      readonly confirms?: true
+      /** States that the node accepts `check` frames. Sent only to users. */
+      readonly checksTokens?: true | undefined
     }
   /** The reply to `check`. `user` is absent if the token was refused. */
   | { readonly t: 'checked'; readonly ref: number; readonly user?: string | undefined }

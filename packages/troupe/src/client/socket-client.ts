@@ -354,9 +354,9 @@ export class SocketClient {
     if (welcome === undefined) return
     this.#sendCalls(welcome)
     if (this.#checks.size === 0) return
-    // A token check is impossible if the node runs release 0.3.0, or if the latest token is unknown because an
-    // asynchronous function supplies it. Reconnect instead.
-    if (!welcome.checksTokens || this.#identities.latest.token === undefined)
+    // A token check is impossible if the latest token is unknown, because an asynchronous function supplies it.
+    // Reconnect instead.
+    if (this.#identities.latest.token === undefined)
       return this.#sent.size === 0 ? this.#reconnect() : undefined
     let open = 0
     for (const [identity, isAsked] of this.#checks) {
@@ -428,7 +428,7 @@ export class SocketClient {
 
   #receive(frame: string): void {
     this.#unconfirmed += frame.length
-    if (this.#welcome?.confirms && this.#unconfirmed >= CONFIRM_LENGTH) {
+    if (this.#welcome && this.#unconfirmed >= CONFIRM_LENGTH) {
       this.#send({ t: 'got', length: this.#unconfirmed })
       this.#unconfirmed = 0
     }
@@ -481,9 +481,7 @@ export class SocketClient {
 
   #opened(welcome: Welcome): void {
     const { user = '' } = welcome
-    const greeted = this.#greeted
-    const isSameUser = (this.#user ?? user) === user
-    this.#identities.confirm(greeted, user)
+    this.#identities.confirm(this.#greeted, user)
     this.#welcome = welcome
     this.#nodes = welcome.nodes || 1
     this.#user = user
@@ -493,11 +491,6 @@ export class SocketClient {
     this.#clock.heard(welcome.time)
     this.#report('online')
     if (this.#identities.isWatched) this.#poll()
-    // Pending requests may have older tokens, which a release 0.3.0 node cannot check. Assume that those tokens belong
-    // to this user, unless the previous connection had another user.
-    if (!welcome.checksTokens)
-      for (const { identity } of [...this.#calls, ...this.#subscriptions.values()])
-        if (identity.order < greeted.order) identity.user ??= isSameUser ? user : ''
     for (const { identity } of this.#calls) this.#needsCheck(identity)
     // Fail calls begun by another user. Call ids are scoped by user, so retrying as the new user could apply a call
     // twice.

@@ -17,14 +17,11 @@ interface Waiting {
 /**
  * Schedules the frames for one client.
  *
- * Replies are sent immediately. Subscription events wait while the socket is backed up, or while a client that sends
- * acknowledgments is about a second behind. Waiting keeps kernel and proxy buffers short, so that watches can skip
- * stale results and replies can overtake events. If the client supports it, large frames are split, so that a slow link
- * does not look dead.
+ * Replies are sent immediately. Subscription events wait while the socket is backed up, or while the client's
+ * acknowledgments are about a second behind. Waiting keeps kernel and proxy buffers short, so that watches can skip
+ * stale results and replies can overtake events. Large frames are split, so that a slow link does not look dead.
  */
 export class Downlink {
-  /** Whether the client acknowledges frames and reassembles split ones. Clients up to release 0.3.0 do not. */
-  isConfirmed = false
   readonly #outlet: Outlet
   /**
    * The events that `resume` sends round-robin, by subscription `ref`. Each turn sends one small event, or one part of
@@ -47,7 +44,7 @@ export class Downlink {
 
   get isFull(): boolean {
     if (this.#outlet.isFull()) return true
-    if (!this.isConfirmed || this.#unconfirmed < WINDOW_MIN) return false
+    if (this.#unconfirmed < WINDOW_MIN) return false
     return this.#unconfirmed >= WINDOW_MIN + Math.max(...this.#recentLengths())
   }
 
@@ -104,7 +101,7 @@ export class Downlink {
   }
 
   #isLarge(frame: string): boolean {
-    return this.isConfirmed && frame.length > PART_LENGTH
+    return frame.length > PART_LENGTH
   }
 
   #sendPart(ref: number, frame: string, offset: number): number {

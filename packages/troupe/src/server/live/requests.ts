@@ -15,8 +15,6 @@ import { type Audience, refusalOf } from './refusals.ts'
 import type { Sessions } from './sessions.ts'
 
 export interface Channel {
-  /** Whether the node may refuse this client's calls with OVERLOADED, because the client retries them. */
-  readonly isRefusable: boolean
   readonly downlink: Downlink
 }
 
@@ -126,14 +124,14 @@ export class Requests {
       args: this.#argumentsOf(value),
       options,
       attempt: { callId, isRetry, deadline },
-      isRefusable: this.#channel.isRefusable,
+      isRefusable: true,
       hasHungUp: this.#hasHungUp,
     })
   }
 
   #readPage(head: Request<'page'>): Promise<unknown> {
     const { type, id, name, after, before, last, era } = head
-    if (this.#channel.isRefusable) this.#sessions.node.budget.admit()
+    this.#sessions.node.budget.admit()
     return this.#sessions.node.page({
       kind: 'Stream',
       type,

@@ -74,7 +74,6 @@ export class Session implements Channel, Member {
   #isPaused = false
   /** While the node is overloaded, the socket is not read before this time. */
   #slowedUntil = 0
-  isRefusable = false
 
   constructor(sessions: Sessions, socket: SessionSocket, entrance: Entrance) {
     const now = sessions.node.timers.elapsed()
@@ -133,9 +132,9 @@ export class Session implements Channel, Member {
     else {
       this.#requests.receive(head, value)
       // An overloaded node can refuse only requests that the client will retry. After any other request, such as a
-      // subscription or an older client's call, slow the client down by not reading its socket.
-      const isCall = head.t === 'call' || head.t === 'page'
-      if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
+      // subscription, slow the client down by not reading its socket.
+      if (head.t === 'call' || head.t === 'page' || !this.#sessions.node.budget.refuses(false))
+        return
       this.#slowedUntil = this.#now + SLOWED_MS
       this.#spend(0)
     }
@@ -227,8 +226,8 @@ export class Session implements Channel, Member {
   async #hello({
     version,
     token,
-    isRefusable = false,
-    confirms = false,
+    isRefusable,
+    confirms,
   }: ToNode & { readonly t: 'hello' }): Promise<void> {
     if (this.#status !== 'WantsToken') return this.close(Close.malformed, 'no token was asked for')
     if (version !== LIVE_VERSION)
@@ -236,8 +235,12 @@ export class Session implements Channel, Member {
         Close.malformed,
         `this node speaks live protocol ${LIVE_VERSION}; upgrade it or the client`,
       )
-    this.isRefusable = isRefusable
-    if (this.#requests === undefined) this.downlink.isConfirmed = confirms
+    // A client reports this close code as BAD_REQUEST, with the reason, and does not reconnect.
+    if (!isRefusable || !confirms)
+      return this.close(
+        Close.malformed,
+        "the client's release of Troupe is too old for this node; upgrade the client to 0.12.0 or later",
+      )
     this.#wait('Identifying', TOKEN_MS)
     const identified = await this.#identify(token)
     if (identified === undefined)
@@ -318,8 +321,8 @@ export class Session implements Channel, Member {
         nodes: this.#nodes,
         calls,
         characters,
-        confirms: this.downlink.isConfirmed || undefined,
-        checksTokens: (user && this.downlink.isConfirmed) || undefined,
+        confirms: true,
+        checksTokens: user && true,
       }),
     )
   }
