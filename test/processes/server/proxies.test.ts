@@ -73,8 +73,8 @@ describe('the entity ID in a gateway URL', () => {
     ['alice', '?x=1&%69d=bob', undefined],
     ['@id', '?id=alice&id=bob', undefined],
     ['alice', '?id=alice', 'alice'],
-    // As 0.2.0 clients send them.
-    ['-', '?id=..', '..'],
+    ['@id', '?id=..', '..'],
+    ['-', '?id=..', undefined],
     ['-', '', '-'],
     ['%40id', '', '@id'],
     ['@id', '', '@id'],
@@ -93,14 +93,6 @@ describe('the entity ID in a gateway URL', () => {
         )
     },
   )
-
-  it('is encoded by entityPath in a form that the parsing rule of release 0.2.0 can read', () => {
-    const read = IDS.map((id) => {
-      const { searchParams, pathname } = new URL(entityPath('user', id, 'who'), 'http://localhost')
-      return searchParams.get('id') ?? decodeURIComponent(pathname.split('/')[3]!)
-    })
-    expect(read).toEqual(IDS)
-  })
 })
 
 describe('GatewayClient behind a proxy that returns errors', () => {

@@ -21,7 +21,7 @@ export function formatCallId({ session, sequence, floor }: CallNumber): string {
 
 /**
  * Numbers one client's calls. Each call id acknowledges earlier replies, so that the entity can drop the results stored
- * for deduplication. Proxies and older nodes treat the ids as opaque.
+ * for deduplication. Proxies treat the ids as opaque.
  */
 export class CallIds {
   readonly #secret: () => string

@@ -33,9 +33,9 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   /** The gateway's clock minus the local clock, according to the latest `Troupe-Time` header. */
   #clockOffsetMs = 0
   /**
-   * Whether this client sees the `Troupe-Time` header, which it needs to correct its deadlines. A proxy configured for
-   * release 0.2.0 may hide the header. If a call expires before any reply had it, the client assumes `'hidden'` and
-   * stops sending `Troupe-Deadline`.
+   * Whether this client sees the `Troupe-Time` header, which it needs to correct its deadlines. A proxy may hide the
+   * header. If a call expires before any reply had it, the client assumes `'hidden'` and stops sending
+   * `Troupe-Deadline`.
    */
   #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
   #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
@@ -71,8 +71,6 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // Clients up to release 0.3.0 do not retry after OVERLOADED. The gateway recognizes them by their call ids of 28
-      // letters and digits, so avoid that format.
       'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),
@@ -301,7 +299,7 @@ function isExpired(error: unknown): error is TroupeError {
 const CLOCK_ERROR_MS_MAX = 15_000
 
 /**
- * A release 0.2.0 gateway sends no `Troupe-Time` header. These error codes distinguish its 429 and 5xx replies from a
+ * Behind a proxy that hides `Troupe-Time`, these error codes distinguish the gateway's 429 and 5xx replies from the
  * proxy's.
  */
 const GATEWAY_CODE =

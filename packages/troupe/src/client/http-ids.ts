@@ -5,11 +5,9 @@
 import { TroupeError } from '../errors.ts'
 
 const PLACEHOLDER = '@id'
-/** The id placeholder of release 0.2.0 clients. Without `?id=`, it is an ordinary id. */
-const OLD_PLACEHOLDER = '-'
 /**
- * An `Accept` value that tells the gateway that this client uses `@id` as a placeholder (release 0.3 or later). Calls
- * need it only if they omit `Troupe-Deadline`, which signals the same. CORS always allows this `Accept` value.
+ * An `Accept` value that tells the gateway that this client uses `@id` as a placeholder. Calls need it only if they
+ * omit `Troupe-Deadline`, which signals the same. CORS always allows this `Accept` value.
  */
 export const ACCEPT_WITH_PLACEHOLDER = 'application/json; troupe=0.3, */*'
 const PLAIN_ID = /^(?!\.+$|@id$)[\w.:@-]+$/
@@ -26,7 +24,7 @@ export function pathWithId(before: readonly string[], id: string, ...after: stri
 
 /**
  * Reads the entity id from a request's path or `?id=`. Throws BAD_REQUEST if the two conflict. A path with `@id` but no
- * `?id=` also throws, unless `knowsPlaceholder` is false, as for release 0.2.0 clients.
+ * `?id=` also throws, unless `knowsPlaceholder` is false: a plain HTTP caller may mean the id `@id`.
  */
 export function idOf(
   request: {
@@ -44,8 +42,7 @@ export function idOf(
       `the path has ${PLACEHOLDER}, but ?id= is missing; a proxy must pass the query on`,
     )
   }
-  if (others.length === 0 && [PLACEHOLDER, OLD_PLACEHOLDER, inQuery].includes(inPath))
-    return inQuery
+  if (others.length === 0 && (inPath === PLACEHOLDER || inPath === inQuery)) return inQuery
   throw new TroupeError(
     'BAD_REQUEST',
     `the request names more than one entity; put the id in the path, or ${PLACEHOLDER} in the path and the id in ?id=`,

@@ -13,7 +13,7 @@ export interface Attempt {
   /** The call's id, which is the same in all attempts. */
   readonly callId: string
   readonly isRetry: boolean
-  /** When the client stops retrying, on the cluster's wall clock. Clients of release 0.2.0 send no deadline. */
+  /** When the client stops retrying, on the cluster's wall clock. Absent if an HTTP call has no `Troupe-Deadline`. */
   readonly deadline?: number | undefined
 }
 

@@ -61,7 +61,7 @@ export async function callReply(
   const attempt = attemptOf(request.headers)
   const target = { type, id: id(), method }
   const refusal = backend.refusalOf?.(target, timeout)
-  if (refusal !== undefined) return refused(backend, attempt, refusalText(refusal))
+  if (refusal !== undefined) return refused(backend, refusalText(refusal))
   const args = argumentsOf(await bodyOf(request, backend))
   if (attempt?.deadline !== undefined)
     checkDeadline(attempt.deadline, timeout ?? CALL_TIMEOUT_MS, backend.now())
@@ -80,7 +80,7 @@ export async function callReply(
       hasHungUp,
     })
   } catch (error) {
-    if (isOverloaded(error)) return refused(backend, attempt, error.message)
+    if (isOverloaded(error)) return refused(backend, error.message)
     throw error
   }
   const headers = timedHeaders(backend)
@@ -89,11 +89,10 @@ export async function callReply(
   return { status: 200, headers, body: `{"result":${isEmpty ? 'null' : result}}` }
 }
 
-function refused(backend: Backend, attempt: Attempt | undefined, message: string): HttpReply {
-  const code = RELEASED_CALL_ID.test(attempt?.callId ?? '') ? undefined : 'OVERLOADED'
+function refused(backend: Backend, message: string): HttpReply {
   const headers = timedHeaders(backend)
   headers['retry-after'] = RETRY_AFTER
-  return { status: code ? 429 : 503, headers, body: JSON.stringify({ error: { code, message } }) }
+  return { status: 429, headers, body: JSON.stringify({ error: { code: 'OVERLOADED', message } }) }
 }
 
 function attemptOf(headers: IncomingHttpHeaders): Attempt | undefined {
@@ -173,9 +172,4 @@ function percentDecoded(text: string): string {
 }
 
 const PLAIN_CALL = /^\/_troupe\/entities\/([\w-]+)\/([\w:-][\w.:-]*)\/(\w+)$/
-/**
- * Matches the call ids of clients up to release 0.3.0. Those clients do not retry after OVERLOADED, so they get a
- * retryable 503 without an error code.
- */
-const RELEASED_CALL_ID = /^[0-9a-z]{28}$/
 const UTF_8 = new TextDecoder('utf-8', { fatal: true })
