@@ -189,18 +189,14 @@ describe("keyReport (the comparison of a CRDT key's replicas)", () => {
   })
 })
 
-it("actorsReport and keyReport attribute a node's empty or old-format reply to an earlier release", async () => {
-  const old: NodeAnswer = { name: 'old', state: 'up' }
-  const current = { ...old, name: 'new', answer: [{ name: 'gauge', kind: 'sharded' }] }
-  const report = actorsReport([old, current], { name: 'gauge', id: '1' })
-  expect(() => inspected(report, 'gauge', '1')).toThrow(
-    'was not found; old runs an earlier release',
-  )
-  expect(
-    await keyReport({ gather: async () => [{ ...old, answer: 'GCounter 1' }] }, 'votes'),
-  ).toMatchObject({
+it('actorsReport and keyReport name a node that did not reply', async () => {
+  const silent: NodeAnswer = { name: 'b', state: 'unreachable' }
+  const up: NodeAnswer = { name: 'a', state: 'up', answer: [{ name: 'gauge', kind: 'sharded' }] }
+  const report = actorsReport([silent, up], { name: 'gauge', id: '1' })
+  expect(() => inspected(report, 'gauge', '1')).toThrow('was not found; b did not reply')
+  expect(await keyReport({ gather: async () => [silent] }, 'votes')).toMatchObject({
     agree: false,
-    nodes: [{ value: 'GCounter 1', problem: expect.stringContaining('earlier release') }],
+    nodes: [{ value: null, problem: 'b did not reply: it is unreachable' }],
   })
 })
 

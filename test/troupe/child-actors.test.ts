@@ -10,7 +10,7 @@ import {
   SupervisorStrategy,
 } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
-import { testApp } from 'troupe/test'
+import { type ActorInspection, testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 import { childCountText, childRows } from '../../packages/troupe/src/client/actor-reports.ts'
 import { MessageRecorder } from '../../packages/troupe/src/entity/timeline/message-recorder.ts'
@@ -73,7 +73,7 @@ describe('actor inspection', () => {
     expect(actors).toHaveLength(8)
     for (const each of actors) {
       expect(each).toMatchObject({ childCount: 2 })
-      expect(childRows(each)).toEqual([
+      expect(childRows(each as ActorInspection)).toEqual([
         ['group', 'idle', '0', '0', '1'],
         ['  c0', 'idle', '0', '0', '0'],
         ['stuck', 'awaiting the promise of Read', '2', '0', '0'],
@@ -101,7 +101,7 @@ describe('actor inspection', () => {
     },
   )
 
-  it('returns a result that passes exact-equality assertions written for release 0.7', async () => {
+  it('returns the children as ordinary fields, which an exact-equality assertion sees', async () => {
     await using t = await started(tree([1]))
     const fields = {
       node: expect.any(String),
@@ -109,6 +109,8 @@ describe('actor inspection', () => {
       mailboxSize: 0,
       stashSize: 0,
       timers: [],
+      childCount: 1,
+      children: [expect.objectContaining({ activity: 'idle', childCount: 0 })],
     }
     const stored = {
       isStored: false,
@@ -120,11 +122,6 @@ describe('actor inspection', () => {
     }
     expect(await t.inspect('single')).toStrictEqual([fields])
     expect(await t.inspect('sharded', 'a')).toEqual({ ...fields, ...stored })
-  })
-
-  it("shows the child count as unknown, and no child rows, if an actor's report has no children field", () => {
-    expect(childCountText({})).toContain('unknown')
-    expect(childRows({})).toEqual([])
   })
 })
 

@@ -98,7 +98,7 @@ function Dashboard(): JSX.Element {
             </>
           )}
           {report && page === '#entities' && (
-            <Entities types={report.types} isDev={isDev} indexes={report.indexes ?? []} />
+            <Entities types={report.types} isDev={isDev} indexes={report.indexes} />
           )}
           {page === '#timeline' && (
             <Timeline search={search} kinds={cluster ? [...countsOf(cluster).values()] : []} />

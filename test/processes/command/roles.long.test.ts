@@ -7,7 +7,7 @@ import { afterAll, expect, it } from 'vitest'
 import { root } from '../../repo/repository.ts'
 import { chromiumPath, launchChromium } from '../support/chromium.ts'
 import type app from '../support/roles-sample.ts'
-import { sampleFolder, troupe, troupeDev, troupeStart } from '../support/troupe-command.ts'
+import { sampleFolder, troupe, troupeDev } from '../support/troupe-command.ts'
 
 const folder = sampleFolder('roles-sample.ts')
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -23,8 +23,8 @@ it('under troupe dev --role, troupe status and the readiness probe report a requ
   const probe = await fetch(`${dev.nodes[0]!.url}/_troupe/ready`)
   expect(await probe.json()).toEqual({ ready: true, missingRoles: ['worker'] })
   const status = [join(root, 'packages/troupe/bin/troupe.js'), 'status', '--url', dev.url]
-  const { stdout } = await promisify(execFile)(process.execPath, status)
-  expect(stdout).toContain('No member has the role worker')
+  const { stderr } = await promisify(execFile)(process.execPath, status)
+  expect(stderr).toContain('No member has the role worker')
   if (chromiumPath !== undefined) {
     await using browser = await launchChromium()
     const page = await browser.newPage()
@@ -46,7 +46,8 @@ it.each([
   expect([code, output]).toEqual([1, expect.stringContaining(text)])
 })
 
-it('troupe start ignores a malformed TROUPE_ROLES with a warning and still starts, as release 0.6.1 did', async () => {
-  await using node = await troupeStart(folder, { TROUPE_ROLES: 'api worker', TROUPE_STORE: 'own' })
-  expect((await node.stop()).output).toMatch(/api worker.*TROUPE_ROLES is ignored/)
+it('troupe start exits with code 1 for a malformed TROUPE_ROLES', async () => {
+  const args = ['start', '--host', '127.0.0.1', '--advertised-host', '127.0.0.1', '--port', '0']
+  const { code, output } = await troupe(folder, args, { TROUPE_ROLES: 'api worker' }).ended
+  expect([code, output]).toEqual([1, expect.stringMatching(/TROUPE_ROLES.*api worker/)])
 })

@@ -36,9 +36,7 @@ export async function send(target: string, json: string, options: Options): Prom
     node: options.node,
     timeout,
   })
-  const reply = await clientOf(options)
-    .request(path, { method: 'POST', body }, 300_000)
-    .catch(explainOldNode)
+  const reply = await clientOf(options).request(path, { method: 'POST', body }, 300_000)
   if (timeout) printJson(reply)
 }
 
@@ -55,9 +53,7 @@ export async function inspectAny(
     // Try `name` as TYPE/ID only after the whole name has failed, because a type's name may contain a slash.
     const [, type, rest] = /^(.+?)\/(.+)$/.exec(name) ?? []
     if (id === undefined && type !== undefined) return inspectAny(type, rest, options)
-    report = await clientOf(options)
-      .request<ActorsReport>(withQuery('actors', { name, id }))
-      .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
+    report = await clientOf(options).request<ActorsReport>(withQuery('actors', { name, id }))
     // During a deploy, the contacted node may lack an entity() type that other nodes have. Fail, because `report` would
     // list only that type's running entities.
     if (report.groups.some(({ kind }) => kind === 'entity')) throw error
@@ -90,9 +86,7 @@ function printActor(actor: ActorInspection, isFirst: boolean): void {
 
 export async function data(key: string | undefined, options: Options): Promise<void> {
   if (key === undefined) return listKeys(options)
-  const report = await clientOf(options)
-    .request<KeyReport>(withQuery('data', { key }))
-    .catch(explainOldNode)
+  const report = await clientOf(options).request<KeyReport>(withQuery('data', { key }))
   if (options.json) return printJson(report)
   const rows = report.nodes.map(({ node, value }) => [
     node,
@@ -112,16 +106,6 @@ async function listKeys({ search, json, ...connection }: Options): Promise<void>
     warn(`each node lists its first ${KEYS_MAX} keys; use --search for others`)
   if (json) printJson(names)
   else for (const name of names) console.log(printable(name))
-}
-
-function explainOldNode(error: Error, earlier?: TroupeError): never {
-  if (!error.message.startsWith('no route for')) throw error
-  const advice =
-    'the node at --url runs an earlier release of Troupe, without commands for actors and replicas; use an upgraded node'
-  throw new TroupeError(
-    earlier?.code ?? 'NOT_FOUND',
-    earlier ? `${earlier.message}; ${advice}` : advice,
-  )
 }
 
 function warn(text: string): void {

@@ -6,7 +6,7 @@ import type { User } from '../api/live-types.ts'
 import { TroupeError, UserError } from '../errors.ts'
 import { entityPath, GatewayClient } from '../client/http-client.ts'
 import {
-  type AnyFault,
+  type Fault,
   type ClusterReport,
   hotEntities,
   outageWarnings,
@@ -179,10 +179,9 @@ export async function status(options: Options): Promise<void> {
       ],
     ),
   ])
-  // Print outage warnings on stderr, because scripts parse the tables.
-  for (const warning of outageWarnings(nodes)) console.error(`\n${printable(warning)}`)
-  // Released scripts look for a missing role on stdout.
-  for (const warning of roleWarnings(nodes)) console.log(`\n${printable(warning)}`)
+  // Print warnings on stderr, because scripts parse the tables.
+  for (const warning of [...outageWarnings(nodes), ...roleWarnings(nodes)])
+    console.error(`\n${printable(warning)}`)
   for (const [title, entities] of [
     ['BUSIEST ENTITY', busiest],
     ['LONGEST QUEUE', longestQueues],
@@ -252,7 +251,7 @@ export async function inspect(
 }
 
 export async function fault(
-  name: AnyFault,
+  name: Fault,
   node: string | undefined,
   delay: string | undefined,
   options: Options,

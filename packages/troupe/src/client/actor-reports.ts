@@ -21,13 +21,10 @@ export interface ActorInspection {
   readonly state?: unknown
   /** Whether a persistent actor has stored state. Undefined while unknown. */
   readonly isStored?: boolean | undefined
-  /**
-   * The tree of descendants, oldest first, limited breadth-first to 100 actors and 10 levels. Nodes on release 0.7 or
-   * earlier omit it. In `t.inspect` results, `children` and `childCount` are not enumerable.
-   */
-  readonly children?: readonly InspectedChild[]
+  /** The tree of descendants, oldest first, limited breadth-first to 100 actors and 10 levels. */
+  readonly children: readonly InspectedChild[]
   /** The number of direct children, including those omitted from `children`. */
-  readonly childCount?: number
+  readonly childCount: number
 }
 
 /** An actor that was started with `context.spawn`. */
@@ -82,11 +79,9 @@ export interface KeyReport {
   }[]
 }
 
-/** Explains why a node sent no report. If the node is up, its release must be too old for the query. */
+/** Explains why a node sent no report. */
 export function problemOf({ name, state }: NodeAnswer): string {
-  return state === 'up'
-    ? `${name} runs an earlier release of Troupe, which cannot report this`
-    : `${name} did not reply: it is ${state}`
+  return `${name} did not reply: it is ${state}`
 }
 
 export function inspected(
@@ -125,7 +120,6 @@ export function storedText({ state, isStored }: ActorInspection): string {
 }
 
 export function childCountText({ children, childCount }: Parent): string {
-  if (children === undefined) return 'unknown (earlier release of Troupe)'
   return children.length === childCount
     ? `${childCount}`
     : `${childCount} (${children.length} listed)`
@@ -139,7 +133,7 @@ export const CHILD_COLUMNS: readonly string[] = [
   'Children',
 ]
 
-export function childRows({ children = [] }: Parent, indent: string = ''): string[][] {
+export function childRows({ children }: Parent, indent: string = ''): string[][] {
   return children.flatMap((child) => [
     [
       indent + child.name,

@@ -3,7 +3,7 @@
 export type Query =
   | { readonly type: 'Status' }
   | { readonly type: 'Keys'; readonly search: string }
-  /** Reads a replicated key's value, as text or as a `Replica`. Releases up to 0.4.0 always reply with text. */
+  /** Reads a replicated key's value, as text or as a `Replica`. */
   | { readonly type: 'Key'; readonly name: string; readonly asReplica?: boolean }
   | ({ readonly type: 'Actors' } & ActorQuery)
 
@@ -17,8 +17,8 @@ export interface Replica {
   readonly json: string | undefined
   readonly digest: string
   /**
-   * A hash that, unlike `digest`, changes when app code mutates the value in place. Releases up to 0.7.0 omit this
-   * field and `changedInPlace`.
+   * A hash that, unlike `digest`, changes when app code mutates the value in place. Absent if the node has no
+   * value.
    */
   readonly content?: number
   /** Set if a value was mutated in place. `entry` names the first such map entry. */
@@ -49,7 +49,7 @@ export interface ClusterReport {
 export interface NodeReport {
   readonly app: string
   readonly appVersion?: string
-  /** The node's roles, if any. Absent up to release 0.6.1. */
+  /** The node's roles, if any. */
   readonly roles?: readonly string[]
   /** The required roles that no member has. */
   readonly missingRoles?: readonly string[]
@@ -59,18 +59,15 @@ export interface NodeReport {
   readonly uid: string
   readonly address: string
   readonly isLeader: boolean
-  /**
-   * Set while the node's entities must wait, after a process pause or the expiry of its node lease. Absent up to
-   * release 0.7.0.
-   */
+  /** Set while the node's entities must wait, after a process pause or the expiry of its node lease. */
   readonly isFenced?: true
   readonly storeProblem: string | undefined
   readonly members: readonly MemberReport[]
   readonly types: readonly TypeReport[]
-  /** Each index's status. Absent in release 0.2.0. */
-  readonly indexes?: readonly IndexReport[]
-  /** The node's load. Absent up to release 0.3.0. */
-  readonly load?: LoadReport
+  /** Each index's status. */
+  readonly indexes: readonly IndexReport[]
+  /** The node's load. */
+  readonly load: LoadReport
   /** Actor message counts, only under `troupe dev`. */
   readonly messages?: readonly MessageReport[] | undefined
   readonly reminderFailures: number
@@ -189,10 +186,8 @@ export const FAULTS = [
   'slow',
   'heal',
 ] as const
-/** A fault to inject into a local cluster, other than `slow`. */
-export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' | 'heal'
-/** Any fault. `slow` is not part of `Fault`, because adding it would break users' exhaustive switches. */
-export type AnyFault = Fault | 'slow'
+/** A fault to inject into a local cluster. */
+export type Fault = (typeof FAULTS)[number]
 
 /**
  * The maximum delay of the `slow` fault. A handshake between nodes incurs the delay three times, and must finish within

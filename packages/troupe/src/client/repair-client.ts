@@ -71,29 +71,16 @@ export class RepairClient {
 
   /** Stores the entity's state with migrations and defaults applied. */
   rewrite(entity: Entity): Promise<unknown> {
-    const request = this.#gateway.repeat(pathOf(entity, 'rewrite'), { method: 'POST' })
-    return orTooOld(request, 'Troupe 0.3.0 or earlier, which can only backfill with a method')
+    return this.#gateway.repeat(pathOf(entity, 'rewrite'), { method: 'POST' })
   }
 
   #request<T>(path: string, method: string, signal?: AbortSignal): Promise<T> {
-    const request = this.#gateway.request<T>(path, { method }, TIMEOUT_MS, signal)
-    return orTooOld(request, 'Troupe 0.2.0, which has no repair tools')
-  }
-}
-
-/** Turns a missing-route error into REPAIR_REFUSED. `release` completes the message "this node runs …". */
-async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
-  try {
-    return await request
-  } catch (cause) {
-    if (!(cause instanceof TroupeError && cause.message.startsWith('no route for'))) throw cause
-    const message = `this node runs ${release}; finish the upgrade`
-    throw new TroupeError('REPAIR_REFUSED', message, { cause })
+    return this.#gateway.request<T>(path, { method }, TIMEOUT_MS, signal)
   }
 }
 
 function pathOf({ type, id }: Entity, ...rest: string[]): string {
-  // Reject the type names '', '.' and '..' here. They match no route, so the node would be misreported as outdated.
+  // Reject the type names '', '.' and '..' here. They match no route, so the gateway's error would not name the type.
   if (/^\.{0,2}$/.test(type))
     throw new TroupeError('UNKNOWN_ENTITY', `${JSON.stringify(type)} is not an entity type`)
   return pathWithId(['repair', type], id, ...rest)

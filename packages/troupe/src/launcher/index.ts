@@ -10,19 +10,13 @@ import { watchEnvFile } from './env-file.ts'
 import { explain } from './explain.ts'
 import { Fleet, NODES_MAX } from './fleet.ts'
 import { lockStore, storeOf } from './local-store.ts'
-import type { LaunchedCluster, LaunchOptions, LocalNode } from './types.ts'
+import type { LaunchOptions, LocalCluster, LocalNode } from './types.ts'
 
 export type { Fault } from '../client/node-reports.ts'
-export type {
-  LaunchedCluster,
-  LaunchEvent,
-  LaunchOptions,
-  LocalCluster,
-  LocalNode,
-} from './types.ts'
+export type { LaunchEvent, LaunchOptions, LocalCluster, LocalNode } from './types.ts'
 
 /** Starts the app that `file` exports by default. Resolves when all nodes serve calls. No node outlives this process. */
-export async function launch(file: string, options: LaunchOptions = {}): Promise<LaunchedCluster> {
+export async function launch(file: string, options: LaunchOptions = {}): Promise<LocalCluster> {
   const { nodes: count = 3 } = options
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
     throw new TroupeError(
@@ -51,7 +45,7 @@ async function serve(
   file: string,
   store: string,
   options: LaunchOptions,
-): Promise<LaunchedCluster> {
+): Promise<LocalCluster> {
   const { port = 7070, onEvent, signal } = options
   const [{ frontServer }, { Versions }] = await Promise.all([
     import('./front.ts'),
@@ -73,7 +67,7 @@ async function serve(
     queue = done.catch(() => {})
     return done
   }
-  const fault: LaunchedCluster['fault'] = (name, node, how) =>
+  const fault: LocalCluster['fault'] = (name, node, how) =>
     inTurn(() => fleet.fault(name, node, how?.hold, how?.delay))
   const server = frontServer(fleet, fault)
   const url = `http://127.0.0.1:${await listen(server, '127.0.0.1', port)}`

@@ -78,24 +78,6 @@ export interface LocalCluster extends AsyncDisposable {
     fault: Fault,
     node?: string,
     options?: {
-      /** With `isolate`: no node is downed or fenced until `heal`, a reload, a crash, or a fault without `hold`. */
-      readonly hold?: boolean
-    },
-  ): Promise<string | undefined>
-  /** Stops all nodes, and kills those that cannot leave gracefully within 5 seconds. */
-  stop(): Promise<void>
-}
-
-/** What `launch` returns: a local cluster that also has the fault `slow`. */
-export interface LaunchedCluster extends LocalCluster {
-  /**
-   * Injects a fault, like `troupe node`. Resolves with the affected node's name, or undefined for `heal` without a
-   * node.
-   */
-  fault(
-    fault: Fault | 'slow',
-    node?: string,
-    options?: {
       /**
        * With `isolate`: no node is downed or fenced until `heal`, a reload, a crash, or a fault without `hold` (except
        * `slow`).
@@ -105,4 +87,6 @@ export interface LaunchedCluster extends LocalCluster {
       readonly delay?: Duration | undefined
     },
   ): Promise<string | undefined>
+  /** Stops all nodes, and kills those that cannot leave gracefully within 5 seconds. */
+  stop(): Promise<void>
 }

@@ -1,4 +1,4 @@
-import { type ActorInspection, inspected } from '../client/actor-reports.ts'
+import { inspected } from '../client/actor-reports.ts'
 import { TroupeError } from '../errors.ts'
 import { actorGroups, actorsReport } from '../node/actor-tools.ts'
 import type { Backend } from './backend.ts'
@@ -20,17 +20,7 @@ export async function inspectActors(
   )
   if (answers.length === 0) throw new TroupeError('NODE_STOPPED', 'all nodes are down; restart one')
   const result = inspected(actorsReport(answers, { name, id }), name, id)
-  if (!Array.isArray(result)) return comparable({ ...NOTHING_STORED, ...result })
-  return result.map((each) => (typeof each === 'string' ? each : comparable(each)))
-}
-
-/**
- * Hides `children` and `childCount` from enumeration, so that `toEqual` assertions and snapshots written for release
- * 0.7 still match.
- */
-function comparable(actor: ActorInspection): ActorInspection {
-  const hidden = { enumerable: false }
-  return Object.defineProperties(actor, { children: hidden, childCount: hidden })
+  return Array.isArray(result) ? result : { ...NOTHING_STORED, ...result }
 }
 
 /** Defaults for the storage fields of an `Inspection`. A persistent actor reports its own `isStored`. */

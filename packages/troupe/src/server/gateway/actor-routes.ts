@@ -89,10 +89,12 @@ export async function keyReport(
   backend: Pick<Backend, 'gather'>,
   name: string,
 ): Promise<KeyReport> {
-  const nodes = (await backend.gather({ type: 'Key', name, asReplica: true })) as NodeAnswer<
-    Replica | string
-  >[]
-  const replicas = nodes.map(({ answer }) => (typeof answer === 'object' ? answer : undefined))
+  const nodes = (await backend.gather({
+    type: 'Key',
+    name,
+    asReplica: true,
+  })) as NodeAnswer<Replica>[]
+  const replicas = nodes.map(({ answer }) => answer)
   if (replicas.every((each) => each !== undefined && each.json === undefined)) {
     const lists = await backend.gather({ type: 'Keys', search: '' })
     const keys = choices(lists.flatMap(({ answer = [] }) => answer as string[]))
@@ -113,15 +115,8 @@ export async function keyReport(
     nodes: nodes.map((each) => {
       const { name: node, answer } = each
       if (answer === undefined) return { node, value: null, problem: problemOf(each) }
-      if (typeof answer === 'object') {
-        const { json, changedInPlace } = answer
-        return { node, value: decode(json ?? 'null'), ...(changedInPlace && { changedInPlace }) }
-      }
-      return {
-        node,
-        value: answer,
-        problem: `${node} runs an earlier release of Troupe, so its value cannot be compared`,
-      }
+      const { json, changedInPlace } = answer
+      return { node, value: decode(json ?? 'null'), ...(changedInPlace && { changedInPlace }) }
     }),
   }
 }

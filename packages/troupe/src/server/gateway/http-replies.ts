@@ -5,7 +5,7 @@ import type { ActorMessage } from '../../node/actor-tools.ts'
 import type { RunningNode } from '../../node/running-node.ts'
 import { encode } from '../../values.ts'
 import type { Access } from '../access.ts'
-import type { AnyFault, NodeAnswer, Query } from '../../client/node-reports.ts'
+import type { Fault, NodeAnswer, Query } from '../../client/node-reports.ts'
 import type { Duration } from '../../duration.ts'
 
 /** The gateway's backend: one node, or the launcher in front of several. */
@@ -31,7 +31,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
    * nodes were healed.
    */
   fault?: (
-    fault: AnyFault,
+    fault: Fault,
     node: string | undefined,
     options: { hold: boolean; delay: Duration | undefined },
   ) => Promise<string | undefined>
