@@ -13,7 +13,7 @@
  */
 import assert from 'node:assert/strict'
 import type { NodeContext } from 'troupe'
-import type { TestApp } from 'troupe/test'
+import type { Harness } from 'troupe/test'
 import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
 import type { App } from '../../packages/troupe/src/api/app.ts'
 import { LINK_SETTINGS } from '../../packages/troupe/src/node/running-node.ts'
@@ -83,7 +83,7 @@ class Run {
   /** Of the nodes that start now. */
   #release: Release
   #backend!: Backend
-  #app!: TestApp<ReturnType<typeof releaseOf>['entities']>
+  #app!: Harness<ReturnType<typeof releaseOf>['entities']>
   /** Calls whose caller was told that they threw. */
   readonly #refused: number[] = []
   /** Each of these steps harms one node, and not also those that retry its call. */

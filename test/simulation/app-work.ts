@@ -8,7 +8,7 @@ import type { Random } from '@troupe/actor'
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import { memoryStore, type PersistenceStore } from 'troupe/persistence'
-import type { TestApp } from 'troupe/test'
+import type { Harness } from 'troupe/test'
 import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
 import type { App } from '../../packages/troupe/src/api/app.ts'
 import type { Attempt } from '../../packages/troupe/src/node/attempt.ts'
@@ -94,7 +94,7 @@ class Run {
   /** Of the nodes that start now. */
   #version = 1
   #backend!: Backend
-  #app!: TestApp<ReturnType<typeof releaseOf>['entities']>
+  #app!: Harness<ReturnType<typeof releaseOf>['entities']>
   #nextOp = 0
   readonly #broken = new Set<string>()
   /** The next node that passes one of these places crashes so many milliseconds later. */

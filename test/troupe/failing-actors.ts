@@ -1,4 +1,4 @@
-/** An app with each kind of actor under each supervisor, and the scenario of one cell of the table. It runs on 0.9.0 too. */
+/** An app with each kind of actor under each supervisor, and the scenario of one cell of the table. */
 import { limitHandlers } from '@troupe/actor/spi'
 import { actor, defineApp, type NodeContext, refOf } from 'troupe'
 import {

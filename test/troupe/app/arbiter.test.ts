@@ -4,7 +4,7 @@ import { actor, type AppSettings, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
 import type { ClusterEvent } from 'troupe/cluster'
 import { GSetKey, readMajority, writeLocal, writeMajority, writeTo } from 'troupe/replicator'
-import { type ClusterHarness, exploreApp, simulateApp, testApp } from 'troupe/test'
+import { type Harness, exploreApp, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { TestStore } from '../../../packages/troupe/src/test/test-store.ts'
 
@@ -25,17 +25,17 @@ const appWith = (settings: AppSettings = {}) =>
     settings,
   })
 const app = appWith()
-type Harness = Pick<ClusterHarness, 'run' | 'network' | 'store' | 'clock'> & {
-  nodes: readonly Pick<ClusterHarness['nodes'][0], 'data' | 'cluster' | 'isRunning'>[]
+type Tools = Pick<Harness, 'run' | 'network' | 'store' | 'clock'> & {
+  nodes: readonly Pick<Harness['nodes'][0], 'data' | 'cluster' | 'isRunning'>[]
 }
 
 const majority = writeMajority({ timeoutMs: 800 })
-const write = async (t: Harness, node: number, consistency = majority, key = Orders) =>
+const write = async (t: Tools, node: number, consistency = majority, key = Orders) =>
   (await t.run(t.nodes[node]!.data.update(key, (set) => set.add(`${node}`), { consistency }))).type
-const membersOf = (t: Harness) => t.nodes.map(({ cluster }) => cluster.state.members.length)
-const uidsOf = (t: Harness) => t.nodes.map(({ cluster }) => cluster.self.uid)
+const membersOf = (t: Tools) => t.nodes.map(({ cluster }) => cluster.state.members.length)
+const uidsOf = (t: Tools) => t.nodes.map(({ cluster }) => cluster.self.uid)
 
-function loseZone(t: Harness) {
+function loseZone(t: Tools) {
   t.network.partition(['a'], ['b', 'c'])
   t.store.cutOff(['b', 'c'])
 }

@@ -32,7 +32,7 @@ it('defineApp throws if the entities option is explicitly undefined or misspelle
   defineApp<{ counter: typeof counter }>({ name: 'shop' })
 })
 
-it('code written for release 0.7 still compiles if it derives types from defineApp, such as Parameters<typeof defineApp>', () => {
+it('types can be derived from defineApp, such as Parameters<typeof defineApp>', () => {
   const keysOf = (options: Parameters<typeof defineApp>[0]) => Object.keys(options.entities)
   const app = defineApp({ name: 'shop', entities: { counter } })
   const untyped = defineApp(JSON.parse('{ "name": "loaded", "entities": {} }'))

@@ -277,7 +277,7 @@ it('find() rejects an unknown index, an invalid key or an invalid option with a 
   await expect(all(find('byPrice'))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
 })
 
-it('0.2.0 compatibility: while the store is down, list() fails with STORE_UNAVAILABLE at first and later with CIRCUIT_OPEN', async () => {
+it('while the store is down, list() fails with STORE_UNAVAILABLE at first and later with CIRCUIT_OPEN', async () => {
   await using t = await testApp(
     defineApp({ name: 'shop', entities: { item: entity('item', base) } }),
   )

@@ -1,5 +1,5 @@
 import { defineApp, entity, UserError, type View } from 'troupe'
-import { testApp, type TestApp } from 'troupe/test'
+import { testApp, type Harness } from 'troupe/test'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
@@ -90,7 +90,7 @@ function collect<T>(items: AsyncIterable<T>, pick: (item: T) => unknown = (item)
 const seqOf = ({ seq }: { seq: number }) => seq
 const from = (first: number, last: number) => range(last - first + 1).map((i) => first + i)
 
-async function nodesOf(t: TestApp<typeof app.entities>) {
+async function nodesOf(t: Harness<typeof app.entities>) {
   const { node } = await t.inspect('room', 'r')
   const others = t.nodes.filter(({ name }) => name !== node)
   return { owner: t.nodes.find(({ name }) => name === node)!, one: others[0]!, two: others[1]! }

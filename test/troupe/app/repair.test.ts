@@ -1,6 +1,6 @@
 import { defineApp, entity, UserError } from 'troupe'
 import { memoryStore, type PersistenceStore } from 'troupe/persistence'
-import { testApp, type TestApp } from 'troupe/test'
+import { testApp, type Harness } from 'troupe/test'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { MetricSources } from '@troupe/actor/spi'
 import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
@@ -69,7 +69,7 @@ const appOf = (version = 1) =>
     setup: (node) => void world.nodes.push(node as unknown as RunningNode),
   })
 
-function toolsOf(app: Pick<TestApp, 'run'>) {
+function toolsOf(app: Pick<Harness, 'run'>) {
   const node = world.nodes.at(-1)!
   const ask = <T>(request: RepairRequest) => app.run(node.repair(request)) as Promise<T>
   const user = { type: 'user', id: 'u' }

@@ -1,6 +1,6 @@
 import type { StandardSchema } from '@troupe/cluster'
 import { type Client, defineApp, entity, type Entity, type Self } from 'troupe'
-import { type Inspection, type SimulatedApp, type TestApp, testApp } from 'troupe/test'
+import { type Inspection, testApp } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 
@@ -129,7 +129,7 @@ it("inspect returns the state with the entity's declared TypeScript type", async
   expect(plain.state).toEqual({ count: 1 })
 })
 
-it('code written for earlier releases, which did not infer argument types or the inspect() result type, still compiles', async () => {
+it('an entity compiles with an explicit Entity type, with schemas that convert their input, and with a cast of its inspected state', async () => {
   const methods = { add: (self: Self<number>, n: number) => (self.state += n) }
   const annotated: Entity<typeof methods> = entity('annotated', {
     state: 0,
@@ -155,40 +155,7 @@ it('code written for earlier releases, which did not infer argument types or the
 
   const inspection = await t.inspect('raw', 'a')
   expect((inspection.state as { count: number }).count).toBe(2)
-  const plain: Inspection = inspection
-  const own: Pick<TestApp<Record<string, Entity>>, 'inspect'> = { inspect: async () => plain }
-  const stateOf = async <E, S>(app: TestApp<E>, type: keyof E & string) =>
-    (await app.inspect(type, 'a')).state as S
-  const spread: TestApp<typeof entities> = { ...t, stop: async () => {} }
-  const untyped: TestApp = t
-  expect(await own.inspect('raw', 'a')).toBe(plain)
-  expect(await stateOf(spread, 'raw')).toEqual(plain.state)
-  expect(untyped.nodes).toHaveLength(1)
-})
-
-it('a custom TestApp implementation written for release 0.2.0 still type-checks', async () => {
-  const entities = { auditor, account }
-  await using t = await testApp(defineApp({ name: 'old', entities }), { nodes: 1 })
-  const { client, nodes, network, store, clock } = t
-  const own: TestApp<typeof entities> = {
-    client,
-    nodes,
-    network,
-    store,
-    clock,
-    run: (promise) => t.run(promise),
-    restart: () => t.restart(),
-    stop: () => t.stop(),
-    inspect: async (type, id): Promise<Inspection> => ({
-      ...(await t.inspect(type, id)),
-      state: 'masked',
-    }),
-    [Symbol.asyncDispose]: () => t.stop(),
-  }
-  expect((await own.inspect('auditor', 'a')).state as string).toBe('masked')
-  expectTypeOf<Exclude<keyof SimulatedApp, keyof TestApp>>().toEqualTypeOf<
-    'seed' | 'random' | 'workload' | 'faults'
-  >()
+  expectTypeOf(inspection).toExtend<Inspection>()
 })
 
 declare enum Color {

@@ -106,6 +106,7 @@ describe('expectSteady (the leak check for tests)', () => {
     [null, 'the second argument must be the options'],
     [{ deploy: 'daily' }, 'deploy must be true or false'],
     [{ allow: 'heap' }, 'allow must be an array'],
+    [{ strict: 'warning' }, `strict must be true, false, 'all' or 'warnings', got "warning"`],
     [{ real: true }, 'leave out real'],
     [{ warmupDay: 2 }, 'did you mean warmUpDays?'],
     [{ nodes: 1, roundsPerDay: 2_000 }, 'shorten the round, or lower roundsPerDay'],

@@ -1,6 +1,6 @@
 import { defineApp, entity, type Self, type Task, UserError } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
-import { testApp, type TestApp, type TestAppOptions } from 'troupe/test'
+import { testApp, type Harness, type TestAppOptions } from 'troupe/test'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { MetricSources } from '@troupe/actor/spi'
 import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
@@ -72,7 +72,7 @@ async function ownerOf(t: Awaited<ReturnType<typeof start>>) {
   return t.nodes.find(({ name }) => name === node)!
 }
 
-function toolsOf(t: Pick<TestApp, 'run'>) {
+function toolsOf(t: Pick<Harness, 'run'>) {
   const node = nodes.at(-1)!
   const list = async (isFailing = false) =>
     ((await t.run(node.repair({ action: 'List', query: { isFailing } }))) as WorkPage).work

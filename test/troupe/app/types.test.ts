@@ -1,5 +1,5 @@
 import { type Client, defineApp, entity, type Self } from 'troupe'
-import { type HarnessNode, testApp, type TestHarness, type TestNode } from 'troupe/test'
+import { testApp } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
 
 const order = entity('order', {
@@ -150,13 +150,4 @@ it('the types of collections, streams, indexes and tasks are inferred, even betw
     { name: string } | { sku: string } | string | undefined
   >()
   expect(shop.name).toBe('shop')
-})
-
-it('t.nodes.indexOf and t.nodes.includes accept nodes typed as HarnessNode or TestNode', async () => {
-  await using t = await testApp(defineApp({ name: 'shop', entities: {} }), { nodes: 1 })
-  const earlier: TestHarness<object> = t
-  const [node, oldest]: [HarnessNode<object>, TestNode<object>] = [t.nodes[0], t.nodes[0]]
-
-  expect([t.nodes.indexOf(node), t.nodes.lastIndexOf(oldest)]).toEqual([0, 0])
-  expect([t.nodes.includes(node), earlier.nodes.includes(oldest)]).toEqual([true, true])
 })

@@ -4,7 +4,7 @@ import { actor, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { type DistributedData, LWWMapKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
-import { exploreApp, simulateApp, testApp, type TestHarness } from 'troupe/test'
+import { exploreApp, simulateApp, testApp, type Harness } from 'troupe/test'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 
 class Money {
@@ -52,21 +52,21 @@ const session = EntityType.create('session', () =>
 const app = defineApp({ name: 'shop', entities: { clerk, till, session }, actors: [Adder] })
 const strict = 'warnings'
 
-type Harness = Pick<TestHarness, 'clock' | 'errors'> & {
+type Tools = Pick<Harness, 'clock' | 'errors'> & {
   nodes: readonly { data: DistributedData }[]
 }
-const taken = (t: Harness) => t.errors.splice(0).map(({ message }) => message)
-async function putTea(t: Harness) {
+const taken = (t: Tools) => t.errors.splice(0).map(({ message }) => message)
+async function putTea(t: Tools) {
   const { data } = t.nodes[0]!
   await data.update(Cart, (cart) => cart.put('tea', { count: 1 }))
   await t.clock.advance(100)
   return data.read(Cart)!.get('tea')!
 }
-async function changeTea(t: Harness) {
+async function changeTea(t: Tools) {
   const line = await putTea(t)
   line.count++
 }
-const failUpdate = (t: Harness, error: Error) =>
+const failUpdate = (t: Tools, error: Error) =>
   t.nodes[0]!.data.update(Cart, () => {
     throw error
   })

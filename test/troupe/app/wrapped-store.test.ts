@@ -27,7 +27,7 @@ const list = entity('list', {
 const shows = defineApp({ name: 'shop', entities: { show } })
 const lists = defineApp({ name: 'shop', entities: { list } })
 
-/** Replaces the methods of release 0.2.0, and passes the others on. */
+/** Replaces the methods that do not concern rows, and passes the others on. */
 function prefixed(store: PersistenceStore): PersistenceStore {
   return withMethods(store, {
     load: (id, ...rest) => store.load(`a:${id}`, ...rest),

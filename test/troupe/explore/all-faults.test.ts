@@ -3,7 +3,7 @@ import { Behaviors } from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
 import { GCounterKey, writeMajority } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
-import { type ClusterHarness, exploreApp, type ExploreOptions } from 'troupe/test'
+import { type Harness, exploreApp, type ExploreOptions } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 
 let log: string[] = []
@@ -27,7 +27,7 @@ const app = defineApp({ name: 'notes', entities: { book: Book, pen: Pen, relay: 
 const one = { nodes: 1, delayMs: 500 }
 
 /** Each pen writes its notes, 100 ms after the previous pen. */
-async function write(t: ClusterHarness, ...pens: string[]): Promise<string> {
+async function write(t: Harness, ...pens: string[]): Promise<string> {
   log = []
   for (const [i, notes] of pens.entries()) {
     refOf(t.nodes[0], Pen, `${i}`).tell({ notes })
@@ -41,7 +41,7 @@ async function write(t: ClusterHarness, ...pens: string[]): Promise<string> {
 async function resultsOf(
   explored: Parameters<typeof exploreApp>[0],
   options: ExploreOptions,
-  scenario: (t: ClusterHarness) => Promise<string>,
+  scenario: (t: Harness) => Promise<string>,
 ): Promise<string[]> {
   const results: string[] = []
   await exploreApp(explored, options, async (t) => void results.push(await scenario(t)))
@@ -67,7 +67,7 @@ describe('the overtake fault of exploreApp', () => {
   })
 
   it('is reported as a race when it causes a failure, even if a delay or a crash would cause the same failure', async () => {
-    const scenario = async (t: ClusterHarness) => {
+    const scenario = async (t: Harness) => {
       log = []
       refOf(t.nodes[0], Relay, 'r').tell('Go')
       await t.clock.advance(100)
@@ -99,7 +99,7 @@ describe('the overtake fault of exploreApp', () => {
 
 describe('the lag faults of exploreApp', { tags: 'long' }, () => {
   const Hits = GCounterKey.create('hits')
-  async function hit(t: ClusterHarness): Promise<string> {
+  async function hit(t: Harness): Promise<string> {
     const values = () => t.nodes.map(({ data }) => data.read(Hits)?.value ?? 0).join('')
     const consistency = writeMajority({ timeoutMs: 1_000 })
     const { type } = await t.run(
@@ -157,7 +157,7 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
     }),
   )
   const bank = defineApp({ name: 'bank', entities: { safe: Safe, account }, actors: [Teller] })
-  const put = async (t: ClusterHarness) => {
+  const put = async (t: Harness) => {
     log = []
     for (const command of ['Put', 'Look'] as const) {
       refOf(t.nodes[0], Safe, 's').tell(command)
@@ -222,7 +222,7 @@ it(
   "exploreApp places the first actors of two types on different nodes if faults is 'all', but on the same node by default",
   { tags: 'long' },
   async () => {
-    const nodesOf = async (t: ClusterHarness) => {
+    const nodesOf = async (t: Harness) => {
       await write(t, 'A')
       return t
         .messages()
@@ -236,7 +236,7 @@ it(
 
 describe('the depth option and run selection of exploreApp', () => {
   const options = { ...one, faults: ['lose'], depth: 2 } as const
-  const scenario = async (t: ClusterHarness) => void (await write(t, 'ABC'))
+  const scenario = async (t: Harness) => void (await write(t, 'ABC'))
 
   it('with depth: 2, exploreApp tries every pair of faults after it has tried the single faults', async () => {
     const results = await resultsOf(app, options, (t) => write(t, 'ABC'))
@@ -253,7 +253,7 @@ describe('the depth option and run selection of exploreApp', () => {
   })
 
   it('with depth: 2, exploreApp reports both faults of a failing pair, and the reported id reproduces the failure', async () => {
-    const failing = async (t: ClusterHarness) => expect(await write(t, 'ABC')).not.toBe('B')
+    const failing = async (t: Harness) => expect(await write(t, 'ABC')).not.toBe('B')
     const error = await exploreApp(app, options, failing).catch((thrown) => thrown)
     const both = 'lost A from pen/0 to book/x; then lost C from pen/0 to book/x'
     expect(error.message).toContain(both)

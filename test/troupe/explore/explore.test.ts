@@ -1,7 +1,7 @@
 import { actor, defineApp, refOf } from 'troupe'
 import { type ActorContext, type ActorRef, Behaviors, request } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
-import { exploreApp, type TestHarness } from 'troupe/test'
+import { exploreApp, type Harness } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 import { retry } from './storage-twins.ts'
 
@@ -25,7 +25,7 @@ const Writer = actor<'Write' | number>('writer', () =>
 )
 const app = defineApp({ name: 'notes', entities: { book: Book }, actors: [Local, Writer] })
 
-async function write(t: TestHarness) {
+async function write(t: Harness) {
   noted = []
   refOf(t.nodes[0], Writer).tell('Write')
   await t.clock.advance('2s')

@@ -1,7 +1,7 @@
 import { actor, defineApp, entity, refOf } from 'troupe'
 import { Behaviors } from 'troupe/actor'
 import { GCounterKey } from 'troupe/replicator'
-import { type ClusterHarness, exploreApp, simulateApp, testApp } from 'troupe/test'
+import { type Harness, exploreApp, simulateApp, testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 
 let level = 0
@@ -16,7 +16,7 @@ const Hits = GCounterKey.create('hits')
 const app = defineApp({ name: 'tanks', entities: { pump }, actors: [Tank] })
 const one = { nodes: 1 }
 
-function fillAndDrain(t: ClusterHarness): Promise<void> {
+function fillAndDrain(t: Harness): Promise<void> {
   level = 0
   refOf(t.nodes[0], Tank).tell('Fill')
   refOf(t.nodes[0], Tank).tell('Drain')
@@ -57,7 +57,7 @@ describe('t.always (an invariant in a test)', () => {
   })
 
   it('fails exploreApp and simulateApp even if the scenario catches the error', async () => {
-    const scenario = async (t: ClusterHarness) => {
+    const scenario = async (t: Harness) => {
       t.always('empty', () => level === 0)
       await fillAndDrain(t).catch(() => {})
     }
@@ -98,7 +98,7 @@ describe('t.sometimes', () => {
   })
 
   it('requires its condition to hold in at least one run of exploreApp, unless the `only` option selects a single run', async () => {
-    const scenario = (t: ClusterHarness) => {
+    const scenario = (t: Harness) => {
       t.sometimes('negative', () => level < 0)
       return fillAndDrain(t)
     }

@@ -1,10 +1,10 @@
 import type { App } from 'troupe'
-import type { TestHarness } from 'troupe/test'
+import type { Harness } from 'troupe/test'
 
 /** An app with one bug, its corrected twin, and a scenario for both. */
 export interface Twins {
   readonly bug: string
   /** The fault that exposes the bug, as `exploreApp` words it. */
   readonly foundBy: RegExp
-  create(isFixed: boolean): { app: App<unknown>; scenario: (t: TestHarness) => Promise<void> }
+  create(isFixed: boolean): { app: App<unknown>; scenario: (t: Harness) => Promise<void> }
 }

@@ -1,9 +1,5 @@
 // A separate file keeps the public declarations from using names of `ws`, which ships no types.
 
-// In a project that has `@types/ws`, this import also loads the types of Node.js. Programs written for release 0.9.0 may
-// rely on that. Unlike a named import, it compiles without `@types/ws`.
-import 'ws'
-
 /** Options of `serveLive`, `serveEdge` and `serveGateway`. */
 export interface UpgradeOptions {
   /**

@@ -5,15 +5,27 @@ import { printable } from '../terminal.ts'
 import type { TestAppOptions } from './types.ts'
 
 /** A fault that `exploreApp` injects into one message. */
-export type ExploredFault = 'lose' | 'delay' | 'crash' | 'duplicate'
+export type ExploredFault =
+  | 'lose'
+  | 'delay'
+  | 'crash'
+  | 'duplicate'
+  | 'overtake'
+  | 'lag'
+  | 'lag-one'
+  | 'early-crash'
+  | 'late-crash'
 
-/** Prefer {@link ExploreOptions}. For backward compatibility, this type has fewer options and narrower `faults`. */
-export interface ExploreAppOptions<Deps = unknown> extends Omit<
+/** Options of `exploreApp`. */
+export interface ExploreOptions<Deps = unknown> extends Omit<
   TestAppOptions<Deps>,
   'real' | 'store'
 > {
-  /** The faults to try. Default `['lose', 'delay', 'crash']`. */
-  readonly faults?: readonly ExploredFault[]
+  /**
+   * The faults to try. `'all'` is every fault but `duplicate`, and also spreads the entity types over different nodes.
+   * Default `['lose', 'delay', 'crash']`.
+   */
+  readonly faults?: 'all' | readonly ExploredFault[]
   /**
    * Selects the messages that get faults. Accepts the same filters as `intercept`. By default, `crash` applies to every
    * message that an actor receives. `lose`, `delay`, `duplicate` and `overtake` apply only to messages between actors
@@ -32,24 +44,6 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
    * single fault needs more runs. Default 500.
    */
   readonly runsMax?: number
-}
-
-/** Every fault of `exploreApp`. */
-export type AnyExploredFault =
-  | ExploredFault
-  | 'overtake'
-  | 'lag'
-  | 'lag-one'
-  | 'early-crash'
-  | 'late-crash'
-
-/** Options of `exploreApp`. */
-export interface ExploreOptions<Deps = unknown> extends Omit<ExploreAppOptions<Deps>, 'faults'> {
-  /**
-   * The faults to try. `'all'` is every fault but `duplicate`, and also spreads the entity types over different nodes.
-   * Default `['lose', 'delay', 'crash']`.
-   */
-  readonly faults?: 'all' | readonly AnyExploredFault[]
   /** With 2, a seeded sample of fault pairs is also tried, up to `runsMax` runs in all. Default 1. */
   readonly depth?: 1 | 2
   /**
@@ -72,7 +66,7 @@ export interface ExploreOptions<Deps = unknown> extends Omit<ExploreAppOptions<D
   readonly delaySockets?: boolean
 }
 
-export function checkedFaults(options: ExploreOptions): readonly AnyExploredFault[] {
+export function checkedFaults(options: ExploreOptions): readonly ExploredFault[] {
   const {
     faults = ['lose', 'delay', 'crash'],
     depth = 1,
@@ -113,7 +107,7 @@ export function invalid(message: string): TroupeError {
 }
 
 /** All faults, in the order tried for one message. */
-const FAULTS: readonly AnyExploredFault[] = [
+const FAULTS: readonly ExploredFault[] = [
   'overtake',
   'lag',
   'lag-one',

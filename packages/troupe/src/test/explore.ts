@@ -5,7 +5,7 @@ import type { App } from '../api/app.ts'
 import { printable } from '../terminal.ts'
 import { BlindSpots } from './blind-spots.ts'
 import {
-  type AnyExploredFault,
+  type ExploredFault,
   checkedFaults,
   type ExploreOptions,
   invalid,
@@ -25,7 +25,7 @@ import {
 import { randomRun } from './random-runs.ts'
 import { searchProgress } from './search-progress.ts'
 import { TestRecord } from './test-record.ts'
-import type { TestHarness } from './types.ts'
+import type { Harness } from './types.ts'
 
 type Run = readonly PlannedFault[]
 
@@ -44,7 +44,7 @@ interface Outcome {
 export async function explore(
   app: App,
   options: ExploreOptions,
-  scenario: (t: TestHarness) => unknown,
+  scenario: (t: Harness) => unknown,
 ): Promise<{ readonly runs: number; readonly untried?: number }> {
   const search = new Search(app, options, scenario)
   const singles = await search.plan()
@@ -59,8 +59,8 @@ class Search {
   randomRuns = 0
   readonly #app: App
   readonly #options: ExploreOptions
-  readonly #scenario: (t: TestHarness) => unknown
-  readonly #faults: readonly AnyExploredFault[]
+  readonly #scenario: (t: Harness) => unknown
+  readonly #faults: readonly ExploredFault[]
   readonly #isSpread: boolean
   readonly #runsMax: number
   readonly #coverage: Coverage = new Map()
@@ -71,7 +71,7 @@ class Search {
   #tookMs = Infinity
   #total = 1
 
-  constructor(app: App, options: ExploreOptions, scenario: (t: TestHarness) => unknown) {
+  constructor(app: App, options: ExploreOptions, scenario: (t: Harness) => unknown) {
     this.#faults = checkedFaults(options)
     if (typeof scenario !== 'function')
       throw invalid('expected exploreApp(app, options, async (t) => …)')
@@ -317,7 +317,7 @@ function failed(head: string, failure: RunResult['failure'], id?: string): Error
  * The rank of each fault kind (default 0); lower ranks are tried first. Faults that reorder messages come first, so
  * that a race is not reported as a delay.
  */
-const PHASES: Partial<Record<AnyExploredFault, number>> = {
+const PHASES: Partial<Record<ExploredFault, number>> = {
   overtake: -2,
   lag: -1,
   'lag-one': -1,

@@ -20,7 +20,7 @@ import { harness, startOrStop } from './harness.ts'
 import { type Coverage, Invariants } from './invariants.ts'
 import { LateDeps, type OnCall, type OnMissed } from './late-deps.ts'
 import type { TestRecord } from './test-record.ts'
-import type { TestAppOptions, TestHarness } from './types.ts'
+import type { TestAppOptions, Harness } from './types.ts'
 import {
   clusterOptions,
   STORE_TRAVEL_MS,
@@ -70,7 +70,7 @@ export interface RunResult {
 export async function runScenario(
   app: App,
   options: TestAppOptions,
-  scenario: (t: TestHarness) => unknown,
+  scenario: (t: Harness) => unknown,
   plan: RunPlan,
 ): Promise<RunResult> {
   const { record, delayMs, limitMs, onCall, onRequest } = plan

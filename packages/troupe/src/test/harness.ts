@@ -29,7 +29,7 @@ import { Routes } from './routes.ts'
 import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
 import { throwDescribed } from './suppressed.ts'
-import type { AppHarness, AppHarnessNode, Harness } from './types.ts'
+import type { Harness, TestNode } from './types.ts'
 
 export function harness(
   app: App,
@@ -61,7 +61,7 @@ export function harness(
   const note = (event: string): void => record.timeline.note(backend.now(), '', event)
   const all = machines.map(({ name }) => name)
   const delays = new Map<string, number>()
-  const nodeOf = (machine: Machine): AppHarnessNode => ({
+  const nodeOf = (machine: Machine): TestNode => ({
     name: machine.name,
     client: clientOf(app, new Router(backend, subscriptions, [machine])),
     get isRunning() {
@@ -106,7 +106,7 @@ export function harness(
       await deploys.deploy(release, options)
       return clientFor(release as unknown as App) as never
     },
-    nodes: nodes as unknown as AppHarness['nodes'],
+    nodes: nodes as unknown as Harness['nodes'],
     network: {
       partition(...groups) {
         const names = groups.map((group) => group.map((node) => machineNamed(backend, node).name))

@@ -33,46 +33,21 @@ export type { CollectionSample, DataSamples, StreamSample } from '../entity/data
 export type { ActorInspection, InspectedChild, InspectedTimer } from '../client/actor-reports.ts'
 export type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
 export type { TimelineChange, TimelineEntry, TimelineError } from '../entity/timeline/types.ts'
-export type {
-  AnyExploredFault,
-  ExploreAppOptions,
-  ExploredFault,
-  ExploreOptions,
-} from './explore-options.ts'
+export type { ExploredFault, ExploreOptions } from './explore-options.ts'
 export type { SteadyOptions } from './steady.ts'
 export type {
   AppFaultOptions,
-  AppHarness,
-  AppHarnessNode,
-  ClusterHarness,
   Harness,
   DeployOptions,
-  HarnessNode,
   SimulatedApp,
   StateOf,
-  TestApp,
   TestAppOptions,
   TestDeps,
   TestEdge,
   TestEdgeOptions,
-  TestHarness,
   TestNode,
   WithWarnings,
 } from './types.ts'
-
-/**
- * Like `WithWarnings`, but allows `'warnings'` only through the type parameter `Strict`, so that
- * `Parameters<typeof testApp>[1]` stays a `TestAppOptions`.
- *
- * @inline
- */
-type WithStrict<Options, Strict> = Omit<Options, 'strict'> & {
-  /**
-   * Makes `stop` reject if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default:
-   * `'warnings'`.
-   */
-  readonly strict?: boolean | 'all' | (Strict extends 'warnings' ? Strict : never)
-}
 
 /**
  * Starts `app` on three nodes by default, on virtual time unless `real` is set. Resolves when it serves calls.
@@ -86,11 +61,10 @@ type WithStrict<Options, Strict> = Omit<Options, 'strict'> & {
  * expect(await t.client.counter('a').add(1)).toBe(2)
  * ```
  */
-export async function testApp<E, Deps, const Strict = never>(
+export async function testApp<E, Deps>(
   app: App<E, Deps>,
-  chosen: WithStrict<TestAppOptions<NoInfer<TestDeps<E, Deps>>>, Strict> = {},
+  given: TestAppOptions<NoInfer<TestDeps<E, Deps>>> = {},
 ): Promise<Harness<E, Deps>> {
-  const given = chosen as TestAppOptions<TestDeps<E, Deps>>
   const definition = checked(app, given, { seed: true, real: true, store: true })
   return harness(definition, await start(definition, given)) as Harness<E, Deps>
 }
@@ -165,12 +139,11 @@ export interface SimulateAppOptions<Deps = unknown>
  * })
  * ```
  */
-export async function simulateApp<E, Deps, const Strict = never>(
+export async function simulateApp<E, Deps>(
   app: App<E, Deps>,
-  chosen: WithStrict<SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>, Strict>,
-  scenario: (app: Harness<E, Deps> & SimulatedApp<E, Deps>) => Promise<void>,
+  given: SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>,
+  scenario: (app: SimulatedApp<E, Deps>) => Promise<void>,
 ): Promise<void> {
-  const given = chosen as SimulateAppOptions<TestDeps<E, Deps>>
   const definition = checked(app, given, {
     name: true,
     seeds: true,
@@ -256,12 +229,11 @@ export async function simulateApp<E, Deps, const Strict = never>(
  * })
  * ```
  */
-export async function exploreApp<E, Deps, const Strict = never>(
+export async function exploreApp<E, Deps>(
   app: App<E, Deps>,
-  chosen: WithStrict<ExploreOptions<NoInfer<TestDeps<E, Deps>>>, Strict>,
+  given: ExploreOptions<NoInfer<TestDeps<E, Deps>>>,
   scenario: (t: Harness<E, Deps>) => Promise<void>,
 ): Promise<{ readonly runs: number; readonly untried?: number }> {
-  const given = chosen as ExploreOptions<TestDeps<E, Deps>>
   const names = {
     seed: true,
     faults: true,
@@ -296,12 +268,11 @@ export async function exploreApp<E, Deps, const Strict = never>(
  * })
  * ```
  */
-export async function expectSteady<E, Deps, const Strict = never>(
+export async function expectSteady<E, Deps>(
   app: App<E, Deps>,
-  chosen: WithStrict<SteadyOptions<NoInfer<TestDeps<E, Deps>>>, Strict>,
+  given: SteadyOptions<NoInfer<TestDeps<E, Deps>>>,
   round: (t: Harness<E, Deps>, round: number) => unknown,
 ): Promise<Readonly<Record<string, number>>> {
-  const given = chosen as SteadyOptions<TestDeps<E, Deps>>
   const check = new SteadyCheck(given, round as never)
   const names = { roundsPerDay: true, warmUpDays: true, deploy: true, allow: true }
   const definition = checked(app, given, { ...names, seed: true, real: true, store: true })
@@ -375,9 +346,10 @@ function checked(app: unknown, options: TestAppOptions, names: object): App {
         'INVALID_SETTING',
         `${name} must be true or false, got ${JSON.stringify(value)}`,
       )
-  if (typeof strict === 'string' && strict !== 'all' && strict !== 'warnings')
-    globalThis.console.warn(
-      `strict: ${JSON.stringify(strict)} has no effect; use true, 'all' or 'warnings'`,
+  if (strict !== undefined && ![true, false, 'all', 'warnings'].includes(strict))
+    throw new TroupeError(
+      'INVALID_SETTING',
+      `strict must be true, false, 'all' or 'warnings', got ${JSON.stringify(strict)}`,
     )
   if (!(Number.isInteger(nodes) && nodes >= 1 && nodes <= 26))
     throw new TroupeError(

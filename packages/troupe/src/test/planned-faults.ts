@@ -1,5 +1,5 @@
 import { type FaultPoint, type Injection, nameOf } from '@troupe/testkit/spi'
-import type { AnyExploredFault } from './explore-options.ts'
+import type { ExploredFault } from './explore-options.ts'
 
 /** A fault at one point of a run. It omits the message, which would keep a finished cluster in memory. */
 export interface PlannedFault
@@ -11,7 +11,7 @@ export interface PlannedFault
   readonly sentence: string
 }
 
-export const STAGES: Readonly<Record<AnyExploredFault, readonly FaultPoint['stage'][]>> = {
+export const STAGES: Readonly<Record<ExploredFault, readonly FaultPoint['stage'][]>> = {
   overtake: ['Arriving'],
   lose: ['Arriving'],
   delay: ['Arriving'],
@@ -25,7 +25,7 @@ export const STAGES: Readonly<Record<AnyExploredFault, readonly FaultPoint['stag
 
 export function faultsAt(
   point: FaultPoint,
-  fault: AnyExploredFault,
+  fault: ExploredFault,
   nodes: readonly string[],
 ): PlannedFault[] {
   const { stage, number, isDefault, hasReply, traced } = point
@@ -120,7 +120,7 @@ export function reportOf(
   }
 }
 
-function adviceFor(fault: AnyExploredFault, delayMs: number, isCall: boolean): string | undefined {
+function adviceFor(fault: ExploredFault, delayMs: number, isCall: boolean): string | undefined {
   switch (fault) {
     case 'overtake':
     case 'delay':

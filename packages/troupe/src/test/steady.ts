@@ -7,7 +7,7 @@ import { printable } from '../terminal.ts'
 import type { Figures, Footprint } from './footprint.ts'
 import { HEAP_FIGURE, heapFigures } from './heap-figures.ts'
 import { timerOrigins } from './timer-origins.ts'
-import type { ClusterHarness, TestAppOptions } from './types.ts'
+import type { Harness, TestAppOptions } from './types.ts'
 
 /** Options of `expectSteady`. */
 export interface SteadyOptions<Deps = unknown> extends Omit<TestAppOptions<Deps>, 'real'> {
@@ -31,11 +31,11 @@ export class SteadyCheck {
   readonly #warmUpDays: number
   readonly #deploys: boolean
   readonly #allow: readonly (string | RegExp)[]
-  readonly #play: (t: ClusterHarness, round: number) => unknown
+  readonly #play: (t: Harness, round: number) => unknown
   #day = 0
   #daysNote = ''
 
-  constructor(options: SteadyOptions, play: (t: ClusterHarness, round: number) => unknown) {
+  constructor(options: SteadyOptions, play: (t: Harness, round: number) => unknown) {
     check(
       typeof options === 'object' && options !== null,
       'the second argument',
@@ -60,7 +60,7 @@ export class SteadyCheck {
   }
 
   async run(
-    t: ClusterHarness,
+    t: Harness,
     app: App,
     footprint: Footprint,
     nodes: () => readonly RunningNode[],
@@ -138,7 +138,7 @@ export class SteadyCheck {
     return [growing, days]
   }
 
-  async #live(t: ClusterHarness, origin: number, days: number, deployed?: App): Promise<void> {
+  async #live(t: Harness, origin: number, days: number, deployed?: App): Promise<void> {
     const shareMs = DAY_MS / this.#roundsPerDay
     for (const end = this.#day + days; this.#day < end; this.#day++) {
       if (deployed !== undefined) await t.deploy(deployed)

@@ -35,7 +35,7 @@ export class TestRecord implements TimelineSink {
   readonly #started = new Set<string>()
   readonly #printed: Set<string> | undefined
   readonly #logger: TestAppOptions['logger']
-  readonly #strict: TestAppOptions['strict'] | 'warnings'
+  readonly #strict: TestAppOptions['strict']
   readonly #listedWarnings = new Set<string>()
   readonly #lasting = new Set<`${Part}.${string}`>()
   #messages: MessageLog | undefined
@@ -250,8 +250,7 @@ export class TestRecord implements TimelineSink {
   check(): void {
     this.#runLastCheck()
     const { errors } = this
-    const isStrict = [true, 'all', 'warnings'].includes(this.#strict ?? false)
-    if (!isStrict || errors.length === 0 || this.#hasThrown) return
+    if (!this.#strict || errors.length === 0 || this.#hasThrown) return
     this.#hasThrown = true
     const reports = errors.slice(0, 5).map((error) => this.#reports.get(error) ?? String(error))
     const head = `the app had ${errors.length} unexpected error${errors.length > 1 ? 's' : ''}; fix the cause, or remove those that the test expects from \`errors\``

@@ -44,10 +44,10 @@ export interface TestAppOptions<Deps = unknown> {
   readonly store?: string | PersistenceStore
   /**
    * Makes `stop` reject if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of
-   * actors, and unserializable messages to sharded actors and singletons. For `'warnings'`, see `WithWarnings`.
-   * Default: `'warnings'`.
+   * actors, and unserializable messages to sharded actors and singletons. `'warnings'` adds the runtime's warnings about
+   * mistakes, such as mutating a replicated value. Default: `'warnings'`.
    */
-  readonly strict?: boolean | 'all'
+  readonly strict?: boolean | 'all' | 'warnings'
   /**
    * Receives the logs of all nodes. Default: the app's `settings.logger`. Without a logger, only the app's errors and
    * warnings are printed.
@@ -103,16 +103,8 @@ export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
   restart(): Promise<void>
   /** Stops the node gracefully. Resolves when it is down, also if it crashes first. */
   leave(): Promise<void>
-}
-
-/** A node of `TestHarness`. Separate from `TestNode`, so that existing implementations of that type stay valid. */
-export interface HarnessNode<E = unknown, Deps = unknown> extends TestNode<E, Deps> {
   /** Starts a probe that lasts until this node goes down. Its expectations advance virtual time. */
   createProbe<M>(name?: string): TestProbe<M>
-}
-
-/** A node of `AppHarness`. */
-export interface AppHarnessNode<E = unknown, Deps = unknown> extends HarnessNode<E, Deps> {
   /** Sends a request to the app's `http` routes on this node. It fails with NODE_STOPPED while the node is down. */
   fetch(path: string | URL, init?: RequestInit): Promise<Response>
 }
@@ -144,13 +136,26 @@ export type StateOf<Type> =
  */
 export type TypedState<State> = unknown extends State ? unknown : { readonly state: State }
 
-/**
- * Prefer {@link Harness}, the whole result of `testApp`. This part gets no new members, so existing implementations
- * stay valid.
- *
- * @deprecated Use {@link Harness}.
- */
-export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
+/** Options of `t.openEdge`. */
+export interface TestEdgeOptions extends Omit<OpenEdgeOptions, 'storage'> {
+  /** The device's storage. Reuse it to simulate a restart. Default: a new `memoryStorage()`. */
+  readonly storage?: EdgeStorage
+  /** The nodes or node names that the device tries in turn. Default: all. */
+  readonly nodes?: readonly (string | TestNode)[]
+  /** The headers of the request that `edge.authorize` gets, such as a cookie. */
+  readonly headers?: Readonly<Record<string, string>>
+}
+
+/** A `troupe/edge` client on the test's clock. Awaiting `whenSynced` or `whenReached` runs virtual time. */
+export interface TestEdge extends Edge {
+  /** Blocks the device's traffic in both directions until `heal`. Unlike `disconnect`, it notifies neither side. */
+  cutOff(): void
+  /** Ends `cutOff`. If the connection timed out meanwhile, the device reconnects after its backoff. */
+  heal(): void
+}
+
+/** The test API that `testApp` returns and scenarios receive. */
+export interface Harness<E = unknown, Deps = unknown> extends AsyncDisposable, MessageTools {
   /** A client that uses any running node, and fails over to another. */
   readonly client: Client<E>
   /** All nodes, including those that are down. */
@@ -167,6 +172,15 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
      * ```
      */
     partition(...groups: readonly (readonly (string | TestNode)[])[]): void
+    /**
+     * Delays what these nodes (default: all) send to and receive from other nodes, until `heal`.
+     *
+     * @example
+     * ```ts
+     * t.network.delay('40ms', ['a']) // a round trip from a takes 80 ms
+     * ```
+     */
+    delay(duration: Duration, nodes?: readonly (string | TestNode)[]): void
     /** Ends all partitions and delays. */
     heal(): void
   }
@@ -177,10 +191,23 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
      * writes are still stored.
      */
     fail(share?: number): void
+    /** Cuts these nodes off from the store until `heal`. With the arbiter, other nodes evict them. */
+    cutOff(nodes: readonly (string | TestNode)[]): void
+    /**
+     * Delays each store request by `duration`. `heal` ends this fault, and releases the waiting requests. A request
+     * times out after 10 s. With `arbiter: true`, node lease renewals are delayed too, so a delay of several seconds
+     * pauses sharded actors.
+     *
+     * @example
+     * ```ts
+     * t.store.delay('200ms')
+     * ```
+     */
+    delay(duration: Duration): void
     /** Ends all faults of the store. */
     heal(): void
   }
-  /** The time that entities see. */
+  /** The time that actors and entities see. */
   readonly clock: {
     /** Returns the milliseconds since 1970. */
     now(): number
@@ -195,36 +222,34 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
      * ```
      */
     advance(duration: Duration): Promise<void>
+    /**
+     * Advances time until `condition` is true. Rejects after `timeout` (default 60 s), reporting the description `what`
+     * and the last messages.
+     */
+    until(
+      condition: () => boolean | Promise<boolean>,
+      timeout?: Duration,
+      what?: string,
+    ): Promise<void>
   }
-  /** Returns an entity's node, state, reminders and outbox. */
-  inspect(type: keyof E & string, id: string): Promise<Inspection>
+  /** Returns the sorted ids of a type's running instances. */
+  inspect(type: keyof E & string): Promise<string[]>
+  /** Inspects a top-level actor or singleton on each node that runs it. */
+  inspect(name: string): Promise<ActorInspection[]>
+  /**
+   * Returns an entity's node, state and stored work, or a sharded actor's node, mailbox size and timers. Does not start
+   * a sharded actor. Omits the state if it exceeds 768 KiB, including its index entries.
+   */
+  inspect<Type extends keyof E & string>(
+    type: Type,
+    id: string,
+  ): Promise<Inspection & TypedState<StateOf<WithoutRole<E[Type]>>>>
   /** Runs virtual time until `promise` settles. Needed for promises from a node's `system` or `data`. */
   run<T>(promise: Promise<T>): Promise<T>
   /** Crashes all nodes, starts them again, and waits until they serve calls. */
   restart(): Promise<void>
   /** Stops all nodes. */
   stop(): Promise<void>
-}
-
-/**
- * Prefer {@link Harness}, the whole result of `testApp`. This part gets no new members, so existing implementations
- * stay valid.
- *
- * @deprecated Use {@link Harness}.
- */
-export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Deps>, MessageTools {
-  /** All nodes, including those that are down. */
-  readonly nodes: readonly HarnessNode<E, Deps>[] &
-    Readonly<Record<0 | 1 | 2, HarnessNode<E, Deps>>> &
-    Pick<readonly TestNode<E, Deps>[], 'includes' | 'indexOf' | 'lastIndexOf'>
-  /**
-   * Returns an entity's node, state, reminders and outbox. Omits the state if it exceeds 768 KiB, including its index
-   * entries.
-   */
-  inspect<Type extends keyof E & string>(
-    type: Type,
-    id: string,
-  ): Promise<Inspection & TypedState<StateOf<WithoutRole<E[Type]>>>>
   /**
    * Advances time until no send, task or due reminder is left, including retries. Rejects, listing the stuck work, if
    * only permanently failed tasks remain or an hour passes. With `real: true`, also rejects after a minute without
@@ -255,89 +280,8 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
    * errors, and so can stored data that does not match a deployed release. Remove the errors that the test expects.
    */
   readonly errors: Error[]
-}
-
-/**
- * Prefer {@link Harness}, the whole result of `testApp`. This part gets no new members, so existing implementations
- * stay valid.
- *
- * @deprecated Use {@link Harness}.
- */
-export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, Deps> {
-  /** All nodes, including those that are down. */
-  readonly nodes: readonly AppHarnessNode<E, Deps>[] &
-    Readonly<Record<0 | 1 | 2, AppHarnessNode<E, Deps>>> &
-    Pick<readonly TestNode<E, Deps>[], 'includes' | 'indexOf' | 'lastIndexOf'>
-  /** Returns the sorted ids of a type's running instances. */
-  inspect(type: keyof E & string): Promise<string[]>
-  /** Inspects a top-level actor or singleton on each node that runs it. */
-  inspect(name: string): Promise<ActorInspection[]>
-  /**
-   * Returns an entity's node, state and stored work, or a sharded actor's node, mailbox size and timers. Does not start
-   * a sharded actor.
-   */
-  inspect<Type extends keyof E & string>(
-    type: Type,
-    id: string,
-  ): Promise<Inspection & TypedState<StateOf<WithoutRole<E[Type]>>>>
-  /** The time that actors and entities see. */
-  readonly clock: TestApp['clock'] & {
-    /**
-     * Advances time until `condition` is true. Rejects after `timeout` (default 60 s), reporting the description `what`
-     * and the last messages.
-     */
-    until(
-      condition: () => boolean | Promise<boolean>,
-      timeout?: Duration,
-      what?: string,
-    ): Promise<void>
-  }
-}
-
-/** Options of `t.openEdge`. */
-export interface TestEdgeOptions extends Omit<OpenEdgeOptions, 'storage'> {
-  /** The device's storage. Reuse it to simulate a restart. Default: a new `memoryStorage()`. */
-  readonly storage?: EdgeStorage
-  /** The nodes or node names that the device tries in turn. Default: all. */
-  readonly nodes?: readonly (string | TestNode)[]
-  /** The headers of the request that `edge.authorize` gets, such as a cookie. */
-  readonly headers?: Readonly<Record<string, string>>
-}
-
-/** A `troupe/edge` client on the test's clock. Awaiting `whenSynced` or `whenReached` runs virtual time. */
-export interface TestEdge extends Edge {
-  /** Blocks the device's traffic in both directions until `heal`. Unlike `disconnect`, it notifies neither side. */
-  cutOff(): void
-  /** Ends `cutOff`. If the connection timed out meanwhile, the device reconnects after its backoff. */
-  heal(): void
-}
-
-/**
- * Prefer {@link Harness}, the whole result of `testApp`. This part gets no new members, so existing implementations
- * stay valid.
- *
- * @deprecated Use {@link Harness}.
- */
-export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<E, Deps> {
   /** Opens a `troupe/edge` client of the app, over a simulated connection. */
   openEdge(options?: TestEdgeOptions): Promise<TestEdge>
-  /** Network faults. */
-  readonly network: TestApp['network'] & {
-    /**
-     * Delays what these nodes (default: all) send to and receive from other nodes, until `heal`.
-     *
-     * @example
-     * ```ts
-     * t.network.delay('40ms', ['a']) // a round trip from a takes 80 ms
-     * ```
-     */
-    delay(duration: Duration, nodes?: readonly (string | TestNode)[]): void
-  }
-  /** Store faults. */
-  readonly store: TestApp['store'] & {
-    /** Cuts these nodes off from the store until `heal`. With the arbiter, other nodes evict them. */
-    cutOff(nodes: readonly (string | TestNode)[]): void
-  }
   /**
    * Runs the synchronous `check` after each message that an actor of the app handles, and after each change of a
    * replica. If `check` throws or returns `false`, the next `clock.advance`, `clock.until` or `stop` rejects, naming
@@ -356,26 +300,8 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
   sometimes(name: string, condition: () => unknown): void
 }
 
-/** The test API that `testApp` returns and scenarios receive. */
-export interface Harness<E = unknown, Deps = unknown> extends ClusterHarness<E, Deps> {
-  /** Store faults. */
-  readonly store: ClusterHarness['store'] & {
-    /**
-     * Delays each store request by `duration`. `heal` ends this fault, and releases the waiting requests. A request
-     * times out after 10 s. With `arbiter: true`, node lease renewals are delayed too, so a delay of several seconds
-     * pauses sharded actors.
-     *
-     * @example
-     * ```ts
-     * t.store.delay('200ms')
-     * ```
-     */
-    delay(duration: Duration): void
-  }
-}
-
 /** The app during one run of `simulateApp`. */
-export interface SimulatedApp<E = unknown, Deps = unknown> extends TestApp<E, Deps> {
+export interface SimulatedApp<E = unknown, Deps = unknown> extends Harness<E, Deps> {
   /** The seed of this run. */
   readonly seed: number
   /** Seeded randomness for the test. */
@@ -396,16 +322,8 @@ export interface AppFaultOptions extends Omit<FaultOptions, 'nodes' | 'healsCore
 }
 
 /**
- * The options that `troupe/test` functions accept. The plain option types omit `strict: 'warnings'` for backward
- * compatibility.
+ * `Options` with the `strict` of {@link TestAppOptions}.
  *
  * @typeParam Options - For example, `TestAppOptions`.
  */
-export type WithWarnings<Options> = Omit<Options, 'strict'> & {
-  /**
-   * Makes `stop` reject if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of
-   * actors, and unserializable messages. `'warnings'` adds the runtime's warnings about mistakes, such as mutating a
-   * replicated value. Default: `'warnings'`.
-   */
-  readonly strict?: boolean | 'all' | 'warnings'
-}
+export type WithWarnings<Options> = Omit<Options, 'strict'> & Pick<TestAppOptions, 'strict'>

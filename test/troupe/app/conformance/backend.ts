@@ -1,4 +1,4 @@
-import type { TestApp, TestAppOptions } from 'troupe/test'
+import type { Harness, TestAppOptions } from 'troupe/test'
 
 /** Returns the options of a `testApp` on a new, empty store. Using them again reopens that store. */
 export type Backend = () => Promise<Pick<TestAppOptions, 'real' | 'store' | 'nodes'>>
@@ -10,7 +10,7 @@ export async function all<T>(items: AsyncIterable<T>) {
 }
 
 /** Lets time pass, virtual or real, until `holds`. */
-export async function until(t: Pick<TestApp, 'clock'>, holds: () => boolean | Promise<boolean>) {
+export async function until(t: Pick<Harness, 'clock'>, holds: () => boolean | Promise<boolean>) {
   for (let i = 0; i < 600; i++) {
     if (await holds()) return
     await t.clock.advance(50)
