@@ -280,7 +280,7 @@ const NEEDS_BUNDLE: Record<string, [Files, unknown]> = {
 }
 
 it.each(Object.entries(NEEDS_BUNDLE))(
-  '0.2.0 compatibility: troupe start loads an app that works only when it is bundled (%s)',
+  'troupe start loads an app that works only when it is bundled (%s)',
   async (name, [files, value]) => {
     const folder = write(join(scratch, name), {
       ...files,

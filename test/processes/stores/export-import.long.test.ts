@@ -373,7 +373,6 @@ describe.each(KINDS)('export and import on a %s store', (kind) => {
     const records = await recordsOf(store, true)
     onTestFinished(() => records.close())
     await expect(renameApp(records, 'shop')).rejects.toThrow(advice)
-    // Release 0.2.0 shows the name of the app that owns a store.
     expect((await records.read('app'))?.value).toMatch(advice)
     await imported(store, FROZEN)
     expect(contentOf(await exported(store))).toEqual(contentOf(FROZEN))

@@ -1,5 +1,5 @@
 // The app of the network faults. Each node makes its own load, and reports what happens.
-// It is copied to a folder of its own and also runs on earlier releases, so it imports only `troupe`.
+// It is copied to a folder of its own and also runs on the previous release, so it imports only `troupe`.
 import { actor, defineApp, depsOf, refOf } from 'troupe'
 import { type ActorRef, type ActorSystem, Behaviors, request } from 'troupe/actor'
 import { GSetKey, readMajority, writeMajority } from 'troupe/replicator'

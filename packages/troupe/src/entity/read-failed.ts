@@ -10,7 +10,7 @@ export function readFailed(cause: unknown): never {
   throw new TroupeError('STORE_UNAVAILABLE', message, { cause })
 }
 
-/** Like `readFailed`, but keeps the error codes that `list` had in release 0.2, such as CIRCUIT_OPEN. */
+/** Like `readFailed`, but passes on the codes of the persistence layer, such as CIRCUIT_OPEN, as `list` documents. */
 export function listFailed(cause: unknown): never {
   if (cause instanceof ActorError || cause instanceof PersistenceError) throw cause
   readFailed(cause)

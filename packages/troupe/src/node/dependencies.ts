@@ -77,7 +77,6 @@ function disposersOf(
     // This late task acts only in a shutdown that has skipped the leave.
     addShutdownStep(shutdown, LATE_PHASE, step, name, task)
     // In `cluster-exiting`, the app's actors stop in step 1, and the node sends its last writes in step 2.
-
     addShutdownStep(shutdown, 'cluster-exiting', 1 + step / (count + 1), name, task, LATE_PHASE)
   }
 }

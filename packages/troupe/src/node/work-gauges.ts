@@ -55,7 +55,7 @@ export class WorkGauges {
     const marked = await environment.persistence.ids({ tag: FAILING_TAG, limit: LISTED_MAX })
     const due = await dueEntities(environment, { until: at, limit: LISTED_MAX })
     // Also sample entities that are due later. Such an entity may have sends in flight. It may also have failing work
-    // but no `FAILING_TAG`, because release 0.3.0 did not set that tag.
+    // but no `FAILING_TAG`, if release 0.3.0 stored it.
     const after = { dueAt: at, id: '' }
     const later = environment.hasDueIndex
       ? await dueEntities(environment, { until: at + PAUSE_MS_MAX, after, limit: READS_MAX })

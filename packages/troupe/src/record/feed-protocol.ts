@@ -19,7 +19,7 @@ export interface Subscriber {
   readonly isRetry: boolean
 }
 
-/** Opens, changes or closes a node's feed of updates from an entity. Nodes on release 0.2.0 do not reply. */
+/** Opens, changes or closes a node's feed of updates from an entity. */
 export interface FeedRequest {
   readonly type: 'Feed'
   /** The uid of the subscribing member. */

@@ -10,14 +10,11 @@ export type Command =
   | FeedRequest
   | { readonly type: 'Wake'; readonly replyTo: ActorRef<Reply> }
   | { readonly type: 'Inspect'; readonly replyTo: ActorRef<Reply> }
-  /**
-   * Asks which of these reminders, sends and tasks can still be retried. `work` lists their call ids. Nodes on release
-   * 0.2.0 do not reply.
-   */
+  /** Asks which of these reminders, sends and tasks can still be retried. `work` lists their call ids. */
   | { readonly type: 'Holds'; readonly work: readonly string[]; readonly replyTo: ActorRef<Reply> }
   /**
    * Asks which calls of the node `caller` are waiting or running, and so need not be resent. `abandoned` lists calls
-   * whose clients have disconnected. Nodes on release 0.3.0 do not reply.
+   * whose clients have disconnected.
    */
   | {
       readonly type: 'Awaits'
@@ -33,12 +30,9 @@ export type Command =
     }
   /** Lets the receipts of these sends expire, because the sender has durably recorded their delivery. */
   | { readonly type: 'Release'; readonly keys: readonly string[] }
-  /** An operator's command to retry, drop or purge. Nodes on release 0.2.0 do not reply. */
+  /** An operator's command to retry, drop or purge. */
   | { readonly type: 'Repair'; readonly repair: Repair; readonly replyTo: ActorRef<Reply> }
-  /**
-   * Writes the entity's index entries and, with `storesMigration`, its migrated state. Nodes on release 0.2.0 do not
-   * reply.
-   */
+  /** Writes the entity's index entries and, with `storesMigration`, its migrated state. */
   | {
       readonly type: 'Index'
       readonly index: string
@@ -47,7 +41,7 @@ export type Command =
     }
   /**
    * Stores the state with migrations and defaults applied, if `shape` equals the receiving node's `shapeOf` for the
-   * type. Nodes on release 0.3.0 do not reply.
+   * type.
    */
   | { readonly type: 'Rewrite'; readonly shape: string; readonly replyTo: ActorRef<Reply> }
   /** Sent by the entity to itself, to run stored work. */
@@ -65,10 +59,7 @@ export type Repair =
   | { readonly action: 'Purge'; readonly generation: number }
 
 export interface Call {
-  /**
-   * `Deliver` carries sends with sequence numbers. `CallAs` carries a `user`. Nodes on release 0.2.0 ignore both types,
-   * because those nodes cannot deduplicate numbered sends or apply access rules.
-   */
+  /** `Deliver` carries sends with sequence numbers. `CallAs` carries a `user`. */
   readonly type: 'Call' | 'Deliver' | 'CallAs'
   /** The end user who made the call, encoded. */
   readonly user?: string | undefined
@@ -83,8 +74,8 @@ export interface Call {
   /** When the caller stops retrying, on its wall clock. */
   readonly deadline: number
   /**
-   * How much longer the client will wait. Absent for calls that are not shed under overload, such as sends, most nested
-   * calls, and calls from nodes on release 0.3.0.
+   * How much longer the client will wait. Absent for calls that are not shed under overload, such as sends and most
+   * nested calls.
    */
   readonly leftMs?: number | undefined
   readonly key: CallKey | undefined
@@ -99,12 +90,12 @@ export interface Call {
   readonly isForUser?: boolean | undefined
   /**
    * Set if a client's call passed through a stopping node or entity, so the client might retry the call through another
-   * node. Releases up to 0.9.0 ignore this field.
+   * node.
    */
   readonly isInterrupted?: boolean | undefined
   /** For a send, the trace context of the sender. */
   readonly trace?: Trace | undefined
-  /** The second and later sends of a batch. Nodes on release 0.2.0 ignore them. */
+  /** The second and later sends of a batch. */
   readonly more?: readonly Send[] | undefined
 }
 

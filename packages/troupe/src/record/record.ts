@@ -41,10 +41,7 @@ export interface EntityRecord {
    */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
-  /**
-   * The call id of the running reminder or incoming send, if stored in advance to detect a crash. Nodes on release
-   * 0.2.0 drop this field and `suspects`.
-   */
+  /** The call id of the running reminder or incoming send, if stored in advance to detect a crash. */
   readonly running?: string | undefined
   readonly suspects?: readonly Suspect[] | undefined
   readonly reminderRows?: ReminderSummary | undefined
@@ -70,7 +67,7 @@ export interface Retried {
   readonly dueAt: number
   readonly failures?: number | undefined
   readonly lastError?: string | undefined
-  /** For a send, when its first attempt failed. Nodes on release 0.2.0 do not set this field. */
+  /** For a send, when its first attempt failed. Absent in a send that release 0.2.0 stored. */
   readonly since?: number | undefined
 }
 

@@ -78,7 +78,7 @@ export abstract class LocalSubscription implements Subscription, Listener {
   isStarting(now: number): boolean {
     if (this.#hasStarted) return false
     if (now < this.startedAt + CALL_TIMEOUT_MS) return true
-    const message = `the entity did not accept the subscription to ${this.subscriber.name} within ${CALL_TIMEOUT_MS} ms; check the store and the cluster, and that no member runs Troupe 0.2.0`
+    const message = `the entity did not accept the subscription to ${this.subscriber.name} within ${CALL_TIMEOUT_MS} ms; check the store and the cluster`
     this.end({ type: 'Failure', kind: 'Troupe', code: 'CALL_TIMED_OUT', message })
     return false
   }

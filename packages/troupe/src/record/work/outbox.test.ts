@@ -143,7 +143,7 @@ it('under random faults, a deduplicating target applies each stored Outbox messa
   })
 })
 
-it("Outbox stores a few messages inside the entity's record, in the format of release 0.2.0", () => {
+it("Outbox stores a few messages inside the entity's record, without sequence numbers", () => {
   const sender = new Sender()
   sender.add('a', 2)
   sender.commit()

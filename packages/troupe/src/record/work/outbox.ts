@@ -43,9 +43,9 @@ export interface Release extends Target {
 /**
  * One entity's unconfirmed sends: a queue per target, each with at most one batch in flight. Pure.
  *
- * A small outbox is stored in the entity's record. The target then keeps one receipt per send, as release 0.2.0
- * expects. If rows are available, a large outbox stores each `Parcel` as a row. New sends to a target then form a
- * numbered series, for which the target keeps a single receipt.
+ * A small outbox is stored in the entity's record. The target then keeps one receipt per send. If rows are
+ * available, a large outbox stores each `Parcel` as a row. New sends to a target then form a numbered series, for which
+ * the target keeps a single receipt.
  */
 export class Outbox {
   /** The number of unconfirmed sends. */
@@ -394,7 +394,7 @@ interface Queue extends Target {
   lastNumber: number
   /**
    * The most sends in the next batch. Unlimited, unless the target left part of the previous batch unapplied, as a slow
-   * target or release 0.2.0 does.
+   * target does.
    */
   sendsMax: number
   /** Whether the app's `setup` added sends. Not stored. */

@@ -130,8 +130,8 @@ export function crashed(
 }
 
 /**
- * Returns the number of consecutive crashes. Falls back to `crashes`, because nodes on release 0.4.0 do not set
- * `streak`.
+ * Returns the number of consecutive crashes. Falls back to `crashes`, because a task that release 0.4.0 stored has
+ * no `streak`.
  */
 export function streakOf({ crashes, streak }: StoredTask): number {
   return crashes === undefined ? 0 : (streak ?? crashes)

@@ -28,7 +28,7 @@ export class Feed {
     writer.reset()
     const changes =
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
-    // Append layout metadata, such as key order, after the state, where older clients ignore it.
+    // Append layout metadata, such as key order, after the state, where the protocol has it.
     writer.raw(writer.layout())
     // `changes` is the number of the last change written. If the newest changes were pruned, that number never reaches
     // `value.changes`, so also stop when it no longer advances.

@@ -66,8 +66,7 @@ function refuseUnfinishedImport({ place }: Records, owner: string | undefined): 
 
 export const APP = 'app'
 /**
- * The placeholder app name during an import. It is worded as advice to the operator, because release 0.2.0 does not
- * recognize it and prints it verbatim.
+ * The placeholder app name during an import. It is stored, and recognized by its exact text, so do not reword it.
  */
 export const UNFINISHED_IMPORT =
   '(none: an import has not finished; wait for it or run troupe import again, and do not rename the app)'
