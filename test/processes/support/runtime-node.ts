@@ -1,4 +1,4 @@
-// A node that uses only the runtime packages, through the API of release 0.1.0. `runtime-process.ts` drives it.
+// A node that uses only the runtime packages. `runtime-process.ts` drives it.
 import assert from 'node:assert/strict'
 import { type ActorRef, ActorSystem, Behaviors } from '@troupe/actor'
 import { Cluster, ClusterSingleton, localClusterSettings } from '@troupe/cluster'

@@ -11,7 +11,7 @@ import {
   type Shape,
 } from 'troupe'
 import {
-  type ClusterHarness,
+  type Harness,
   exploreApp,
   type ExploreOptions,
   testApp,
@@ -96,11 +96,11 @@ it("an app's setup hook can use `this`, the client and the resolved dependencies
 
 it('helpers that derive their parameter types from testApp compile and run', async () => {
   const small = (options: Parameters<typeof testApp>[1]) => testApp(app, { ...options, nodes: 1 })
-  const start = <O extends TestAppOptions>(options: O): Promise<ClusterHarness<Shop>> =>
+  const start = <O extends TestAppOptions>(options: O): Promise<Harness<Shop>> =>
     testApp(app, options)
   const add = (t: Awaited<ReturnType<typeof testApp<Shop, unknown>>>) =>
     t.client.counter('a').add(1)
-  const handleOf = <M>(t: ClusterHarness<Shop>, type: Entity<M>) => refOf(t.nodes[0], type, 'a')
+  const handleOf = <M>(t: Harness<Shop>, type: Entity<M>) => refOf(t.nodes[0], type, 'a')
 
   await using t = await small({})
   await using other = await start({ nodes: 1 })
@@ -111,7 +111,7 @@ it('a generic helper can pass its options and scenario on to exploreApp', async 
   const search = <E>(
     of: App<E>,
     options: Omit<ExploreOptions, 'deps'>,
-    scenario: (t: ClusterHarness<E>) => Promise<void>,
+    scenario: (t: Harness<E>) => Promise<void>,
   ) => exploreApp(of, { nodes: 1, ...options }, scenario)
   const { runs } = await search(
     app,
