@@ -26,15 +26,13 @@ export const CHARGES = ['sent', 'waiting'].map((creativeId, i): ReportLine => ({
   spentMicros: 9_000,
 }))
 
-/** A cluster with a member of release 0.4 to 0.6. */
-export const MIXED = {
-  allReadClientSessions: true,
-  self: { uid: 'new' },
-  state: { members: [{ node: { uid: 'new' } }, { node: { uid: 'old' } }], unreachable: [] },
-}
+const self = { uid: 'new' }
 
-/** A cluster of one member, which is on release 0.7 or later. */
-export const UPGRADED = { ...MIXED, state: { members: [{ node: MIXED.self }], unreachable: [] } }
+/** A cluster of one member. */
+export const HEALTHY = { self, state: { members: [{ node: self }], unreachable: [] } }
+
+/** A cluster with an unreachable member, in which the durable journal has the lines of each lease. */
+export const PARTITIONED = { self, state: { ...HEALTHY.state, unreachable: ['lost'] } }
 
 export function startBooks() {
   return testApp(defineApp({ name: 'books', entities: { report: reportEntity } }), { nodes: 1 })
@@ -44,7 +42,7 @@ export function startBooks() {
 export async function writeBooks() {
   await using t = await startBooks()
   const { data } = t.nodes[0]
-  const journal = new SpendJournal(data, MIXED)
+  const journal = new SpendJournal(data, PARTITIONED)
   journal.write('durable', new Map([[LEASE_ID, SPEND]]))
   journal.write('memory', new Map([[LEASE_ID, { ...SPEND, spentMicros: LATEST_MICROS }]]))
   await t.clock.advance('1s')
@@ -57,11 +55,11 @@ export async function writeBooks() {
   }
 }
 
-/** The journal of a healthy, upgraded cluster: the total of `SPEND` without its lines, and the node's mark. */
+/** The journal of a healthy cluster: the total of `SPEND` without its lines, and the node's mark. */
 export async function writeBareTotal() {
   await using t = await startBooks()
   const { data } = t.nodes[0]
-  const journal = new SpendJournal(data, UPGRADED)
+  const journal = new SpendJournal(data, HEALTHY)
   journal.forgetSettled(1.75e12)
   await t.clock.advance('1s')
   journal.write('durable', new Map([[LEASE_ID, SPEND]]))

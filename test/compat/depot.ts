@@ -164,7 +164,9 @@ export async function startDepot(place: Place, { isHeld = false } = {}) {
         replies.push(
           reply
             .toString()
-            .replaceAll(/("(?:time|calls|characters)":)[\d.]+/g, (_, name: string) => `${name}0`),
+            .replaceAll(/("(?:time|calls|characters)":)[\d.]+/g, (_, name: string) => `${name}0`)
+            // The fixtures were recorded without the flags. `live-protocol` checks those.
+            .replaceAll(/,"(confirms|checksTokens)":true/g, ''),
         )
       }
       await messages.return?.()
@@ -185,7 +187,7 @@ const callFrame = (ref: number, key: string): string =>
 
 /** Frames of live protocol 1 that each get one reply. */
 export const CONVERSATION: readonly string[] = [
-  '{"t":"hello","version":1,"token":"jeton"}',
+  '{"t":"hello","version":1,"token":"jeton","isRefusable":true,"confirms":true}',
   '{"t":"ping"}',
   callFrame(1, 'größe'),
   callFrame(2, 'absent'),

@@ -42,10 +42,10 @@ const addressed = {
 }
 const position = { after: 3, last: 5, era: 'épo' }
 
-/** The frames that 0.3.0 lacks. A peer gets them only after it has said that it knows them. */
+/** The frames that the flags of `hello` and `welcome` announce. */
 type Negotiated = 'got' | 'check' | 'checked' | 'part'
 
-/** Every other message of the live protocol with the fields of 0.3.0, and its values. */
+/** Every other message of the live protocol without the flags, and its values. */
 export const LIVE_TO_NODE: {
   [T in Exclude<Live.ToNode['t'], Negotiated>]: [Live.ToNode & { t: T }, ...string[]]
 } = {
@@ -81,7 +81,7 @@ export const LIVE_TO_CLIENT: {
   error: [{ t: 'error', ref: 1, code: 'SOLD_OUT', message: 'épuisé' }, '{"left":0}'],
 }
 
-/** The frames and fields that 0.4.0 has added. */
+/** The flags, and the frames that they announce. */
 export const NEGOTIATED_TO_NODE: readonly Live.ToNode[] = [
   { t: 'hello', version: 1, token: 'jeton', isRefusable: true, confirms: true },
   { t: 'got', length: 70_000 },

@@ -23,14 +23,14 @@ import {
 } from '../../packages/troupe/src/client/live-protocol.ts'
 import {
   CHARGES,
+  HEALTHY,
   JOURNAL,
   LATEST_MICROS,
   LEASE_ID,
-  MIXED,
+  PARTITIONED,
   SPEND,
   startBooks,
   TOTALS,
-  UPGRADED,
 } from './ad-books.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
 import { endOfLink, packAttempt, TERMS, unpackAttempt } from './attempt-terms.ts'
@@ -140,7 +140,7 @@ it.each(setsOf('ad-books'))(
         for (const [key, entry] of journal) map.put(key, entry)
       }),
     )
-    expect(new SpendJournal(data, MIXED).spendOf(LEASE_ID, 0)).toEqual(SPEND)
+    expect(new SpendJournal(data, PARTITIONED).spendOf(LEASE_ID, 0)).toEqual(SPEND)
   },
 )
 
@@ -235,7 +235,7 @@ it.each(setsOf('ad-books', { since: '0.4.0' }))(
   "SpendJournal uses a lease's latest total, written by release %s, only if the lease's node has left the cluster",
   async (release) => {
     await using t = await startWithJournal(unpack(release, 'ad-books').expected)
-    const reader = new SpendJournal(t.nodes[0].data, MIXED)
+    const reader = new SpendJournal(t.nodes[0].data, PARTITIONED)
     expect(reader.spendOf(LEASE_ID, 0)).toEqual(SPEND)
     expect(reader.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, spentMicros: LATEST_MICROS })
   },
@@ -245,8 +245,8 @@ it.each(setsOf('ad-books', { since: '0.7.0' }))(
   'SpendJournal reads a journal from release %s that holds only lease totals',
   async (release) => {
     await using t = await startWithJournal(unpack(release, 'ad-books').expected.upgraded)
-    const reader = new SpendJournal(t.nodes[0].data, UPGRADED)
-    expect(reader.areAllMarked).toBe(true)
+    const reader = new SpendJournal(t.nodes[0].data, HEALTHY)
+    expect(t.nodes[0].data.read(TOTALS)?.has(`node|${HEALTHY.self.uid}`)).toBe(true)
     expect(reader.spendOf(LEASE_ID, 0)).toBeUndefined()
     expect(reader.spendOf(LEASE_ID, 0, true)).toEqual({ spentMicros: SPEND.spentMicros, lines: [] })
   },

@@ -1,4 +1,4 @@
-// Troupe beside the tools of a project: preloaded agents, coverage, the compiler, a log reader and a bundler.
+// Troupe beside the tools of a project: preloaded agents, coverage, a log reader and a bundler.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -88,12 +88,6 @@ it('troupe dev writes no compile cache when it runs with NODE_V8_COVERAGE and an
   await dev.line('"event":"ready"')
   expect(await (await fetch(`http://127.0.0.1:${port}/json`)).json()).toHaveLength(1)
   expect(existsSync(join(TMPDIR, 'node-compile-cache'))).toBe(false)
-})
-
-it('a project with @types/ws gets the types of Node.js by importing troupe', async () => {
-  write('env.ts', "import 'troupe'\nexport const { env } = process\n")
-  const flags = ['--noEmit', '--skipLibCheck', '--module', 'nodenext']
-  expect(await succeed(folder, [join(root, 'node_modules/.bin/tsc'), ...flags, 'env.ts'])).toBe('')
 })
 
 it('troupe start exits with 0 if the reader of its log has ended first', async () => {

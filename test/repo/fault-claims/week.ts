@@ -2,11 +2,11 @@
 import { replicatorOf } from '@troupe/replicator/spi'
 import type { App, DistributedData } from 'troupe'
 import { LWWMap } from 'troupe/crdt'
-import { type ClusterHarness, testApp } from 'troupe/test'
+import { type Harness, testApp } from 'troupe/test'
 
 /** What a use of replicated data sees of the week. */
 export interface Week {
-  readonly t: ClusterHarness
+  readonly t: Harness
   /** Whether all nodes have been ready and connected for 5 s. */
   readonly isCalm: boolean
   /** The replicators of the ready nodes. A restarted node has a new one. */
