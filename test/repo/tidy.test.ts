@@ -15,7 +15,7 @@ describe('the repository', () => {
     ).toEqual([])
   })
 
-  it('constructs a PostgreSQL Pool under test/ only in the shared pool helper and two sample apps', () => {
+  it('constructs a PostgreSQL Pool under test/ only in the shared pool helper and three sample apps', () => {
     const creators = files.filter(
       ({ path, text }) => path.startsWith('test/') && /new (pg\.)?Pool\(/.test(text),
     )
@@ -25,6 +25,7 @@ describe('the repository', () => {
     ).toEqual([
       // The pools of users' apps, which run outside the checkout.
       'test/bench/overload/actors-app.ts',
+      'test/compat/releases/ledger-app.ts',
       'test/processes/command/platforms.long.test.ts',
       'test/processes/support/postgres-pool.ts',
     ])
