@@ -164,9 +164,7 @@ export async function startDepot(place: Place, { isHeld = false } = {}) {
         replies.push(
           reply
             .toString()
-            .replaceAll(/("(?:time|calls|characters)":)[\d.]+/g, (_, name: string) => `${name}0`)
-            // The fixtures were recorded without the flags. `live-protocol` checks those.
-            .replaceAll(/,"(confirms|checksTokens)":true/g, ''),
+            .replaceAll(/("(?:time|calls|characters)":)[\d.]+/g, (_, name: string) => `${name}0`),
         )
       }
       await messages.return?.()
