@@ -1,7 +1,6 @@
 // npm test                         the quick suite
 // npm test -w packages/crdt        the quick tests of one package or app
 // npm run test:long                the long suite
-// npm run test:host                the quick tests that depend most on the version of Node.js
 // npm run test:compat              the comparison with the latest release, which it builds from git
 // npm run test:system              installs, faults on a real network, and a simulated day of the ad server
 // npm run test:tools               the tests of the project's scripts, benchmarks and acceptance runs
@@ -23,7 +22,6 @@ await setUp()
 const SUITES = {
   '--long': 'long',
   '--simulations': 'background',
-  '--host': 'host',
   '--compat': 'compat',
   '--system': 'system',
   '--tools': 'tools',

@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 60
     container:
       # .ci/run installs Debian's packages.
-      image: node:20-bookworm
+      image: node:26-bookworm
       # Tests kill processes, whose children must be reaped.
       options: --init
     steps:
@@ -44,7 +44,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
       - run: npm test
       - run: npm start -- --for 10s --rate 20
         if: ${{ !cancelled() }}

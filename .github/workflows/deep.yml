@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 240
     container:
       # .ci/run installs Debian's packages.
-      image: node:20-bookworm
+      image: node:26-bookworm
       # Tests kill processes, whose children must be reaped.
       options: --init
     steps:

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
@@ -9,16 +8,9 @@ const YOUNG_GENERATION = ['--min-semi-space-size=64', '--max-semi-space-size=128
 
 /**
  * Short tests run much code only briefly, and V8's optimizing compiler takes a third of their CPU time. With these
- * flags it starts later, and does less. Each version of Node.js gets those that it knows.
+ * flags it starts later, and does less.
  */
-function lessOptimizing() {
-  const known = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' })
-  return [
-    '--no-turbo-inlining',
-    '--interrupt-budget=700000',
-    '--invocation-count-for-turbofan=30000',
-  ].filter((flag) => known.includes(`  --${flag.replace(/^--(no-)?|=.*/g, '')} (`))
-}
+const LESS_OPTIMIZING = ['--no-turbo-inlining', '--invocation-count-for-turbofan=30000']
 
 /**
  * One run of vitest with `args`, counted by our own reporter. A run that executed no test, or that
@@ -55,10 +47,10 @@ export async function runTests(args, { nodeFlags = [], ...options } = {}) {
 export function runSuite(suite) {
   if (suite === 'quick')
     console.log('Tests with the tag `long` are skipped: `npm run test:long` runs them.')
-  const filter = { quick: '!long', host: '!long', tagged: 'long' }[suite]
+  const filter = { quick: '!long', tagged: 'long' }[suite]
   return runTests(filter ? ['--tags-filter', filter] : [], {
     env: { TROUPE_SUITE: suite },
-    nodeFlags: filter ? lessOptimizing() : [],
+    nodeFlags: filter ? LESS_OPTIMIZING : [],
   })
 }
 

@@ -44,12 +44,6 @@ export const NEEDS = [
     tests: [/\/real-network\.long\.test\.ts > /],
     isMet: () => process.getuid?.() === 0,
   },
-  {
-    tests: [/\/platforms\.long\.test\.ts > Temporal\.Now returns /],
-    isMet: () =>
-      'Temporal' in globalThis ||
-      succeeds(process.execPath, '--harmony-temporal', '-e', 'Temporal'),
-  },
 ]
 
 /** Those of the skipped tests, each as `FILE > NAME`, that this host should have run. */

@@ -2,17 +2,8 @@
  * `npm test` runs `quick`. `compat`, `system` and `tools` have a script each, such as `npm run test:compat`.
  * `npm run test:long` runs `long`, and `tagged`: the tests with the tag `long` in the files of the quick suite.
  * It also runs `background`: simulations, which never wait for real time, so CI runs them beside its other steps.
- * `npm run test:host` runs `host`: the files of the quick suite that depend most on the version of Node.js.
  */
-export type Suite =
-  | 'quick'
-  | 'host'
-  | 'long'
-  | 'tagged'
-  | 'background'
-  | 'compat'
-  | 'system'
-  | 'tools'
+export type Suite = 'quick' | 'long' | 'tagged' | 'background' | 'compat' | 'system' | 'tools'
 
 /** The suites that run the test file with this path and text. */
 export function suitesOf(file: string, text: string): readonly Suite[] {
@@ -24,10 +15,8 @@ export function suitesOf(file: string, text: string): readonly Suite[] {
   if (file.startsWith('examples/auction/')) return ['quick']
   if (file.endsWith('.long.test.ts') || file.startsWith('examples/')) return ['long']
   if (file.startsWith('test/simulation/')) return ['background']
-  const usesHost = /^test\/processes\/|\/crash-guard\//.test(file) || USES_HOST.test(text)
-  const quick: Suite[] = usesHost ? ['quick', 'host'] : ['quick']
-  if (SIZED.test(text)) return [...quick, 'long']
-  return TAGGED.test(text) ? [...quick, 'tagged'] : quick
+  if (SIZED.test(text)) return ['quick', 'long']
+  return TAGGED.test(text) ? ['quick', 'tagged'] : ['quick']
 }
 
 /** Files of the long suite that CI runs only for a release. Each takes about a minute or more. */
@@ -43,9 +32,6 @@ export const FOR_RELEASES: readonly string[] = [
 
 /** Simulations that have only mutants. */
 export const ONLY_MUTANTS: readonly string[] = ['test/simulation/membership-mutants.test.ts']
-
-const USES_HOST =
-  /'(ws|node:(async_hooks|child_process|http|https|module|net|tls|worker_threads))'|\b(real: true|virtualGlobals|HostGuard|SuppressedError)\b/
 
 export const SIZED = /\/sized\.ts'|\bmatchesTags\(/
 export const TAGGED = /\btags:\s*\[?\s*'long'|@module-tag\b/

@@ -37,7 +37,7 @@ function declaredBy(workspace: string): readonly string[] {
 /** What single files may import beyond that: entries of their own, so that nobody loads it who did not ask. */
 const ENTRY_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'packages/actor/src/opentelemetry.ts': ['@opentelemetry/api'],
-  'packages/actor/src/prometheus.ts': ['prom-client'],
+  'packages/actor/src/prometheus.ts': [],
 }
 
 /** Files named after a database may load its driver. Only files of the same database may import them. */

@@ -197,23 +197,17 @@ describe('the repository rules in tidy-rules.ts', () => {
     expect(found[0]).toContain('may not import @troupe/actor')
   })
 
-  it('allow OpenTelemetry and Prometheus imports only in their dedicated entry files', () => {
+  it('allow OpenTelemetry imports only in their dedicated entry file', () => {
     const openTelemetry = "import { trace } from '@opentelemetry/api'\n"
-    const prometheus = "import { Counter } from 'prom-client'\n"
 
     expect(at('packages/actor/src/opentelemetry.ts', openTelemetry)).toEqual([])
-    expect(at('packages/actor/src/prometheus.ts', prometheus)).toEqual([])
-    expect(at('packages/actor/src/opentelemetry.ts', prometheus)).toHaveLength(1)
     expect(at('packages/actor/src/planted.ts', openTelemetry)).toHaveLength(1)
-    expect(at('packages/cluster/src/prometheus.ts', prometheus)).toHaveLength(1)
     // Nor do they come along with the main entry.
     const main = {
       path: 'packages/actor/src/index.ts',
       text: "export { registerActorMetrics } from './prometheus.ts'\n",
     }
-    expect(
-      violations([main, { path: 'packages/actor/src/prometheus.ts', text: prometheus }]),
-    ).toEqual([
+    expect(violations([main, { path: 'packages/actor/src/prometheus.ts', text: '' }])).toEqual([
       'packages/actor/src/index.ts:1: ./prometheus.ts is an entry of its own, with optional dependencies; move what you need to another file',
     ])
   })

@@ -9,7 +9,7 @@ export interface LongestTurn {
 
 /**
  * Finds the longest iteration of this process's event loop, which is how long a request can wait. It uses the main
- * thread's CPU time. Before Node.js 24 it uses the time in which the loop was busy, which other processes can inflate.
+ * thread's CPU time.
  */
 export class TurnMeter {
   #turns: { ms: number; busyMs: number; from: number; to: number }[] = []
@@ -58,6 +58,6 @@ function reading(): { at: number; busyMs: number; cpuMs: number } {
   const busyMs = at - performance.nodeTiming.idleTime
   // Linux updates a thread's time only at its ticks, unless the time of the process was just read.
   process.cpuUsage()
-  const thread = (process as { threadCpuUsage?(): NodeJS.CpuUsage }).threadCpuUsage?.()
-  return { at, busyMs, cpuMs: thread ? (thread.user + thread.system) / 1_000 : busyMs }
+  const { user, system } = process.threadCpuUsage()
+  return { at, busyMs, cpuMs: (user + system) / 1_000 }
 }

@@ -33,7 +33,7 @@ const PROJECT = { 'package.json': '{}', 'app.ts': '', 'src/order.ts': '', 'vendo
 /** Builds a project whose files only their owner can read. The shell script `install` replaces each package manager. */
 async function build(files: Record<string, string>, install = 'find . -type f') {
   const script = `#!/bin/sh\n${install}`
-  const programs = folderWith({ npm: script, npx: script, corepack: script }, 0o700)
+  const programs = folderWith({ npm: script, npx: script }, 0o700)
   const project = folderWith({ ...PROJECT, Dockerfile: template('Dockerfile'), ...files }, 0o600)
   const image = await buildImage(project, { PATH: programs + delimiter + process.env['PATH'] })
   onTestFinished(image[Symbol.dispose])

@@ -37,12 +37,15 @@ it('troupe start applies TROUPE_CLUSTER_HOST and TROUPE_ACCEPTABLE_PAUSE_MS, and
 })
 
 it.each(['PROMETHEUS', 'OPENMETRICS'])(
-  'troupe start merges the metrics of prom-client and of a stand-in for @prometheus-io/client into one page (format: %s)',
+  'troupe start merges the metrics of prom-client and of a second copy of @prometheus-io/client into one page (format: %s)',
   async (format) => {
     const folder = project()
     const library = join(root, 'node_modules/prom-client')
-    // The successor needs Node.js 22, so a second copy of prom-client stands in for it.
-    cpSync(library, join(folder, 'node_modules/@prometheus-io/client'), { recursive: true })
+    cpSync(
+      join(root, 'node_modules/@prometheus-io/client'),
+      join(folder, 'node_modules/@prometheus-io/client'),
+      { recursive: true },
+    )
     writeFileSync(
       join(folder, 'app.ts'),
       `import { createRequire } from 'node:module'

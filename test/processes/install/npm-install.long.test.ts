@@ -39,7 +39,7 @@ const QUERY_BUILDERS = [
   '@types/pg@8',
   'knex@3.3.0',
   'knex-pglite@0.14.0',
-  'kysely@0.28.21',
+  'kysely@0.29.10',
 ]
 
 async function installedCommand(): Promise<string> {
@@ -59,11 +59,8 @@ afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 it('troupe init creates a project whose tests and type check pass', async () => {
   expect(await succeed(shop, ['npm', 'test'])).toContain('1 passed | 1 skipped')
   expect(await succeed(shop, ['npm', 'run', 'test:steady'])).toContain('2 passed')
-  // Node.js 20 has no compile cache.
-  if (Number.parseInt(process.versions.node) >= 22) {
-    const cache = join(shop, 'node_modules/.cache/node')
-    expect(readdirSync(cache, { recursive: true }).length).toBeGreaterThan(500)
-  }
+  const cache = join(shop, 'node_modules/.cache/node')
+  expect(readdirSync(cache, { recursive: true }).length).toBeGreaterThan(500)
   await succeed(shop, ['npm', 'run', 'types'])
   writeFileSync(join(shop, '.gitignore'), 'mine')
   expect(await succeed(shop, ['node_modules/.bin/troupe', 'init'])).not.toContain('created')
@@ -212,13 +209,13 @@ expect(probe).not.toHaveReceived('1')
 `
 
 it.each([
-  ['shop', 'vitest@4'],
-  ['tool', 'vitest@5'],
+  ['shop', 'vitest@5'],
+  ['tool', 'vitest@4'],
 ])(
   'every entry point of troupe type-checks without skipLibCheck (test project: %s, installed: %s)',
   async (name, vitest) => {
     const folder = join(scratch, name)
-    if (name === 'tool') await succeed(folder, [...INSTALL, vitest, '@types/node@24'])
+    if (name === 'tool') await succeed(folder, [...INSTALL, vitest, '@types/node@26'])
     const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
     const imports = Object.keys(exports)
       .filter((entry) => !entry.endsWith('.json'))

@@ -1,5 +1,5 @@
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { delimiter, dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { expect } from 'vitest'
 import { root } from '../../repo/repository.ts'
 import { postOfferingH2c } from './h2c.ts'
@@ -52,32 +52,22 @@ export async function expectBufferutil(folder: string, isLoaded: boolean) {
 }
 
 /** Every entry loads, testApp runs under node:test, and troupe dev serves. */
-export async function expectToWork(folder: string, alsoOn: readonly string[] = []) {
+export async function expectToWork(folder: string) {
   const entries = Object.keys(exports).filter(
     (entry) => !/json|vitest|simulation|opentelemetry/.test(entry),
   )
   const imports = entries.map((entry) => `import 'troupe${entry.slice(1)}'\n`).join('')
   writeFileSync(join(folder, 'check.js'), `import { test } from 'node:test'\n${imports}${TEST}`)
-  for (const [i, bin] of [dirname(process.execPath), ...alsoOn].entries()) {
-    const env = { PATH: bin + delimiter + process.env['PATH'] }
-    expect(await succeed(folder, ['node', '--test', 'check.js'], env)).toContain('pass 1')
-    await using dev = program(
-      folder,
-      ['node_modules/.bin/troupe', 'dev', '--json', '--port', '0', '--nodes', '2'],
-      env,
-    )
-    const { url } = JSON.parse(await dev.line('"ready"'))
-    expect(
-      await succeed(
-        folder,
-        ['node_modules/.bin/troupe', 'call', 'order', `${i}`, 'place', '5', '--url', url],
-        env,
-      ),
-    ).toBe('null')
-    const place = `${url}/_troupe/entities/order/java-${i}/place`
-    expect(await postOfferingH2c(place, '[5]')).toMatch(/^\{("result":null)?\}$/)
-    expect((await fetch(`${url}/_troupe/dashboard.js`)).status).toBe(200)
-  }
+  expect(await succeed(folder, ['node', '--test', 'check.js'])).toContain('pass 1')
+  const troupe = 'node_modules/.bin/troupe'
+  await using dev = program(folder, [troupe, 'dev', '--json', '--port', '0', '--nodes', '2'])
+  const { url } = JSON.parse(await dev.line('"ready"'))
+  expect(await succeed(folder, [troupe, 'call', 'order', '0', 'place', '5', '--url', url])).toBe(
+    'null',
+  )
+  const place = `${url}/_troupe/entities/order/java/place`
+  expect(await postOfferingH2c(place, '[5]')).toMatch(/^\{("result":null)?\}$/)
+  expect((await fetch(`${url}/_troupe/dashboard.js`)).status).toBe(200)
 }
 
 export const TEST = `

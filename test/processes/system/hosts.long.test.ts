@@ -17,10 +17,10 @@ vi.setConfig({ testTimeout: 120_000, hookTimeout: 400_000 })
 const project = mkdtempSync(join(tmpdir(), 'troupe-hosts-'))
 
 const PACKAGES = [
-  '@nestjs/common@12.8.0',
-  '@nestjs/core@12.8.0',
-  '@nestjs/platform-express@12.8.0',
-  '@sentry/node@11.30.0',
+  '@nestjs/common@12.9.0',
+  '@nestjs/core@12.9.0',
+  '@nestjs/platform-express@12.9.0',
+  '@sentry/node@11.31.0',
   'fastify@5.12.10',
   'pm2@7.0.4',
 ]

@@ -9,7 +9,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { root } from '../../repo/repository.ts'
 import { writeRecipe } from '../install/shared-workers.ts'
@@ -28,8 +28,6 @@ import { program, succeed } from '../support/troupe-command.ts'
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 })
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-install-'))
 const shop = join(scratch, 'shop')
-/** TROUPE_TEST_NODES lists folders with other versions of Node.js. */
-const otherNodes = process.env['TROUPE_TEST_NODES']?.split(delimiter) ?? []
 
 let tarball: string
 
@@ -41,13 +39,12 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-it('a project created by troupe init works on the current Node.js version and on those listed in TROUPE_TEST_NODES', () =>
-  expectToWork(shop, otherNodes))
+it('a project created by troupe init works', () => expectToWork(shop))
 
 it('the API reference documents each entry point of the troupe package and its public value exports', async () => {
   const folder = project(join(scratch, 'reference'))
   const read = (file: string) => JSON.parse(readFileSync(join(folder, file), 'utf8'))
-  await succeed(folder, [...INSTALL, tarball, 'vitest@4', '@opentelemetry/api@1'])
+  await succeed(folder, [...INSTALL, tarball, 'vitest@5', '@opentelemetry/api@1'])
   const outputs = ['--json', join(folder, 'api.json'), '--out', join(folder, 'html')]
   await succeed(root, ['npm', 'run', 'docs', '--', ...outputs])
   const modules: { name: string; children: { name: string }[] }[] = read('api.json').children

@@ -5,7 +5,7 @@ const HEAP_BYTES = 22_000_000
 const WORDS = 'a: [b, c] '.repeat(10_000)
 
 describe('mayFitAsYaml', () => {
-  // The sizes are those that the parser keeps for one item, on Node.js 20 and 26.
+  // The sizes are those that the parser keeps for one item, on Node.js 26.
   it.each([
     ['a block map with one key-value pair', '  - url: /1000\n', 2_110],
     ['a key-value pair of a long block map', '  key1000: 1\n', 1_130],

@@ -1,6 +1,6 @@
 /**
- * Estimates whether a catalog file fits in the heap before processing it. The parsing costs were measured on Node.js 20
- * and 26, and the import costs on Node.js 20.
+ * Estimates whether a catalog file fits in the heap before processing it. The parsing costs were measured on Node.js 26,
+ * and the import costs on Node.js 20.
  */
 import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'

@@ -172,7 +172,7 @@ function firstLoss(value: unknown, walk: Walk): string | undefined {
     return isBare ? undefined : ` has a property that ${EXTRA}`
   }
   const keys = Object.keys(value)
-  const isError = types.isNativeError(value)
+  const isError = Error.isError(value)
   if (isError || prototype === null || Object.getPrototypeOf(prototype) === null) {
     for (const key of isError ? [...keys, 'cause', 'errors'] : keys) {
       // Skip getters: the encoder has already run them, and they may have side effects.

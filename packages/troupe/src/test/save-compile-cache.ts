@@ -2,6 +2,6 @@
  * Saves the compiled code of the modules that have loaded, if NODE_COMPILE_CACHE is set. Node.js would do that at exit,
  * but Vitest kills its workers.
  */
-import Module from 'node:module'
+import { flushCompileCache } from 'node:module'
 
-;(Module as { flushCompileCache?(): void }).flushCompileCache?.()
+flushCompileCache()

@@ -55,12 +55,7 @@ export interface HttpReply {
  * from a proxy's.
  */
 export function timedHeaders(backend: Backend): Record<string, string> {
-  // This duplicates `JSON_HEADERS`, because an object spread with extra fields is slow in Node.js 20.
-  return {
-    'content-type': 'application/json',
-    'cache-control': 'no-store',
-    'troupe-time': String(Math.floor(backend.now())),
-  }
+  return { ...JSON_HEADERS, 'troupe-time': String(Math.floor(backend.now())) }
 }
 
 export function errorReply(
