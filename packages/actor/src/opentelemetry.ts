@@ -18,7 +18,7 @@ import {
 } from '@opentelemetry/api'
 import type { ActorRef } from './actor-ref.ts'
 import { typeOf } from './dead-letters.ts'
-import { reasonOf } from './errors.ts'
+import { reasonOf, unsuppressed } from './errors.ts'
 import { type CatchingObserver, CAUGHT, type Observer } from './telemetry/observer.ts'
 
 /** Options for `openTelemetryObserver`. */
@@ -112,7 +112,7 @@ function recordFailure(span: Span, error: unknown): void {
 }
 
 function recordError(span: Span, error: unknown, isRefusal: boolean): void {
-  const exception = error instanceof Error ? error : reasonOf(error)
+  const exception = error instanceof Error ? unsuppressed(error) : reasonOf(error)
   span.recordException(exception)
   if (isRefusal) return
   const {

@@ -1,17 +1,38 @@
 import { outOfRange } from '@troupe/actor/spi'
 
-/** A span of time: milliseconds, or a number with its unit, such as `'150ms'`, `'10s'`, `'5m'`, `'2h'`, `'7d'`. */
-export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
+/** A span of time: milliseconds, a number with its unit (`'150ms'`, `'10s'`, `'5m'`, `'7d'`), or a `Temporal.Duration`. */
+export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}` | TemporalDuration
+
+/**
+ * A `Temporal.Duration`, described by its shape so that a project needs no types for `Temporal`.
+ *
+ * @inline
+ */
+interface TemporalDuration {
+  readonly weeks: number
+  readonly months: number
+  readonly years: number
+  with(fields: { weeks: number }): TemporalDuration
+  total(unit: 'millisecond'): number
+  toString(): string
+}
 
 export function durationMs(duration: Duration): number {
   const ms = typeof duration === 'number' ? duration : parsed(duration)
   if (ms >= 0) return ms
-  throw outOfRange(`expected a duration >= 0 like 150, '10s' or '5m', got ${duration}`)
+  throw outOfRange(
+    `expected a duration >= 0 without months or years, like 150, '10s' or '5m', got ${String(duration)}`,
+  )
 }
 
-function parsed(duration: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(duration)
-  return Number(match?.[1]) * (UNITS_MS[match?.[2] ?? ''] ?? Number.NaN)
+function parsed(duration: string | TemporalDuration): number {
+  if (typeof duration === 'string') {
+    const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(duration)
+    return Number(match?.[1]) * (UNITS_MS[match?.[2] ?? ''] ?? Number.NaN)
+  }
+  if (duration?.years !== 0 || duration.months !== 0) return Number.NaN
+  // `total` takes a day as 24 hours, but refuses weeks.
+  return duration.weeks * 7 * 86_400_000 + duration.with({ weeks: 0 }).total('millisecond')
 }
 
 const UNITS_MS: Readonly<Record<string, number>> = {

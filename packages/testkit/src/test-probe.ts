@@ -324,7 +324,8 @@ export class TestProbe<in out M> {
    * remaining time.
    */
   async within<T>(frame: Duration | TimeFrame, block: () => T | Promise<T>): Promise<T> {
-    const { atLeast = 0, atMost } = typeof frame === 'object' ? frame : { atMost: frame }
+    const { atLeast = 0, atMost } =
+      typeof frame === 'object' && 'atMost' in frame ? frame : { atMost: frame }
     const outer = this.#deadlineMs
     const startedAt = this.#nowMs
     const allowedMs = Math.min(durationMs(atMost), this.remaining)

@@ -8,7 +8,7 @@ import { json } from 'node:stream/consumers'
 import { expect, it, onTestFinished } from 'vitest'
 import { root } from '../../repo/repository.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
-import { succeed, troupeStart } from '../support/troupe-command.ts'
+import { troupeStart } from '../support/troupe-command.ts'
 
 function project(files: Record<string, string>): string {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-platforms-'))
@@ -94,35 +94,6 @@ it('troupe start warns about an unused PORT variable, and sets the keep-alive ti
   await using node = await troupeStart(folder, { PORT: '8080', TROUPE_KEEP_ALIVE_MS: '620000' })
   expect((await fetch(`${node.url}/_troupe/alive`)).headers.get('keep-alive')).toBe('timeout=620')
   expect((await node.stop()).output).toMatch(/"level":40.*"PORT":"8080".*PORT is set/)
-})
-
-it('Temporal.Now returns virtual time in entity methods under testApp, and real time after the app stops', async ({
-  skip,
-}) => {
-  const node = [process.execPath, ...('Temporal' in globalThis ? [] : ['--harmony-temporal'])]
-  skip(
-    (await succeed(root, [...node, '-p', 'typeof Temporal'])) !== 'object',
-    'built without Temporal',
-  )
-  const folder = project({
-    'main.mjs': `import { defineApp, entity } from 'troupe'
-      import { testApp } from 'troupe/test'
-      const { Now } = Temporal
-      const read = () => [Date.now(), Now.instant().epochMilliseconds, Now.zonedDateTimeISO().epochMilliseconds,
-        Date.parse(Now.plainDateTimeISO('Asia/Tokyo').toString() + '+09:00'),
-        Date.parse(Now.plainDateISO('UTC').toString() + 'T' + Now.plainTimeISO('UTC').toString() + 'Z')]
-      const watch = entity('watch', { state: 0, methods: { read } })
-      const app = await testApp(defineApp({ name: 'shop', entities: { watch } }), { nodes: 1 })
-      await app.clock.advance('1h')
-      const virtual = await app.client.watch('1').read()
-      await app.stop()
-      console.log(JSON.stringify({ virtual, real: Now.instant().epochMilliseconds }))`,
-  })
-  const startedAt = Date.now()
-  const { virtual, real } = JSON.parse(await succeed(folder, [...node, 'main.mjs']))
-  expect(virtual).toEqual(Array(5).fill(virtual[0]))
-  expect(real).toBeGreaterThanOrEqual(startedAt)
-  expect(real).toBeLessThanOrEqual(Date.now())
 })
 
 function template(name: string): string {

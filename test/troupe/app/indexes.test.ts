@@ -111,7 +111,7 @@ describe('a new index', () => {
   it.each([
     [undefined, /is undefined.*under defaults$/],
     [NaN, /is NaN.*under defaults$/],
-    [null, /or a Date$/],
+    [null, /or a Temporal.Instant$/],
   ])(
     'rejects an invalid key part with INVALID_KEY, and suggests the `defaults` option only for undefined or NaN (key part: %s)',
     async (part, message) => {

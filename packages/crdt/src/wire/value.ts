@@ -153,6 +153,12 @@ function refuseIfNotData(data: object): void {
 }
 
 function notPlain(data: unknown): Error {
+  const tag = String(Reflect.get(Object(data), Symbol.toStringTag))
+  if (tag.startsWith('Temporal.'))
+    return notEncodable(
+      `expected plain data, got a ${tag}; use its toString(), and restore it with ${tag}.from`,
+    )
+  if (JSON.isRawJSON(data)) return notEncodable('expected plain data, got raw JSON; use a bigint')
   const what = typeof data === 'object' ? 'an instance of a class' : typeof data
   return notEncodable(`expected plain data, got ${what}`)
 }
@@ -447,7 +453,8 @@ function lookAtName(name: string, place: number): void {
 
 function isPlain(data: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(data)
-  if (prototype === Object.prototype || prototype === null) return true
+  if (prototype === Object.prototype) return true
+  if (prototype === null) return !JSON.isRawJSON(data)
   // The Object.prototype of another realm, such as a `node:vm` context or Jest's sandbox.
   return (
     Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype as object, 'isPrototypeOf')

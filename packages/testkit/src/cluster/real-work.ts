@@ -138,7 +138,7 @@ export class RealWork {
       this.#add(isOver, { name: ZLIB, isFinite: true, isOver })
     } else if (!(type in asyncWrapProviders)) {
       if (SCHEDULING.has(type) || resource instanceof AsyncResource) return
-      // In Node.js 24, the callback of an addon has lost the context of its node.
+      // The callback of an addon has lost the context of its node.
       if (!this.#isOnNode() && !this.#addons.has(executionAsyncResource())) return
       this.#addons.add(resource)
       this.#add(resource, { name: `the native addon ${type}`, isFinite: false })

@@ -241,7 +241,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
       if (this.world.now >= deadline) {
         const error = new TestKitError(
           'EXPECTATION_FAILED',
-          `not within ${timeout} of virtual time: ${what} (${this.describe()})`,
+          `not within ${String(timeout)} of virtual time: ${what} (${this.describe()})`,
         )
         this.world.messages.explain(error)
         throw error

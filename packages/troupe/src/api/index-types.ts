@@ -1,7 +1,7 @@
-import type { Duration } from '../duration.ts'
+import type { Duration, Moment } from '../duration.ts'
 
 /** One element of the tuple that an index function returns. */
-export type IndexPart = string | number | boolean | Date
+export type IndexPart = string | number | boolean | Moment
 
 /** Gives the index functions their parameter type, and makes their results tuples. @internal */
 export interface IndexTable<State> {
@@ -10,8 +10,11 @@ export interface IndexTable<State> {
 
 /** Any prefix of the tuple that an index function returns. */
 export type IndexPrefix<Index> = Index extends (state: never) => infer Parts
-  ? Readonly<Partial<Exclude<Parts, undefined>>>
+  ? Prefix<Exclude<Parts, undefined>>
   : never
+
+/** @inline */
+type Prefix<Parts> = { readonly [I in keyof Parts]?: Parts[I] extends Moment ? Moment : Parts[I] }
 
 /** The timeout and abort signal of `list` and `find`. */
 export interface ReadOptions {

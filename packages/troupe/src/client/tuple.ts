@@ -5,6 +5,7 @@
  * dates are doubles with the sign bit flipped, or all bits flipped if negative. A string is UTF-8 with NUL as `00ff`,
  * followed by `00`. A stored key ends with another `00`, so no key is a prefix of another.
  */
+import { momentMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 
 export const KEY_BYTES_MAX = 900
@@ -23,7 +24,7 @@ export function encodeParts(parts: readonly unknown[], subject: string): string 
     const isLong = typeof part === 'string' && part.length > KEY_BYTES_MAX
     const encoded = isLong ? '' : encodePart(part)
     if (encoded === undefined) {
-      const message = `part ${i + 1} of ${subject} is ${describe(part)}; use a string, a number, a boolean or a Date`
+      const message = `part ${i + 1} of ${subject} is ${describe(part)}; use a string, a number, a boolean, a Date or a Temporal.Instant`
       throw new TroupeError('INVALID_KEY', message)
     }
     hex += encoded
@@ -38,7 +39,8 @@ export function encodeParts(parts: readonly unknown[], subject: string): string 
 function encodePart(part: unknown): string | undefined {
   if (typeof part === 'boolean') return part ? '11' : '10'
   if (typeof part === 'number') return encodeNumber('20', part)
-  if (isDate(part)) return encodeNumber('30', part.getTime())
+  const ms = momentMs(part)
+  if (ms !== undefined) return encodeNumber('30', ms)
   if (typeof part !== 'string' || /\p{Cs}/u.test(part)) return undefined
   let hex = '40'
   for (const byte of UTF_8.encode(part)) hex += byte === 0 ? '00ff' : HEX[byte]
@@ -54,14 +56,9 @@ function encodeNumber(type: string, value: number): string | undefined {
   return hex
 }
 
-/** Detects a `Date`, even from another realm, where `instanceof` fails. */
-function isDate(value: unknown): value is Date {
-  return Object.prototype.toString.call(value) === '[object Date]'
-}
-
 function describe(value: unknown): string {
   if (value === undefined || value === null || Number.isNaN(value)) return String(value)
-  if (isDate(value) && Number.isNaN(value.getTime())) return 'an invalid Date'
+  if (Number.isNaN(momentMs(value))) return 'an invalid Date'
   if (typeof value === 'string' && /\p{Cs}/u.test(value)) return 'a string with a lone surrogate'
   return `a value of type ${typeof value}`
 }

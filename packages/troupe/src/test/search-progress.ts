@@ -4,10 +4,12 @@ export function searchProgress(): (line: string) => void {
   // Workers of Vitest and `node --test` write to a pipe. These variables indicate that the test runner has a terminal.
   const isTerminal =
     stderr.isTTY || env['FORCE_TTY'] || (env['NODE_TEST_CONTEXT'] && env['FORCE_COLOR'])
-  let shownAt = process.uptime()
+  // Captured now, because a run replaces it with virtual time.
+  const uptime = process.uptime.bind(process)
+  let shownAt = uptime()
   return (line) => {
-    if (!isTerminal || process.uptime() - shownAt < 10) return
-    shownAt = process.uptime()
+    if (!isTerminal || uptime() - shownAt < 10) return
+    shownAt = uptime()
     globalThis.console.error(line)
   }
 }

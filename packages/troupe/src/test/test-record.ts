@@ -1,6 +1,6 @@
 /** Records a test app's timeline, and the errors that reached no caller. */
 import type { ActorSystem } from '@troupe/actor'
-import { topLevelNameOf, type Mistake } from '@troupe/actor/spi'
+import { topLevelNameOf, type Mistake, unsuppressed } from '@troupe/actor/spi'
 import type { MessageLog } from '@troupe/testkit/cluster'
 import { inspect } from 'node:util'
 import { printable, printableLines } from '../terminal.ts'
@@ -281,7 +281,8 @@ function textOf(thrown: unknown): string {
   return typeof thrown === 'string' ? thrown : inspect(thrown)
 }
 
-function stackOf(thrown: unknown): string {
+function stackOf(error: unknown): string {
+  const thrown = unsuppressed(error)
   const stack = isError(thrown) ? (thrown.stack ?? `${thrown.name}: ${thrown.message}`) : thrown
   return appStack(textOf(stack)).slice(0, 4_000)
 }

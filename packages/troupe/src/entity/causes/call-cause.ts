@@ -1,7 +1,7 @@
 import type { Self } from '../../api/entity.ts'
 import type { Execution } from '../../crash-guard/guard.ts'
 import { TroupeError } from '../../errors.ts'
-import { toError } from '../../record/failure.ts'
+import { toError } from '../../record/to-error.ts'
 import {
   type Call,
   isForUser,

@@ -66,3 +66,19 @@ it('Frozen gives each reader the original value, even after an earlier reader tr
     assert.equal(frozen.value === value, !hasBytes)
   })
 })
+
+it.each([new Map([[1, 2]]), new Set([1]), new Date(5), [2, 1]].map((value) => [value]))(
+  'no method of a frozen %o changes it, including those of later versions of Node.js',
+  (original) => {
+    const frozen = new Frozen(encode(original, 'state'))
+    const value = frozen.value as Record<string, (...args: unknown[]) => unknown>
+    for (const name of Object.getOwnPropertyNames(Object.getPrototypeOf(value)))
+      for (const args of [[], [1], [99, () => 1]])
+        try {
+          value[name]!(...args)
+        } catch (error) {
+          if (!(error instanceof TypeError)) throw error
+        }
+    assert.equal(encode(value, 'state'), frozen.text)
+  },
+)

@@ -1,5 +1,5 @@
 import { TroupeError } from '../../errors.ts'
-import { toError } from '../../record/failure.ts'
+import { toError } from '../../record/to-error.ts'
 import type { Reply } from '../../record/protocol.ts'
 import { MethodRun } from '../run-method.ts'
 import type { Commit } from './task-attempt.ts'

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { UserError } from '../../errors.ts'
-import { type Failure, toError, toFailure } from '../failure.ts'
+import { type Failure, toFailure } from '../failure.ts'
+import { toError } from '../to-error.ts'
 import { HOUR, MINUTE, START } from '../machines.test-support.ts'
 import {
   begun,
