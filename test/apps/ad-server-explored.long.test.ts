@@ -1,6 +1,6 @@
 /** The ad server under every single fault. */
 import { refOf, request } from 'troupe'
-import { type ClusterHarness, exploreApp } from 'troupe/test'
+import { type Harness, exploreApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
 import { CatalogActor } from '../../apps/ad-server/src/actors/catalog-actor.ts'
 import app from '../../apps/ad-server/src/app.ts'
@@ -8,7 +8,7 @@ import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
 import type { CatalogData } from '../../apps/ad-server/src/catalog/catalog-data.ts'
 import { campaignOf, scenarioOf, SHOES, shown } from './ad-server-cluster.ts'
 
-type Ads = ClusterHarness<typeof app.entities, { ads: AdNode }>
+type Ads = Harness<typeof app.entities, { ads: AdNode }>
 /** The CI run of a commit that is not a release tries a sample of the messages. */
 const EVERY = process.env['TROUPE_FEWER_SEEDS'] === '1' ? 19 : 1
 vi.setConfig({ testTimeout: 600_000 })
