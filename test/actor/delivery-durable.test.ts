@@ -11,7 +11,8 @@ import {
   type RequestNext,
 } from '@troupe/actor/delivery'
 import { jsonCodec as storedJsonCodec } from '@troupe/persistence'
-import { ActorTestKit, KeyedRandom, MemoryDisk, type TestProbe } from '@troupe/testkit'
+import { ActorTestKit, MemoryDisk, type TestProbe } from '@troupe/testkit'
+import { KeyedRandom } from '@troupe/testkit/spi'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const FILE = 'delivery/p.log'

@@ -1,4 +1,5 @@
-import { MemoryLeases, TestCluster } from '@troupe/testkit/cluster'
+import { TestCluster } from '@troupe/testkit/cluster'
+import { MemoryLeases } from '@troupe/testkit/spi'
 import { describe, expect, it } from 'vitest'
 import { SingletonWatch } from './singleton-watch.ts'
 

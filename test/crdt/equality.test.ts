@@ -1,5 +1,6 @@
 import assert from 'node:assert'
 import * as C from '@troupe/crdt'
+import { crdtTypes } from '@troupe/crdt/spi'
 import { TestInbox } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 
@@ -41,7 +42,7 @@ const CHECKS: Record<string, (a: object, b: object) => void> = {
   },
 }
 
-describe.each([...C.crdtTypes.map(({ typeName }) => typeName), 'ORMap<ORSet>'])(
+describe.each([...crdtTypes.map(({ typeName }) => typeName), 'ORMap<ORSet>'])(
   'equality of %s values',
   (name) => {
     const written = (id: string, n: number) => {

@@ -1,6 +1,5 @@
 import { runInThisContext } from 'node:vm'
 import {
-  crdtTypes,
   DisableWinsFlag,
   EnableWinsFlag,
   encodeState,
@@ -12,6 +11,7 @@ import {
   MVRegister,
   ORSet,
 } from 'troupe/crdt'
+import { crdtTypes } from '@troupe/crdt/spi'
 import { describe, expect, it } from 'vitest'
 
 const clock = (name: string) => new HybridClock(name, { wallMs: () => 1 })

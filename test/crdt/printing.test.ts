@@ -1,5 +1,6 @@
 import { inspect } from 'node:util'
-import { crdtTypes, HybridClock, LWWMap, ORMap, ORSet } from '@troupe/crdt'
+import { HybridClock, LWWMap, ORMap, ORSet } from '@troupe/crdt'
+import { crdtTypes } from '@troupe/crdt/spi'
 import { expect, it } from 'vitest'
 
 const clock = new HybridClock('here', { wallMs: () => 1 })

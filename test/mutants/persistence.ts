@@ -216,7 +216,7 @@ export const persistenceMutants: readonly Mutant[] = [
   },
   {
     name: 'a late write of durable keys undoes a later one',
-    file: 'packages/replicator/src/postgres-store.ts',
+    file: 'packages/replicator/src/postgres-tables.ts',
     search: ' and last_write < write_number',
     replacement: '',
     tests: ['test/processes/stores/postgres-operations.long.test'],

@@ -5,7 +5,7 @@ import {
   grantOnDemand,
 } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
 import { dataOf } from './fixture.ts'

@@ -1,5 +1,5 @@
 import { BoundedCounterKey, GCounterKey, PNCounterKey, writeMajority } from '@troupe/replicator'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import type { SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 import { dataOf, replicatedCluster } from './fixture.ts'

@@ -1,5 +1,6 @@
 import { LWWMapKey, writeAll, writeLocal } from '@troupe/replicator'
-import { MemoryStore, type MemoryDisk } from '@troupe/testkit'
+import type { MemoryDisk } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import { describe, expect, it } from 'vitest'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 import { three } from './machines.ts'

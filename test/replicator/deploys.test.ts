@@ -12,7 +12,7 @@ import {
   type ReplicatorSettings,
 } from '@troupe/replicator'
 import { type BoundedCounter, encodeState, type LWWMap, type PNCounterMap } from '@troupe/crdt'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 import { encodeFact } from '../../packages/replicator/src/wire/facts.ts'

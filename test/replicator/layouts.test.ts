@@ -1,6 +1,7 @@
 import { inspect } from 'node:util'
 import { formatDigest, HybridClock, LWWMap } from '@troupe/crdt'
-import { decode, encode, LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
+import { decode, encode } from '@troupe/crdt/wire'
+import { LayoutReader, LayoutWriter } from '@troupe/crdt/spi'
 import { Derive, LWWMapKey, ORSetKey, readAll, writeAll } from '@troupe/replicator'
 import { expect, it } from 'vitest'
 import { decodeRecord, encodeRecord } from '../../packages/replicator/src/durable/durable-record.ts'

@@ -1,4 +1,5 @@
-import { MemoryDisk, MemoryStore } from '@troupe/testkit'
+import { MemoryDisk } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import { expect, it } from 'vitest'
 import { aDurableStore } from './store-conformance.ts'
 

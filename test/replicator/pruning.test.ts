@@ -7,7 +7,7 @@ import {
   type PNCounterMap,
 } from '@troupe/crdt'
 import { BoundedCounterKey, GCounterKey, PNCounterMapKey } from '@troupe/replicator'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'

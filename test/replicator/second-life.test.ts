@@ -14,7 +14,7 @@ import {
   ResettableCounterKey,
   writeAll,
 } from '@troupe/replicator'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import { describe, expect, it } from 'vitest'
 import { dataOf, replicatedCluster } from './fixture.ts'
 import { Node, three } from './machines.ts'

@@ -1,7 +1,7 @@
 import { encodeState, mergeState, type ORSet } from '@troupe/crdt'
 import { ORSetKey } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import type { SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'

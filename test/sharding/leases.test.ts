@@ -1,5 +1,5 @@
-import { shardOf } from '@troupe/sharding'
 import { describe, expect, it } from 'vitest'
+import { shardOf } from '../../packages/sharding/src/shard-id.ts'
 import { LeaseStore } from './lease-store.ts'
 import { ShardedCluster, type ShardedClusterOptions } from './sharded-cluster.ts'
 

@@ -1,4 +1,4 @@
-import { defaultClusterSettings } from '@troupe/cluster'
+import { defaultClusterSettings } from '@troupe/cluster/spi'
 import { describe, expect, it } from 'vitest'
 import { ShardedCluster } from './sharded-cluster.ts'
 

@@ -1,4 +1,5 @@
-import { defaultClusterSettings, localClusterSettings } from '@troupe/cluster'
+import { localClusterSettings } from '@troupe/cluster'
+import { defaultClusterSettings } from '@troupe/cluster/spi'
 import { CapturedLogs } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 import { shardingProtocols } from '../../packages/sharding/src/protocol.ts'

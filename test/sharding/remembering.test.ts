@@ -1,6 +1,6 @@
-import { shardOf } from '@troupe/sharding'
 import { describe, expect, it } from 'vitest'
 import { CapturedLogs } from '@troupe/testkit'
+import { shardOf } from '../../packages/sharding/src/shard-id.ts'
 import { ShardedCluster, type ShardedClusterOptions } from './sharded-cluster.ts'
 
 const ids = Array.from({ length: 40 }, (_, i) => `account-${i}`)

@@ -5,11 +5,11 @@ import {
   EntityType,
   type EntityTypeOptions,
   leastShards,
-  shardOf,
   type StartOptions,
 } from '@troupe/sharding'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { shardOf } from '../../packages/sharding/src/shard-id.ts'
 import { ShardedCluster } from './sharded-cluster.ts'
 
 const ids = Array.from({ length: 60 }, (_, i) => `account-${i}`)

@@ -9,7 +9,7 @@ import {
   type ShardingSettings,
   type StartOptions,
 } from '@troupe/sharding'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
 import { DropLog } from './drop-log.ts'
 import { InstanceLog } from './instance-log.ts'

@@ -1,5 +1,6 @@
-import { shardOf, ShardingError } from '@troupe/sharding'
+import { ShardingError } from '@troupe/sharding'
 import { describe, expect, it } from 'vitest'
+import { shardOf } from '../../packages/sharding/src/shard-id.ts'
 import { ShardedCluster } from './sharded-cluster.ts'
 
 const ids = Array.from({ length: 60 }, (_, i) => `account-${i}`)

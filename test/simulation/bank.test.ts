@@ -1,4 +1,4 @@
-import { shrink } from '@troupe/testkit/simulation'
+import { shrink } from '@troupe/testkit/spi'
 import { expect, it } from 'vitest'
 import { simulation } from '../kits/simulation.ts'
 import { runSimulation } from '../kits/simulator.ts'

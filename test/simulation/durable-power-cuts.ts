@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/actor'
 import { DistributedData, LWWMapKey } from '@troupe/replicator'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import type { SimulationBody } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
 

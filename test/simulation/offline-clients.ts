@@ -1,6 +1,6 @@
 import { encodeState, GCounter, HybridClock, mergeState } from '@troupe/crdt'
 import { ByteWriter } from '@troupe/crdt/wire'
-import { KeyedRandom } from '@troupe/testkit'
+import { KeyedRandom } from '@troupe/testkit/spi'
 
 /**
  * Clients count impressions, most of the time without a connection, and tell one of three servers now

@@ -1,6 +1,6 @@
 import { DistributedData } from '@troupe/replicator'
 import { ClusterSharding, type Shards } from '@troupe/sharding'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { type FaultKind, faults, type Simulation } from '@troupe/testkit/simulation'
 import { InstanceLog } from '../sharding/instance-log.ts'

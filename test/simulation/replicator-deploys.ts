@@ -1,5 +1,5 @@
 import { DistributedData, grantOnDemand } from '@troupe/replicator'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import type { Simulation, SimulationOptions } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'

@@ -8,7 +8,7 @@ import {
   PNCounterMapKey,
 } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import type { Simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'

@@ -1,5 +1,6 @@
 import type { Random } from '@troupe/actor'
-import { MemoryLeases, type SimulatedNode } from '@troupe/testkit/cluster'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { MemoryLeases } from '@troupe/testkit/spi'
 import type { Simulation, SimulationBody } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
 import { isServing, SplitBrainWatch } from './split-brain-watch.ts'

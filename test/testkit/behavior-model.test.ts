@@ -1,5 +1,6 @@
 import { type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { ActorTestKit, BehaviorTestKit, KeyedRandom } from '@troupe/testkit'
+import { ActorTestKit, BehaviorTestKit } from '@troupe/testkit'
+import { KeyedRandom } from '@troupe/testkit/spi'
 import { describe, expect, it } from 'vitest'
 
 type Command =

@@ -8,12 +8,12 @@ import {
   faults,
   readReplay,
   runSimulation,
-  shrink,
   type SimulationBody,
-  simulationFailure,
   writeReplay,
 } from '@troupe/testkit/simulation'
+import { shrink } from '@troupe/testkit/spi'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { simulationFailure } from '../../packages/testkit/src/simulation/simulation.ts'
 
 type Add = { readonly type: 'Add'; readonly by: bigint; readonly replyTo: ActorRef<'Added'> }
 

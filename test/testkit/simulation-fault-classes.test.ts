@@ -1,5 +1,5 @@
 import type { Link } from '@troupe/actor'
-import { KeyedRandom } from '@troupe/testkit'
+import { KeyedRandom } from '@troupe/testkit/spi'
 import { TestCluster, World } from '@troupe/testkit/cluster'
 import { type FaultKind, faults, type FaultPlan } from '@troupe/testkit/simulation'
 import { describe, expect, it } from 'vitest'

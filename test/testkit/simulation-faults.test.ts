@@ -1,4 +1,4 @@
-import { KeyedRandom } from '@troupe/testkit'
+import { KeyedRandom } from '@troupe/testkit/spi'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { type Fault, type FaultPlan, faults } from '@troupe/testkit/simulation'
 import { describe, expect, it } from 'vitest'

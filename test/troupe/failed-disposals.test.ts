@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { CapturedLogs } from '@troupe/testkit'
 import {
   actor,

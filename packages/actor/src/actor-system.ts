@@ -14,7 +14,7 @@ export interface ActorSystemOptions {
   readonly platform?: Platform
   /** Where logs go. Default: pino at level `info` to standard output. */
   readonly logger?: Logger
-  /** Overrides for `defaultActorSettings`. */
+  /** Overrides for the default settings. */
   readonly settings?: Partial<ActorSettings>
   /** Hooks for tracing or profiling. Default: none, which costs nothing. */
   readonly observer?: Observer

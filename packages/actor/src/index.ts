@@ -1,4 +1,4 @@
-export { ActorError, type ActorErrorCode, reasonOf } from './errors.ts'
+export { ActorError, type ActorErrorCode } from './errors.ts'
 export { type ActorRef, type AskOptions } from './actor-ref.ts'
 export { ActorSystem } from './system/create-system.ts'
 export {
@@ -15,7 +15,6 @@ export {
   type FailureDecision,
 } from './telemetry/actor-failed.ts'
 export { askAgain, type AskAgainOptions } from './patterns/retry.ts'
-export { assert } from './errors.ts'
 export { type Behavior, type Next, type SpawnOptions } from './behavior.ts'
 export {
   Behaviors,
@@ -74,7 +73,7 @@ export type {
 } from './platform.ts'
 export { request, type RequestOptions } from './patterns/request.ts'
 export { retry, type RetryOptions } from './patterns/retry.ts'
-export { type ActorSettings, defaultActorSettings } from './settings.ts'
+export { type ActorSettings } from './settings.ts'
 export type {
   ChildFailed,
   MessageAdaptionFailure,

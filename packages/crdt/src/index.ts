@@ -1,5 +1,4 @@
 export { BoundedCounter, type ReadonlyBoundedCounter } from './bounded-counter.ts'
-export { CausalContext } from './causal-context.ts'
 export {
   type Crdt,
   type CrdtType,
@@ -7,24 +6,19 @@ export {
   type Digests,
   encodeState,
   formatDigest,
-  isSameDigest,
   mergeState,
   type RecordSample,
   type Replica,
   type Stamp,
-  VALUE_BYTES_LIMIT,
-  VALUE_BYTES_MAX,
 } from './crdt.ts'
-export { crdtTypeNamed, crdtTypes } from './crdt-types.ts'
-export { DigestTree, type Hashed } from './digest-tree.ts'
+export { crdtTypeNamed } from './crdt-types.ts'
 export { CrdtError, type CrdtErrorCode } from './errors.ts'
 export { type Dotted } from './dotted.ts'
 export { DisableWinsFlag, EnableWinsFlag, type ReadonlyFlag } from './flag.ts'
 export { GCounter, type ReadonlyGCounter } from './g-counter.ts'
 export { GSet, type ReadonlyGSet } from './g-set.ts'
-export { elementKey } from './internal/element-key.ts'
 export type { Counts } from './internal/slot-counter.ts'
-export { compareStamps, HybridClock, type HybridClockOptions } from './hybrid-clock.ts'
+export { HybridClock, type HybridClockOptions } from './hybrid-clock.ts'
 export { IVar, type ReadonlyIVar } from './i-var.ts'
 export { LWWMap, type ReadonlyLWWMap } from './lww-map.ts'
 export { LWWRegister, type ReadonlyLWWRegister } from './lww-register.ts'

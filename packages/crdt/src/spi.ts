@@ -10,9 +10,14 @@ import {
 } from './internal/slot-counter.ts'
 
 export { grantCallsOf } from './bounded-counter.ts'
+export { isSameDigest, VALUE_BYTES_LIMIT, VALUE_BYTES_MAX } from './crdt.ts'
+export { crdtTypes } from './crdt-types.ts'
+export { DigestTree, type Hashed } from './digest-tree.ts'
 export { entryName, examine, type HeldValue, heldValues } from './held-values.ts'
 export { createdValues, ignoredResults, noteResult } from './ignored-results.ts'
+export { elementKey } from './internal/element-key.ts'
 export { keyTypes, registerKeyType } from './key-types.ts'
+export { LayoutReader, LayoutWriter } from './wire/layout.ts'
 
 /**
  * Removes a counter's totals from before its key was created again. True if anything was removed.

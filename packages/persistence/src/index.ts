@@ -8,7 +8,6 @@ export {
   type IndexHit,
   type IndexRange,
   type IndexRound,
-  indexRules,
   type IndexStore,
   type MissingPage,
 } from './indexes.ts'
@@ -21,8 +20,7 @@ export {
 export { type Latency, type PersistenceMetrics } from './metrics.ts'
 export { Persistence, type PersistenceOptions } from './persistence.ts'
 export { type OnCommand, type PersistentOptions } from './persistent-actor.ts'
-export { isKeyBefore } from './rows.ts'
-export { defaultPersistenceSettings, type PersistenceSettings } from './settings.ts'
+export { type PersistenceSettings } from './settings.ts'
 export { type PersistenceHealth } from './store-health.ts'
 export {
   type Due,

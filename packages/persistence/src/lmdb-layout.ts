@@ -24,6 +24,7 @@ export function checkVersions(base: unknown, extended: unknown): void {
   )
 }
 
+/** The layout of the file, for `troupe export` and `troupe import`. */
 export const LAYOUT: {
   readonly BASE_VERSION: number
   readonly VERSION: number

@@ -6,7 +6,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import {
   checkLmdbFile,
   checkKnownOptions,
@@ -30,7 +30,7 @@ import {
   textOfKey,
   timeAndIdOfKey,
 } from './lmdb-keys.ts'
-import { BASE_VERSION, checkVersions, LAYOUT, VERSION } from './lmdb-layout.ts'
+import { BASE_VERSION, checkVersions, VERSION } from './lmdb-layout.ts'
 import { type Claim, MODE, openTables, type Tables } from './lmdb-tables.ts'
 import { LmdbWriter, unpack } from './lmdb-writer.ts'
 import { checkBounds, isRowKey, pageOf, refusalOf } from './rows.ts'
@@ -372,10 +372,3 @@ function notOpen(): PersistenceError {
 }
 
 const LONG_GROUP = `the name of a group in LMDB has at most ${KEY_LENGTH_MAX} characters`
-
-/**
- * The layout of the file, for `troupe export` and `troupe import`.
- *
- * @internal
- */
-export const lmdbLayout: typeof LAYOUT = LAYOUT

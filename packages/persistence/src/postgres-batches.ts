@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { PersistenceError } from './errors.ts'
 import { packTags } from './postgres-index-tables.ts'
 import { netChanges } from './row-map.ts'

@@ -4,12 +4,11 @@
  *
  * @module
  */
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import {
   checkKnownOptions,
   runOutsideAsyncContext,
   PostgresDatabase,
-  type PostgresLayout,
   postgresMigrationSql,
   type PostgresPool,
 } from '@troupe/actor/spi'
@@ -27,7 +26,7 @@ import {
   stateOf,
   WRITES,
 } from './postgres-batches.ts'
-import { packTags, unpackTags } from './postgres-index-tables.ts'
+import { unpackTags } from './postgres-index-tables.ts'
 import { PostgresIndexes } from './postgres-indexes.ts'
 import { HAS_LONE_WRITE, LONE_WRITE, loneWriteValues } from './postgres-lone-write.ts'
 import { ROWS_LAYOUT } from './postgres-rows.ts'
@@ -361,28 +360,3 @@ const ROW_WEIGHT = 512
 const BULK_WEIGHT = 1_000 * ROW_WEIGHT
 /** A value is read as hexadecimal text, and V8 limits a string to 512 MiB. */
 const WRITE_BYTES_MAX = 250 * 1_024 * 1_024
-
-/**
- * The tables of this store, so that an app can check all of its tables before it migrates any.
- *
- * @internal
- */
-export const postgresLayout: PostgresLayout = LAYOUT
-
-/**
- * The tables that are migrated after those of `postgresLayout`.
- *
- * @internal
- */
-export const postgresRowsLayout: PostgresLayout = ROWS_LAYOUT
-
-/**
- * How the column `tags` holds an entity's index entries, for `troupe export` and `troupe import`.
- *
- * @internal
- */
-export const postgresTags: { readonly pack: typeof packTags; readonly unpack: typeof unpackTags } =
-  {
-    pack: packTags,
-    unpack: unpackTags,
-  }

@@ -1,10 +1,5 @@
-import {
-  ActorError,
-  type ActorSystem,
-  type CircuitBreaker,
-  reasonOf,
-  type TimerTask,
-} from '@troupe/actor'
+import { ActorError, type ActorSystem, type CircuitBreaker, type TimerTask } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { markReported, timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore } from './store.ts'
 

@@ -104,6 +104,6 @@ export type {
   UpdateSuccess,
   UpdateTimeout,
 } from './replies.ts'
-export { defaultReplicatorSettings, type ReplicatorSettings } from './settings.ts'
+export { type ReplicatorSettings } from './settings.ts'
 export type { Passed, Passing, Threshold } from './driver/threshold-read.ts'
 export type { WaitOptions } from './subscriptions/waiting.ts'

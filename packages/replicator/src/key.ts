@@ -36,6 +36,7 @@ import {
 } from '@troupe/crdt'
 import { registerKeyType } from '@troupe/crdt/spi'
 import { ReplicatorError } from './errors.ts'
+import { KEY_LENGTH_MAX } from './key-length.ts'
 
 declare const view: unique symbol
 
@@ -249,5 +250,3 @@ export function keyOf<T extends Crdt, View>(name: string, type: CrdtType<T>): Ke
     `a key's name must have 1 to ${KEY_LENGTH_MAX} characters, got ${name.length}`,
   )
 }
-
-export const KEY_LENGTH_MAX = 1_000

@@ -1,15 +1,14 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import {
   checkKnownOptions,
   PostgresDatabase,
-  postgresFunction,
-  type PostgresLayout,
   postgresMigrationSql,
   type PostgresPool,
 } from '@troupe/actor/spi'
 import pg from 'pg'
 import { DamagedCopy, type DurableStore, type Slots } from './durable-store.ts'
 import { ReplicatorError } from './errors.ts'
+import { LAYOUT } from './postgres-tables.ts'
 
 /** Options for `postgresStore`. */
 export interface PostgresStoreOptions {
@@ -181,43 +180,6 @@ function isCorruptionError(error: unknown): boolean {
   return /^(XX|22)\w{3}$/.test(String((error as { readonly code?: unknown }).code))
 }
 
-/** Returns a row on success, or none if a later load or write has superseded this write. */
-const WRITE = postgresFunction(
-  'write_replica',
-  'writer text, its_opening bigint, write_number bigint, removed bigint[], ids bigint[], records bytea[]',
-  'is_written boolean',
-  `update SCHEMA.replicas set last_write = write_number
-        where node = writer and opening = its_opening and last_write < write_number;
-      if not found then
-        return;
-      end if;
-      delete from SCHEMA.replica_records where node = writer and id = any(removed);
-      insert into SCHEMA.replica_records (node, id, bytes)
-        select writer, r.id, r.bytes from unnest(ids, records) as r (id, bytes)
-        on conflict (node, id) do update set bytes = excluded.bytes;
-      return query select true`,
-)
-
-const LAYOUT: PostgresLayout = {
-  versionTable: 'replica_migrations',
-  tables: {
-    replicas: ['select', 'insert', 'update'],
-    replica_records: ['select', 'insert', 'update', 'delete'],
-  },
-  migrations: [
-    // Version 1 was released without a version table.
-    `create table if not exists SCHEMA.replicas (node text primary key, opening bigint not null);
-    create table if not exists SCHEMA.replica_records (
-      node text not null,
-      id bigint not null,
-      bytes bytea not null,
-      primary key (node, id)
-    )`,
-    `alter table SCHEMA.replicas add column last_write bigint not null default 0;
-    ${WRITE}`,
-  ],
-}
-
 const OPENING = 'select opening from SCHEMA.replicas where node = $1'
 
 /** Raises the fencing token conditionally, so that a delayed attempt cannot fence a newer one. */
@@ -232,10 +194,3 @@ const HEADERS = 'select node, bytes from SCHEMA.replica_records where id = 0 and
 
 const OPTIONS = { url: true, pool: true, node: true, schema: true } as const
 const LOAD_TIMEOUT_MS = 60_000
-
-/**
- * The tables of this store, so that an app can check all of its tables before it migrates any.
- *
- * @internal
- */
-export const postgresLayout: PostgresLayout = LAYOUT

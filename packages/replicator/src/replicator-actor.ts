@@ -4,9 +4,9 @@ import {
   type ActorSystem,
   type Behavior,
   Behaviors,
-  reasonOf,
   SupervisorStrategy,
 } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { RateLimitedLog, tracerOf } from '@troupe/actor/spi'
 import { Cluster, type ClusterEvent } from '@troupe/cluster'
 import { listedTypes, sameNode } from '@troupe/cluster/spi'

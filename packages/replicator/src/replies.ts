@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import type { Crdt, CrdtType } from '@troupe/crdt'
 import { ReplicatorError } from './errors.ts'
 import type { AnyKey, Key } from './key.ts'

@@ -1,6 +1,7 @@
 import { unknownOptionText } from '@troupe/actor/spi'
 import type { Member } from '@troupe/cluster'
-import { type Crdt, type CrdtType, VALUE_BYTES_LIMIT, VALUE_BYTES_MAX } from '@troupe/crdt'
+import type { Crdt, CrdtType } from '@troupe/crdt'
+import { VALUE_BYTES_LIMIT, VALUE_BYTES_MAX } from '@troupe/crdt/spi'
 import type { DurableSettings } from './durable-store.ts'
 import { ReplicatorError } from './errors.ts'
 

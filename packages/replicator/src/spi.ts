@@ -1,4 +1,5 @@
 // Internal API for Troupe's own packages, which may change in any release.
 export { mutationDetectorOf, replicatorOf } from './distributed-data.ts'
 export { DamagedCopy, type Slots, type SlotStore } from './durable-store.ts'
-export { isRuntimeKey } from './settings.ts'
+export { KEY_LENGTH_MAX } from './key-length.ts'
+export { defaultReplicatorSettings, isRuntimeKey } from './settings.ts'

@@ -20,7 +20,7 @@ import { type Shards, StartedShards } from './shards.ts'
 
 /** How the entities of one type are run. */
 export interface StartOptions {
-  /** Overrides for `defaultShardingSettings`. */
+  /** Overrides for the default settings. */
   readonly settings?: Partial<ShardingSettings>
   /** Only nodes with this role host entities; other nodes just send to them. Default: all nodes host. */
   readonly role?: string

@@ -41,7 +41,7 @@ export interface ActorTestKitOptions extends ManualPlatformOptions {
   readonly name?: string
   /** The system's platform. Pass `nodePlatform()` to test real files and sockets. Default: manual time. */
   readonly platform?: Platform
-  /** Overrides for `defaultActorSettings`. */
+  /** Overrides for the default settings. */
   readonly settings?: Partial<ActorSettings>
   /**
    * The real-time limit in milliseconds for probes awaiting I/O, and for asks while the clock is stopped. Default 3000.

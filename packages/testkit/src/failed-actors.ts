@@ -1,4 +1,5 @@
-import { type ActorFailed, ActorFailedEvents, type ActorSystem, reasonOf } from '@troupe/actor'
+import { type ActorFailed, ActorFailedEvents, type ActorSystem } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { Recorder } from './recorder.ts'
 
 /** Records the latest actor failures, the usual cause of a missing reply. */

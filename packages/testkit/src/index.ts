@@ -34,7 +34,6 @@ export type { Duration } from './duration.ts'
 export { TestKitError, type TestKitErrorCode } from './errors.ts'
 export { type LogExpectation } from './captured-logs.ts'
 export { HeapTimers } from './heap-timers.ts'
-export { KeyedRandom } from './keyed-random.ts'
 export {
   ManualClock,
   type ManualPlatform,
@@ -43,6 +42,5 @@ export {
   type Silent,
 } from './manual-clock.ts'
 export { MemoryDisk } from './memory-disk.ts'
-export { MemoryStore } from './memory-store.ts'
 export { checkSerialization } from './serialization.ts'
 export { type AwaitOptions, type Fishing, TestProbe, type TimeFrame } from './test-probe.ts'

@@ -1,4 +1,5 @@
-import { type ActorRef, type ActorSystem, Behaviors, reasonOf } from '@troupe/actor'
+import { type ActorRef, type ActorSystem, Behaviors } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { refsAcceptingUndefined, tracerOf, typeOf, asWatchable } from '@troupe/actor/spi'
 import { types } from 'node:util'
 import { type Duration, durationMs } from './duration.ts'

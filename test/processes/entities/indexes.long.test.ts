@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import type { IndexStore, PersistenceStore } from '@troupe/persistence'
-import { lmdbLayout } from '@troupe/persistence/lmdb'
+import { lmdbLayout } from '@troupe/persistence/lmdb/spi'
 import { open } from 'lmdb'
 import { describe, expect, it } from 'vitest'
 import { openStore } from '../../../packages/troupe/src/store/open-store.ts'

@@ -22,6 +22,7 @@ const NEEDS_ANOTHER_PACKAGE: ReadonlySet<string> = new Set([
   'actor/opentelemetry',
   'actor/prometheus',
   'persistence/lmdb',
+  'persistence/lmdb/spi',
   'persistence/postgres',
   'replicator/lmdb',
   'replicator/postgres',

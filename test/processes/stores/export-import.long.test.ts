@@ -3,7 +3,7 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import type { PersistenceStore, Write } from '@troupe/persistence'
-import { lmdbLayout } from '@troupe/persistence/lmdb'
+import { lmdbLayout } from '@troupe/persistence/lmdb/spi'
 import { open } from 'lmdb'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import {

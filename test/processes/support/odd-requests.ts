@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { KeyedRandom } from 'troupe/testkit'
+import { KeyedRandom } from '@troupe/testkit/spi'
 import { CLOSE, frame, PING, TEXT } from './raw-stranger.ts'
 
 export interface Port {

@@ -74,17 +74,7 @@ it('the API reference documents each entry point of the troupe package and its p
   // These are marked `@internal`.
   expect(exported.filter((name) => !documented.has(name)).sort()).toEqual([
     'troupe/crdt crdtTypeNamed',
-    'troupe/crdt elementKey',
-    'troupe/persistence indexRules',
-    'troupe/persistence isKeyBefore',
-    'troupe/persistence/lmdb lmdbLayout',
-    'troupe/persistence/postgres postgresLayout',
-    'troupe/persistence/postgres postgresRowsLayout',
-    'troupe/persistence/postgres postgresTags',
-    'troupe/replicator/postgres postgresLayout',
     'troupe/testkit HeapTimers',
-    'troupe/testkit/cluster MessageLog',
-    'troupe/testkit/simulation simulationFailure',
   ])
 })
 

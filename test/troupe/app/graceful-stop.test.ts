@@ -1,8 +1,8 @@
 import { defineApp, entity } from 'troupe'
-import { shardOf } from 'troupe/sharding'
 import { type TestAppOptions, testApp } from 'troupe/test'
 import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, it } from 'vitest'
+import { shardOf } from '../../../packages/sharding/src/shard-id.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const IDS = Array.from({ length: 24 }, (_, i) => `job-${i}`)

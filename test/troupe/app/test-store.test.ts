@@ -1,7 +1,7 @@
 import { memoryStore, type Write } from 'troupe/persistence'
 import { describe, expect, it } from 'vitest'
 import { KeyedRandom } from '../../../packages/testkit/src/keyed-random.ts'
-import { MemoryStore } from 'troupe/testkit'
+import { MemoryStore } from '@troupe/testkit/spi'
 import { TestStore } from '../../../packages/troupe/src/test/test-store.ts'
 
 const IDS = Array.from({ length: 40 }, (_, i) => `${i}`)

@@ -20,7 +20,7 @@ import type {
 import { type ConsumerControllerSettings, consumerControllerSettings } from './settings.ts'
 
 export interface ConsumerControllerOptions<in out A> {
-  /** Overrides for `defaultConsumerControllerSettings`. */
+  /** Overrides for the default settings. */
   readonly settings?: Partial<ConsumerControllerSettings>
   /** Decodes chunked messages. It must match the codec of the producer's `chunking`. */
   readonly codec?: MessageCodec<A>

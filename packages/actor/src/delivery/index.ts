@@ -18,12 +18,7 @@ export type {
 export { ProducerController, type ProducerControllerCommand } from './producer-controller.ts'
 export type { ProducerControllerOptions } from './producer-driver.ts'
 export type { Entry, Payload, Restored } from './producer-window.ts'
-export {
-  type ConsumerControllerSettings,
-  defaultConsumerControllerSettings,
-  defaultProducerControllerSettings,
-  type ProducerControllerSettings,
-} from './settings.ts'
+export { type ConsumerControllerSettings, type ProducerControllerSettings } from './settings.ts'
 export {
   type Workers,
   type WorkerSource,

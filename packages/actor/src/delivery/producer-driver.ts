@@ -23,7 +23,7 @@ import { ValueAudit } from '../telemetry/value-audit.ts'
 
 /** Options for a producer controller. */
 export interface ProducerControllerOptions<in out A> {
-  /** Overrides for `defaultProducerControllerSettings`. */
+  /** Overrides for the default settings. */
   readonly settings?: Partial<ProducerControllerSettings>
   /** Preserves unconfirmed messages when the controller stops. Default: they are lost. */
   readonly durableQueue?: DurableProducerQueue<A>

@@ -1,4 +1,5 @@
-import { type ActorRef, type ActorSystem, reasonOf, type TimerTask } from '@troupe/actor'
+import type { ActorRef, ActorSystem, TimerTask } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { livenessMs, timerTask } from '@troupe/actor/spi'
 import { boolean, record } from '@troupe/crdt/wire'
 import type { Protocol } from '../links/protocol.ts'

@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/actor'
-import { type Crdt, crdtTypes, ORMap } from '@troupe/crdt'
-import { LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
+import { type Crdt, ORMap } from '@troupe/crdt'
+import { crdtTypes, LayoutReader, LayoutWriter } from '@troupe/crdt/spi'
 import { Undelivered } from '@troupe/actor/spi'
 import { findCrdtType } from './custom-crdts.ts'
 

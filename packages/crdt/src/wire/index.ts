@@ -15,6 +15,5 @@ export {
   uint,
   union,
 } from './combinators.ts'
-export { LayoutReader, LayoutWriter } from './layout.ts'
-export { checkValue, value, type ValueBounds } from './value.ts'
+export { value, type ValueBounds } from './value.ts'
 export { WireError, type WireErrorCode } from './wire-error.ts'

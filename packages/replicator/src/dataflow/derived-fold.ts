@@ -1,4 +1,5 @@
-import { elementKey, LWWRegister, type Replica } from '@troupe/crdt'
+import { LWWRegister, type Replica } from '@troupe/crdt'
+import { elementKey } from '@troupe/crdt/spi'
 import type { Fold } from './derived.ts'
 import type { SourceElement, SetChangeTracker } from './set-change-tracker.ts'
 

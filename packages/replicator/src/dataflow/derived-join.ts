@@ -1,4 +1,5 @@
-import { elementKey, ORSet, type Replica } from '@troupe/crdt'
+import { ORSet, type Replica } from '@troupe/crdt'
+import { elementKey } from '@troupe/crdt/spi'
 import type { JoinRule } from './derived.ts'
 import type { SourceElement, SetChangeTracker } from './set-change-tracker.ts'
 

@@ -1,4 +1,5 @@
-import { type Crdt, elementKey } from '@troupe/crdt'
+import type { Crdt } from '@troupe/crdt'
+import { elementKey } from '@troupe/crdt/spi'
 
 /** The methods required of a source set. */
 export type AnySetValue = Crdt & {

@@ -1,4 +1,5 @@
-import { type ActorContext, type ActorRef, reasonOf } from '@troupe/actor'
+import type { ActorContext, ActorRef } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { internal, isSharded, predecessorsOf, ReceptionistCore } from '@troupe/actor/spi'
 import type { Crdt } from '@troupe/crdt'
 import type { Key } from '../key.ts'

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
-import { KEY_LENGTH_MAX } from '../key.ts'
+import { KEY_LENGTH_MAX } from '../key-length.ts'
 import type { EncodedFact } from '../wire/facts.ts'
 
 /** One stored record of a durable key: some changes, or its deletion. */

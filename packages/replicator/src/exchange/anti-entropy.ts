@@ -1,4 +1,5 @@
-import { type Digest, isSameDigest } from '@troupe/crdt'
+import type { Digest } from '@troupe/crdt'
+import { isSameDigest } from '@troupe/crdt/spi'
 import type { Environment } from '../environment.ts'
 import { NO_CONTENT, type ReplicaTable } from '../table/replica-table.ts'
 import type { MessageOf, ReplicatorMessage } from '../wire/protocol.ts'

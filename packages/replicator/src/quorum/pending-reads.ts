@@ -1,7 +1,8 @@
 import type { TimerTask } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
-import { type Digest, isSameDigest } from '@troupe/crdt'
+import type { Digest } from '@troupe/crdt'
+import { isSameDigest } from '@troupe/crdt/spi'
 import type { Environment } from '../environment.ts'
 import type { MemberView } from '../exchange/member-view.ts'
 import {

@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import type { DurableKeys } from '../durable/durable-keys.ts'
 import {
   decodeCopy,

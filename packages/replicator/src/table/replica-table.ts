@@ -1,14 +1,7 @@
 import type { ValueAudit } from '@troupe/actor/spi'
-import {
-  type Crdt,
-  type CrdtType,
-  type Digest,
-  DigestTree,
-  type Hashed,
-  isSameDigest,
-  type Replica,
-} from '@troupe/crdt'
-import { ByteReader, LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
+import type { Crdt, CrdtType, Digest, Replica } from '@troupe/crdt'
+import { DigestTree, type Hashed, isSameDigest, LayoutReader, LayoutWriter } from '@troupe/crdt/spi'
+import { ByteReader } from '@troupe/crdt/wire'
 import { findCrdtType } from '@troupe/cluster/spi'
 import { ReplicatorError } from '../errors.ts'
 import type { AnyKey } from '../key.ts'

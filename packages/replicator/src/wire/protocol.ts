@@ -13,7 +13,7 @@ import {
   uint,
   union,
 } from '@troupe/crdt/wire'
-import { KEY_LENGTH_MAX } from '../key.ts'
+import { KEY_LENGTH_MAX } from '../key-length.ts'
 import { MESSAGE_BYTES_LIMIT } from '../settings.ts'
 import { REFUSAL_REASONS, type RefusalReason } from '../table/replica-table.ts'
 import { type SettingsReport, PUSH_TARGETS } from './common-settings.ts'

@@ -31,7 +31,7 @@ export interface DaemonOptions<M> {
   readonly stopMessage?: M
   /** Workers run on nodes with this role only. Default: on every node. */
   readonly role?: string
-  /** Overrides for `defaultShardingSettings`. */
+  /** Overrides for the default settings. */
   readonly settings?: Partial<ShardingSettings>
 }
 

@@ -8,7 +8,7 @@ export type {
   Receipt,
   Reminder,
 } from './messages.ts'
-export { defaultShardingProducerSettings, type ShardingProducerSettings } from './settings.ts'
+export { type ShardingProducerSettings } from './settings.ts'
 export { type Delivered, ShardingConsumerController } from './sharding-consumer-controller.ts'
 export {
   ShardingProducerController,

@@ -1,4 +1,4 @@
-import { assert } from '@troupe/actor'
+import { assert } from '@troupe/actor/spi'
 import type { Addressed } from './messages.ts'
 
 /** A message with its target entity and sequence number. */

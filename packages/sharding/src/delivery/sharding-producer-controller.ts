@@ -35,7 +35,7 @@ export type ShardingProducerCommand<A> =
 
 /** Options for `ShardingProducerController.create`. */
 export interface ShardingProducerOptions<in out A> {
-  /** Overrides for `defaultShardingProducerSettings`. */
+  /** Overrides for the default settings. */
   readonly settings?: Partial<ShardingProducerSettings>
   /** Persists unconfirmed messages. By default, they are lost when the controller stops. */
   readonly durableQueue?: DurableProducerQueue<Addressed<A>>

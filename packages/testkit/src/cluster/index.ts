@@ -1,5 +1,4 @@
 export type { Duration } from '../duration.ts'
-export { MessageLog } from './message-log.ts'
 export type {
   DiagramFilter,
   HeldMessage,
@@ -8,7 +7,6 @@ export type {
   ReceivedMessage,
   SentMessage,
 } from './message-types.ts'
-export { MemoryLeases } from './memory-lease.ts'
 export { type DiskHost, type DiskTrouble, SimulatedDisk } from './simulated-disk.ts'
 export { type Delay, type NodeName, SimulatedNetwork, type Undo } from './simulated-network.ts'
 export { SimulatedNode, type SimulatedNodeOptions } from './simulated-node.ts'

@@ -1,4 +1,5 @@
-import { type ActorSystem, reasonOf } from '@troupe/actor'
+import type { ActorSystem } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import {
   type Arrival,
   checkKnownOptions,

@@ -1,5 +1,5 @@
 /** Formats recorded messages for failure reports and diagrams. */
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { messageText, type TracedMessage } from '@troupe/actor/spi'
 
 export interface Entry {

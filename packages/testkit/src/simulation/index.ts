@@ -8,7 +8,6 @@ export {
   type SimulationOptions,
 } from './run-simulation.ts'
 export { readReplay, type Replay, writeReplay } from './replay-file.ts'
-export { type Shrunk, shrink } from './shrink.ts'
-export type { PlayOptions, Remains } from './check-simulation.ts'
-export { simulation, simulationFailure } from './simulation.ts'
+export type { PlayOptions } from './check-simulation.ts'
+export { simulation } from './simulation.ts'
 export type { Story } from './story-book.ts'

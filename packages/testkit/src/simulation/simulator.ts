@@ -13,6 +13,5 @@ export {
   type SimulationOptions,
 } from './run-simulation.ts'
 export { readReplay, type Replay, writeReplay } from './replay-file.ts'
-export { type Shrunk, shrink } from './shrink.ts'
 export type { Story } from './story-book.ts'
 export { checkSimulation, type PlayOptions } from './check-simulation.ts'

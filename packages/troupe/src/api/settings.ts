@@ -1,11 +1,8 @@
 import type { ActorSystemOptions } from '@troupe/actor'
 import { checkKnownOptions } from '@troupe/actor/spi'
 import type { ClusterSettings } from '@troupe/cluster'
-import {
-  defaultReplicatorSettings,
-  type DurableSettings,
-  type ReplicatorSettings,
-} from '@troupe/replicator'
+import type { DurableSettings, ReplicatorSettings } from '@troupe/replicator'
+import { defaultReplicatorSettings } from '@troupe/replicator/spi'
 import type { ShardingSettings } from '@troupe/sharding'
 import { TroupeError } from '../errors.ts'
 

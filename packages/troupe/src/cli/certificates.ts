@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import type { Cluster, TlsSettings } from '@troupe/cluster'
 import { readFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { TroupeError } from '../errors.ts'
 import { explain } from '../launcher/explain.ts'
 import { compileAndLoad } from '../loader/load-app.ts'

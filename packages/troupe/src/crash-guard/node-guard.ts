@@ -1,4 +1,5 @@
-import { type ActorSystem, type Logger, reasonOf } from '@troupe/actor'
+import type { ActorSystem, Logger } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import type { Cluster } from '@troupe/cluster'
 import { type App, definitionsOf } from '../api/app.ts'

@@ -1,4 +1,5 @@
-import { ActorError, reasonOf } from '@troupe/actor'
+import { ActorError } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { PersistenceError } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
 

@@ -1,4 +1,5 @@
-import { type ActorRef, type Logger, reasonOf } from '@troupe/actor'
+import type { ActorRef, Logger } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { runOutsideAsyncContext } from '@troupe/actor/spi'
 import {
   type Loaded,

@@ -2,7 +2,8 @@
  * Inspects and messages the app's actors by name. Inspection reads an actor's internals directly, so it starts no actor
  * and works for a stuck one.
  */
-import { ActorError, type ActorRef, reasonOf } from '@troupe/actor'
+import { ActorError, type ActorRef } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import {
   type ActorCell,
   ActorTimer,

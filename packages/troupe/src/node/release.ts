@@ -1,4 +1,5 @@
-import { type Cluster, defaultClusterSettings } from '@troupe/cluster'
+import type { Cluster } from '@troupe/cluster'
+import { defaultClusterSettings } from '@troupe/cluster/spi'
 
 export function releaseOf({ selfMember }: Cluster): { appVersion?: string } {
   const appVersion = selfMember?.appVersion

@@ -1,5 +1,5 @@
 /** Checks a store's items against an app, for `troupe check`. Items are checked one at a time, to save memory. */
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { type App, definitionsOf, listingsOf } from '../api/app.ts'
 import { Definition } from '../api/entity.ts'
 import { missingFields, tooNew, upgradeState } from '../entity/upgrade.ts'

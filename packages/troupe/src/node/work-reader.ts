@@ -1,5 +1,5 @@
 /** Reads reminders, sends and tasks directly from the store, without activating entities or fencing their owners. */
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import type { Due, DueQuery, Persistence, Stored } from '@troupe/persistence'
 import type { Environment } from '../entity/environment.ts'
 import { decodeRecord, type EntityRecord, readable, unqualified } from '../record/record.ts'

@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import type { IndexEntry } from '@troupe/persistence'
 import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'

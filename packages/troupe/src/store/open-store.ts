@@ -1,4 +1,5 @@
-import { type Platform, reasonOf } from '@troupe/actor'
+import type { Platform } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { Slots, SlotStore } from '@troupe/replicator/spi'
 import { join } from 'node:path'

@@ -2,7 +2,8 @@
  * Checks that a custom store's `rows` and `write` address the same records, since a wrapper may rewrite ids in only one
  * of them.
  */
-import { nodePlatform, type Platform, type Random, reasonOf } from '@troupe/actor'
+import { nodePlatform, type Platform, type Random } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore, RowStore } from '@troupe/persistence'
 

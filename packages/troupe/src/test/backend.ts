@@ -1,7 +1,6 @@
 import type { ActorSystem, Random } from '@troupe/actor'
-import type { MessageLog } from '@troupe/testkit/cluster'
 import type { ClusterSettings } from '@troupe/cluster'
-import { warnOfEmptyCheck } from '@troupe/testkit/spi'
+import { type MessageLog, warnOfEmptyCheck } from '@troupe/testkit/spi'
 import { type App, localRoles } from '../api/app.ts'
 import { rolesHeld } from '../api/roles.ts'
 import { portableCluster } from '../api/settings.ts'

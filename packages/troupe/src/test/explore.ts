@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
 import { type FaultPoint, matcherOf } from '@troupe/testkit/spi'
 import type { App } from '../api/app.ts'

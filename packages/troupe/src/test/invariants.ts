@@ -1,6 +1,6 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
-import type { MessageLog } from '@troupe/testkit/cluster'
+import type { MessageLog } from '@troupe/testkit/spi'
 import { warnOfEmptyCheck } from '@troupe/testkit/spi'
 import { TroupeError } from '../errors.ts'
 import { printable } from '../terminal.ts'

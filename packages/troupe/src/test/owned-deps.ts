@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { isDoneWithin } from '@troupe/testkit/spi'
 import { type CreatedDep, disposerOf } from '../node/disposer.ts'
 

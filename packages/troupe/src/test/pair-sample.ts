@@ -1,4 +1,4 @@
-import { KeyedRandom } from '@troupe/testkit'
+import { KeyedRandom } from '@troupe/testkit/spi'
 import type { PlannedFault } from './planned-faults.ts'
 
 /**

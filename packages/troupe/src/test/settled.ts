@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
 import { printable } from '../terminal.ts'
 import { qualified } from '../record/record.ts'

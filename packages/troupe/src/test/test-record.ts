@@ -1,7 +1,7 @@
 /** Records a test app's timeline, and the errors that reached no caller. */
 import type { ActorSystem } from '@troupe/actor'
 import { topLevelNameOf, type Mistake, unsuppressed } from '@troupe/actor/spi'
-import type { MessageLog } from '@troupe/testkit/cluster'
+import type { MessageLog } from '@troupe/testkit/spi'
 import { inspect } from 'node:util'
 import { printable, printableLines } from '../terminal.ts'
 import { timelineLines } from '../entity/timeline/text.ts'

@@ -6,16 +6,8 @@ import {
   mergeState,
   type Replica,
 } from '@troupe/crdt'
-import {
-  ByteReader,
-  type Codec,
-  LayoutReader,
-  LayoutWriter,
-  list,
-  map,
-  optional,
-  record,
-} from '@troupe/crdt/wire'
+import { ByteReader, type Codec, list, map, optional, record } from '@troupe/crdt/wire'
+import { LayoutReader, LayoutWriter } from '@troupe/crdt/spi'
 import type { AnyKey } from '@troupe/replicator/keys'
 import {
   checkOf,

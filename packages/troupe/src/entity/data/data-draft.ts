@@ -1,4 +1,5 @@
-import { isKeyBefore, type Row, type RowRange } from '@troupe/persistence'
+import type { Row, RowRange } from '@troupe/persistence'
+import { isKeyBefore } from '@troupe/persistence/spi'
 import type { Defaults } from '../../api/defaults.ts'
 import { TroupeError } from '../../errors.ts'
 import { decode, encode } from '../../values.ts'

@@ -1,4 +1,5 @@
-import { type ActorRef, Behaviors, reasonOf, Receptionist, ServiceKey } from '@troupe/actor'
+import { type ActorRef, Behaviors, Receptionist, ServiceKey } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import {
   runOutsideAsyncContext,
   type Figure,

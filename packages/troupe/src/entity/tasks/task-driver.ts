@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { runOutsideAsyncContext, tellIgnoringCapacity } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
 import { type Failure, toFailure, withCause } from '../../record/failure.ts'

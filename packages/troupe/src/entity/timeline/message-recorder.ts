@@ -1,4 +1,5 @@
-import { type ActorSystem, type Clock, reasonOf } from '@troupe/actor'
+import type { ActorSystem, Clock } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import {
   topLevelNameOf,
   hasTypeField,

@@ -1,4 +1,5 @@
-import { isKeyBefore, type Row, type RowRange } from '@troupe/persistence'
+import type { Row, RowRange } from '@troupe/persistence'
+import { isKeyBefore } from '@troupe/persistence/spi'
 import type { KeyRange } from '../record.ts'
 import type { Changes } from './entity-data.ts'
 import { textOf } from './layout.ts'

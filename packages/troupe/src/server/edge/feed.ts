@@ -1,5 +1,5 @@
 import { type Crdt, formatDigest } from '@troupe/crdt'
-import { LayoutWriter } from '@troupe/crdt/wire'
+import { LayoutWriter } from '@troupe/crdt/spi'
 import { checkOf, type Cursor, type Delta } from '../../edge/protocol.ts'
 
 /**

@@ -1,7 +1,7 @@
 import type { Crdt } from '@troupe/crdt'
 import { decode, encode, WireError } from '@troupe/crdt/wire'
 import { ReplicatorError } from '@troupe/replicator'
-import { KEY_LENGTH_MAX } from '@troupe/replicator/keys'
+import { KEY_LENGTH_MAX } from '@troupe/replicator/spi'
 import { EdgeError } from '../../edge/errors.ts'
 import {
   Close,

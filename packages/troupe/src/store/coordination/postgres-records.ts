@@ -4,8 +4,11 @@ import {
   type PostgresLayout,
   postgresMigrationSql,
 } from '@troupe/actor/spi'
-import { postgresLayout as entityLayout, postgresRowsLayout } from '@troupe/persistence/postgres'
-import { postgresLayout as keyLayout } from '@troupe/replicator/postgres'
+import {
+  postgresLayout as entityLayout,
+  postgresRowsLayout,
+} from '@troupe/persistence/postgres/spi'
+import { postgresLayout as keyLayout } from '@troupe/replicator/postgres/spi'
 import pg from 'pg'
 import { TroupeError } from '../../errors.ts'
 import type { Records, StoredRecord } from './records.ts'

@@ -5,7 +5,7 @@
  * all earlier lines. The checksum reveals where a line was changed, removed, repeated or moved. It ignores line endings
  * and blank lines.
  */
-import { indexRules } from '@troupe/persistence'
+import { indexRules } from '@troupe/persistence/spi'
 import { crc32 } from 'node:zlib'
 import { isEmbeddable } from './embeddable.ts'
 import { addTo, type Counts, describe, type Item, noCounts, quoted } from './items.ts'

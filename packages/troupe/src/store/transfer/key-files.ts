@@ -1,9 +1,9 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { LmdbPages, type LmdbTree } from '@troupe/actor/spi'
-import { lmdbLayout } from '@troupe/persistence/lmdb'
+import { lmdbLayout } from '@troupe/persistence/lmdb/spi'
 import { DamagedCopy, type Slots } from '@troupe/replicator/spi'
 import type { Key } from './items.ts'
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { checkLmdbFile, type LmdbPages, type LmdbTree } from '@troupe/actor/spi'
-import { lmdbLayout } from '@troupe/persistence/lmdb'
+import { lmdbLayout } from '@troupe/persistence/lmdb/spi'
 import { open, type RootDatabase } from 'lmdb'
 
 export const STATE_FILE = 'state.mdb'

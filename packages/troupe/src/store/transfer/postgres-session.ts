@@ -1,6 +1,9 @@
 import { PostgresDatabase, type PostgresLayout } from '@troupe/actor/spi'
-import { postgresLayout as entityLayout, postgresRowsLayout } from '@troupe/persistence/postgres'
-import { postgresLayout as keyLayout } from '@troupe/replicator/postgres'
+import {
+  postgresLayout as entityLayout,
+  postgresRowsLayout,
+} from '@troupe/persistence/postgres/spi'
+import { postgresLayout as keyLayout } from '@troupe/replicator/postgres/spi'
 import type { Socket } from 'node:net'
 import pg from 'pg'
 import { TroupeError } from '../../errors.ts'

@@ -1,4 +1,4 @@
-import { postgresTags } from '@troupe/persistence/postgres'
+import { unpackTags } from '@troupe/persistence/postgres/spi'
 import type { Item, Source } from './items.ts'
 import { type Fields, PostgresSession } from './postgres-session.ts'
 import { RECORDS, settingItems, slotItems } from './settings.ts'
@@ -57,7 +57,7 @@ export class PostgresSource implements Source {
         kind: 'entity',
         id: fields.text(),
         revision: fields.number() as number,
-        ...postgresTags.unpack(fields.texts() as string[]),
+        ...unpackTags(fields.texts() as string[]),
         deleted: fields.number() === 0 || undefined,
         dueAt: fields.number(),
         expiresAt: fields.number(),

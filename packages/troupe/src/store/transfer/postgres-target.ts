@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import { postgresTags } from '@troupe/persistence/postgres'
+import { packTags } from '@troupe/persistence/postgres/spi'
 import { notOpened } from '../open-store.ts'
 import { PostgresRecords } from '../coordination/postgres-records.ts'
 import { APP, UNFINISHED_IMPORT } from '../coordination/records.ts'
@@ -107,7 +107,7 @@ export class PostgresTarget implements Target {
           .bigint(item.revision)
           .bigint(0)
           .boolean(item.deleted !== true)
-        rows.texts(postgresTags.pack(item.tags as string[], item.indexes))
+        rows.texts(packTags(item.tags as string[], item.indexes))
         rows.bytes(item.bytes).int(item.version).bigint(item.stateRevision)
         rows.time(item.writtenAtUs).bigint(item.dueAt).bigint(item.expiresAt)
         if (item.deleted !== true) this.#index(item)

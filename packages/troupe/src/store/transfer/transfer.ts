@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { reasonOf } from '@troupe/actor/spi'
 import { isPostgres } from '../store-setting.ts'
 import { TroupeError } from '../../errors.ts'
 import { DraftFile, type InputFile, isStoreFile, openInput } from './export-file.ts'
