@@ -1,5 +1,6 @@
 import type { ActorRef, Behavior } from '@troupe/actor'
 import { checkName, checkKnownOptions } from '@troupe/actor/spi'
+import type { DistributedData } from '@troupe/replicator'
 import { ShardingError } from './errors.ts'
 import { kafkaPartitionOf, type ShardId, shardOf } from './shard-id.ts'
 
@@ -94,7 +95,8 @@ export const EntityType: {
    * type, id)`.
    *
    * An actor starts with its first message. `behavior` runs then, and again after each passivation, move or
-   * failure, so state in memory starts empty. For stored state, use `entity()` or `DurableState`.
+   * failure, so state in memory starts empty. For stored state, use `entity()` or `DurableState`. `behavior` gets the
+   * {@link EntityContext}, and this node's replicated `data`.
    *
    * @example
    * ```ts
@@ -106,7 +108,7 @@ export const EntityType: {
    */
   create<M>(
     name: string,
-    behavior: (entity: EntityContext) => Behavior<M>,
+    behavior: (entity: EntityContext & { readonly data: DistributedData }) => Behavior<M>,
     options?: EntityTypeOptions<M>,
   ): EntityType<M>
 } = {
@@ -121,7 +123,8 @@ export const EntityType: {
     }
     return {
       name,
-      behavior,
+      // The region adds `data` to each context. `EntityContext` lacks it, so that a test can build one without a node.
+      behavior: behavior as (entity: EntityContext) => ReturnType<typeof behavior>,
       stopMessage,
       shardOf: shardBy === undefined ? shardOfKey : (id, shards) => shardOfKey(shardBy(id), shards),
     }
