@@ -43,6 +43,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/persistence/src/lmdb-writer.ts',
   'packages/persistence/src/postgres-store.ts',
   'packages/replicator/src/lmdb-store.ts',
+  'packages/testkit/src/cluster/host-guard.ts',
   'packages/testkit/src/cluster/http-requests.ts',
   'packages/testkit/src/cluster/http-sockets.ts',
   'packages/testkit/src/cluster/real-work.ts',

@@ -1,15 +1,15 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { defaultActorSettings } from '@troupe/actor'
+import { defaultActorSettings } from '../../packages/actor/src/settings.ts'
 import {
   defaultConsumerControllerSettings,
   defaultProducerControllerSettings,
-} from '@troupe/actor/delivery'
-import { defaultClusterSettings } from '@troupe/cluster'
-import { defaultPersistenceSettings } from '@troupe/persistence'
-import { defaultReplicatorSettings } from '@troupe/replicator'
-import { defaultShardingSettings } from '@troupe/sharding'
-import { defaultShardingProducerSettings } from '@troupe/sharding/delivery'
+} from '../../packages/actor/src/delivery/settings.ts'
+import { defaultClusterSettings } from '@troupe/cluster/spi'
+import { defaultPersistenceSettings } from '../../packages/persistence/src/settings.ts'
+import { defaultReplicatorSettings } from '@troupe/replicator/spi'
+import { defaultShardingSettings } from '../../packages/sharding/src/settings.ts'
+import { defaultShardingProducerSettings } from '../../packages/sharding/src/delivery/settings.ts'
 import { describe, expect, it } from 'vitest'
 import { root, sourcesIn } from './repository.ts'
 

@@ -31,7 +31,11 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 /** The top layers may import whatever their manifest declares. */
 function declaredBy(workspace: string): readonly string[] {
   const manifest = JSON.parse(readFileSync(join(root, workspace, 'package.json'), 'utf8'))
-  return Object.keys({ ...manifest.dependencies, ...manifest.devDependencies })
+  return Object.keys({
+    ...manifest.dependencies,
+    ...manifest.devDependencies,
+    ...manifest.peerDependencies,
+  })
 }
 
 /** What single files may import beyond that: entries of their own, so that nobody loads it who did not ask. */
@@ -93,8 +97,7 @@ function violationsIn(file: SourceFile): string[] {
   for (const request of importsOf(file)) checkImport(file, request, report)
   for (const { start, entries } of module.staticExports) {
     for (const { importName, exportName } of entries) {
-      // `entity-type.ts` is no entry point, and needs `export *` to give a binding another type.
-      const isAlias = /^packages\/troupe\/src\/(layers\/|actors\/entity-type\.ts$)/.test(file.path)
+      const isAlias = file.path.startsWith('packages/troupe/src/layers/')
       if (!isAlias && (importName.kind === 'AllButDefault' || importName.kind === 'All'))
         report(start, 'export * hides what is public; name the exports')
       if (exportName.kind === 'Default' && isShipped(file) && !file.path.endsWith('/app.ts'))

@@ -9,11 +9,9 @@ export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}` | Tem
  * @inline
  */
 interface TemporalDuration {
-  readonly weeks: number
-  readonly months: number
-  readonly years: number
-  with(fields: { weeks: number }): TemporalDuration
-  total(unit: 'millisecond'): number
+  /** Tells it from other objects. */
+  readonly [Symbol.toStringTag]: 'Temporal.Duration'
+  /** Returns its ISO 8601 form, such as `PT10S`. */
   toString(): string
 }
 
@@ -30,9 +28,10 @@ function parsed(duration: string | TemporalDuration): number {
     const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(duration)
     return Number(match?.[1]) * (UNITS_MS[match?.[2] ?? ''] ?? Number.NaN)
   }
-  if (duration?.years !== 0 || duration.months !== 0) return Number.NaN
+  const span = duration as Temporal.Duration | undefined
+  if (span?.years !== 0 || span.months !== 0) return Number.NaN
   // `total` takes a day as 24 hours, but refuses weeks.
-  return duration.weeks * 7 * 86_400_000 + duration.with({ weeks: 0 }).total('millisecond')
+  return span.weeks * 7 * 86_400_000 + span.with({ weeks: 0 }).total('millisecond')
 }
 
 const UNITS_MS: Readonly<Record<string, number>> = {

@@ -9,12 +9,11 @@ export interface IndexTable<State> {
 }
 
 /** Any prefix of the tuple that an index function returns. */
-export type IndexPrefix<Index> = Index extends (state: never) => infer Parts
-  ? Prefix<Exclude<Parts, undefined>>
+export type IndexPrefix<Index> = Index extends (state: never) => infer Result
+  ? Exclude<Result, undefined> extends infer Parts
+    ? { readonly [I in keyof Parts]?: Parts[I] extends Moment ? Moment : Parts[I] }
+    : never
   : never
-
-/** @inline */
-type Prefix<Parts> = { readonly [I in keyof Parts]?: Parts[I] extends Moment ? Moment : Parts[I] }
 
 /** The timeout and abort signal of `list` and `find`. */
 export interface ReadOptions {
