@@ -62,7 +62,8 @@ export function dispatchTo(handlers: Readonly<Record<string, Handler>>): Handler
 
 /** Detects what every object inherits, such as `toString`. A class's methods are handlers. */
 function isInherited(handlers: object, type: string): boolean {
-  return INHERITED.has(type) && !Object.hasOwn(handlers, type)
+  // No such name starts with a capital, so most types need no lookup.
+  return type.charCodeAt(0) > CAPITAL_Z && INHERITED.has(type) && !Object.hasOwn(handlers, type)
 }
 
 function reply(message: Request, result: unknown): unknown {
@@ -81,4 +82,5 @@ interface Request {
   readonly replyTo?: ActorRef<unknown>
 }
 
+const CAPITAL_Z = 0x5a
 const INHERITED: ReadonlySet<string> = new Set(Object.getOwnPropertyNames(Object.prototype))

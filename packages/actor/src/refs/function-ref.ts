@@ -68,7 +68,7 @@ export class FunctionRef extends TempRef implements LocalRef {
 
   /** Unpublishes the adapter and notifies its watchers, after the owner has stopped. */
   terminate(): void {
-    if (this.#isPublished) this.#owner.system.unpublish(this.#tempName)
+    if (this.#isPublished) this.#owner.system.publishedRefs.delete(this.#tempName)
     for (const watcher of this.#watchers?.values() ?? []) {
       watcher.tellSystem(new SystemMessage('DeathNotice', this))
     }
@@ -79,7 +79,7 @@ export class FunctionRef extends TempRef implements LocalRef {
     if (this.#isPublished || this.isTerminated) return
     this.#isPublished = true
     this.#registerWithOwner()
-    this.#owner.system.publish(this.#tempName, this)
+    this.#owner.system.publishedRefs.add(this.#tempName, this)
   }
 
   get isPublished(): boolean {

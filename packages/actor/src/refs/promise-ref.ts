@@ -338,17 +338,15 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
 
   publish(): void {
     if (this.isPublished || this.isTerminated) return
-    const name = this.system.nextTempName()
-    ;(this.askExtras ??= new AskExtras()).tempName = name
-    this.system.publish(name, this)
+    ;(this.askExtras ??= new AskExtras()).publishedAs = this.system.publishedRefs.addAsk(this)
   }
 
   get isPublished(): boolean {
-    return this.askExtras !== null && this.askExtras.tempName !== undefined
+    return this.askExtras !== null && this.askExtras.publishedAs > 0
   }
 
   get path(): string {
-    return `/temp/${this.askExtras?.tempName ?? '$ask'}`
+    return this.isPublished ? `/temp/q${this.askExtras?.publishedAs}` : '/temp/$ask'
   }
 
   get identity(): unknown {
@@ -422,7 +420,8 @@ class AskExtras {
   attemptNumber = 1
   retriesTimeouts = true
   attempt: Attempt | undefined = undefined
-  tempName: string | undefined = undefined
+  /** The ask's number in `PublishedRefs`, or 0. */
+  publishedAs = 0
   watchers: Map<unknown, InternalRef> | undefined = undefined
   removeAbortListener: (() => void) | undefined = undefined
   onReply: ((reply: unknown) => void) | undefined = undefined
@@ -469,7 +468,7 @@ function settleExtras(
     askExtras.onReply(outcome)
   askExtras.onReply = undefined
   askExtras.removeAbortListener?.()
-  if (askExtras.tempName !== undefined) system.unpublish(askExtras.tempName)
+  if (askExtras.publishedAs > 0) system.publishedRefs.deleteAsk(askExtras.publishedAs)
   const { watchers } = askExtras
   if (watchers === undefined) return
   for (const watcher of watchers.values()) {

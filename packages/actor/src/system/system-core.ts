@@ -16,6 +16,7 @@ import type { Platform } from '../platform.ts'
 import { CallSites } from '../refs/call-sites.ts'
 import { type LocalRef, setCustomInspect, SystemMessage } from '../refs/internal-ref.ts'
 import { type NodeName, PromiseRef, type TargetLocation } from '../refs/promise-ref.ts'
+import { PublishedRefs, TEMP_PATH } from '../refs/published-refs.ts'
 import type { ActorSettings } from '../settings.ts'
 import { FailingAskMonitor } from '../telemetry/failing-asks.ts'
 import { RateLimitedLog } from '../telemetry/log-limit.ts'
@@ -53,7 +54,8 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly coordinatedShutdown: CoordinatedShutdown
   readonly whenTerminated: Promise<void>
   readonly observer: Observer | undefined
-  readonly ignoreRef: IgnoreRef = new IgnoreRef((name, ref) => this.publish(name, ref))
+  readonly publishedRefs: PublishedRefs<PromiseRef> = new PublishedRefs()
+  readonly ignoreRef: IgnoreRef = new IgnoreRef((name, ref) => this.publishedRefs.add(name, ref))
   readonly dispatcher: Dispatcher
   /** The location of each proxy's destination, which asks to the proxy treat as their real target. */
   readonly proxyTargets: Map<ActorRef<never>, TargetLocation> = new Map()
@@ -86,10 +88,8 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly #guardian: ActorCell
   readonly systemGuardian: ActorCell
   readonly #extensions = new Map<string, unknown>()
-  readonly #publishedRefs = new Map<string, LocalRef>()
   #hasLoggerFailed = false
   #uidCounter = 0
-  #tempNameCounter = 0
   #resolveTerminated: () => void = () => {}
 
   constructor(guardian: Kind, name: string, parts: Parts) {
@@ -272,29 +272,15 @@ export class SystemCore implements ActorSystem<unknown> {
     return ++this.#uidCounter
   }
 
-  nextTempName(): string {
-    return `q${++this.#tempNameCounter}`
-  }
-
-  /** Makes a ref that is not an actor reachable under `/temp/name`. */
-  publish(name: string, ref: LocalRef): void {
-    this.#publishedRefs.set(name, ref)
-  }
-
-  unpublish(name: string): void {
-    this.#publishedRefs.delete(name)
-  }
-
   /** Fails the pending asks whose targets are on a lost node. */
   failAsksToLostNodes(isLost: (node: NodeName) => boolean): void {
-    for (const ref of this.#publishedRefs.values())
-      if (ref instanceof PromiseRef) ref.failIfNodeLost(isLost)
+    for (const ref of this.publishedRefs.asks) ref.failIfNodeLost(isLost)
   }
 
   /** Returns the running actor or published ref at `path`, if any. */
   find(path: string): LocalRef | undefined {
     // Fast path, taken by every reply from another node.
-    if (path.startsWith(PUBLISHED)) return this.#publishedRefs.get(path.slice(PUBLISHED.length))
+    if (path.startsWith(TEMP_PATH)) return this.publishedRefs.find(path)
     const [, top, ...rest] = path.split('/')
     let cell = this.#root.child(top ?? '') as ActorCell | undefined
     for (const name of rest) cell = cell?.child(name) as ActorCell | undefined
@@ -311,6 +297,5 @@ export class SystemCore implements ActorSystem<unknown> {
 }
 
 const BEING_MADE = Symbol('being made')
-const PUBLISHED = '/temp/'
 
 setCustomInspect(SystemCore)

@@ -74,7 +74,9 @@ export class Delivery {
   /** Finds a local actor for a peer. Returns a `DeadRef` unless the actor's ref has left the process before. */
   findLocalRef(path: string, uid: number): LocalRef | DeadRef {
     const system = this.#system as SystemCore
-    const ref = (uid === 0 ? system.singletonInlets.get(path) : undefined) ?? system.find(path)
+    const found = system.find(path)
+    // A reply's address also has the uid 0. Looking it up among the inlets would hash its path.
+    const ref = uid === 0 && found?.uid !== 0 ? system.singletonInlets.get(path) : found
     if (ref !== undefined && ref.uid === uid && ref.isPublished) return ref
     return new DeadRef(this.#system, path, uid)
   }
