@@ -85,7 +85,7 @@ export class MessageTracer {
   /** The running actor, as a sender. Undefined outside the app's actors. */
   get sender(): Sender | undefined {
     const actor = this.#host.dispatcher.current as Ref | null
-    const scope = currentScope()
+    const scope = scopes.getStore()
     if (actor === null || scope?.actor === actor) return scope?.sender
     const name = this.#appActorName(actor)
     if (name === undefined) return undefined
@@ -117,7 +117,7 @@ export class MessageTracer {
     const to = this.#appActorName(actor)
     const known = carried instanceof TracedContext ? carried : undefined
     if (to === undefined)
-      return known && isProxy(actor) ? runInScope({ actor, sender: known.sender }, run) : run()
+      return known && isProxy(actor) ? scopes.run({ actor, sender: known.sender }, run) : run()
     const from = isOwn ? { name: to, node } : known?.sender
     const reported =
       known?.stashedRecord ?? (from?.name === to ? this.#takeReply(message, to) : undefined)
@@ -143,7 +143,7 @@ export class MessageTracer {
       finished()
     }
     try {
-      const next = runInScope({ actor, sender, traced }, run)
+      const next = scopes.run({ actor, sender, traced }, run)
       if (next instanceof Promise) next.then(returned, failed)
       else returned(next)
       return next
@@ -164,7 +164,7 @@ export class MessageTracer {
 
   /** Runs a method or task of an `entity()` actor. `cause` identifies that run. */
   runAs<T>(actor: Ref, cause: string | undefined, run: () => T): T {
-    return runInScope(
+    return scopes.run(
       { actor, sender: { name: actorName(actor) ?? '', node: this.node, cause } },
       run,
     )
@@ -172,14 +172,14 @@ export class MessageTracer {
 
   /** Runs code outside any actor, whose messages come from `sender`. */
   sendAs<T>(sender: Sender | undefined, run: () => T): T {
-    return runInScope({ actor: null, sender }, run)
+    return scopes.run({ actor: null, sender }, run)
   }
 
   /**
    * Returns the context for a stashed message. The message being handled keeps its original sender and trace record.
    */
   contextForStash(message: unknown, carried: unknown): unknown {
-    const traced = currentScope()?.traced
+    const traced = scopes.getStore()?.traced
     if (!(carried instanceof TracedContext) || traced === undefined || traced.message !== message)
       return carried
     return Object.assign(new TracedContext(traced.sender, carried.carried), {
@@ -250,7 +250,7 @@ export class MessageTracer {
    * updated.
    */
   onSkipped(actor: Ref, message: unknown, reason: string): void {
-    const traced = currentScope()?.traced
+    const traced = scopes.getStore()?.traced
     if (traced === undefined || traced.message !== message)
       return this.onDropped(actor, message, reason)
     traced.outcome = 'Dropped'
@@ -259,7 +259,7 @@ export class MessageTracer {
 
   /** The actor whose handler runs the calling code, also after an `await`. */
   get runningActor(): unknown {
-    return currentScope()?.actor
+    return scopes.getStore()?.actor
   }
 
   /**
@@ -347,34 +347,8 @@ export class MessageTracer {
 /** The serializability check for a sharded actor's or singleton's reply, by reply ref. */
 const replyChecks = new WeakMap<Ref, (reply: unknown) => void>()
 const scopes = new AsyncLocalStorage<Scope | undefined>()
-let syncScope: Scope | undefined
-let followsAwaits = true
-
-/**
- * Sets whether senders are tracked across `await`. On Node.js 20, tracking slows every promise in the process, from an
- * app actor's next message until it is turned off.
- */
-export function setTracingAcrossAwait(isOn: boolean): void {
-  followsAwaits = isOn
-  if (!isOn) scopes.disable()
-}
 
 /** Runs code without a current sender, for a shared loop that one actor happens to start. */
 export function runOutsideActors<T>(run: () => T): T {
-  return currentScope() === undefined ? run() : runInScope(undefined, run)
-}
-
-function currentScope(): Scope | undefined {
-  return followsAwaits ? scopes.getStore() : syncScope
-}
-
-function runInScope<T>(scope: Scope | undefined, run: () => T): T {
-  if (followsAwaits) return scopes.run(scope, run)
-  const outer = syncScope
-  syncScope = scope
-  try {
-    return run()
-  } finally {
-    syncScope = outer
-  }
+  return scopes.getStore() === undefined ? run() : scopes.run(undefined, run)
 }

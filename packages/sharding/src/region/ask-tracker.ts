@@ -27,7 +27,7 @@ let activeTrackers = 0
  * Distinguishes asks sent by entities, which a handoff may have to serve, from new requests, which it must buffer.
  * There is one tracker per node, because entities ask across types.
  *
- * On Node.js 20 an enabled `AsyncLocalStorage` slows down every promise, so the tracker is only turned on when a
+ * Tracking adds more than half to the cost of a local sharded ask, so the tracker is only turned on when a
  * handoff, on this node or a peer, starts serving buffered asks.
  */
 export class AskTracker {

@@ -3,7 +3,6 @@ import { reasonOf } from '@troupe/actor/spi'
 import {
   type Arrival,
   checkKnownOptions,
-  setTracingAcrossAwait,
   messageBytes,
   type Mistake,
   mistakeListeners,
@@ -209,17 +208,12 @@ export class MessageLog {
     })
     tracer.isSimulated = this.#virtualWait !== undefined
     this.#failed.watch(system, node)
-    recordedNodes++
     return () => {
       const { reason, isFailure: isDowned } = system.coordinatedShutdown
       const how = isDowned ? `was downed: ${reason}` : reason === undefined ? 'crashed' : 'stopped'
       const text = `node ${node} ${how}`
       this.#ended.set(system, text)
       this.#ends = [...this.#ends.slice(1 - ENDS_MAX), { at: this.now(), text }]
-      if (--recordedNodes > 0) return
-      // Reset async context tracking, which slows promises, until a later test needs it.
-      setTracingAcrossAwait(false)
-      setTracingAcrossAwait(true)
     }
   }
 
@@ -508,8 +502,6 @@ function receivedOf({ at, traced }: Entry): ReceivedMessage {
 /** The node name recorded for the test's own actor system. */
 export const OUTSIDE_NODE = 'test'
 
-/** Counts the running nodes of all tests in this process. */
-let recordedNodes = 0
 const FORGOTTEN = { at: 0, order: 0, traced: {} as TracedMessage, bytes: 0 }
 const ENTRIES_MAX = 10_000
 const TYPES_MAX = 100

@@ -377,8 +377,6 @@ function isKeptFailure({ fingerprint, value }: Receipt): boolean {
 function asVolatile(call: Call, reply: Outcome, reach: Reach | undefined): Reply {
   if (call.chain && (reach?.hasNestedChange || (call.isForUser && reach?.hasReadCallId)))
     return { ...reply, isVolatile: true, hasNestedChange: true }
-  // Avoid object spread, which would take an eighth of a read-only call's time.
-  if (reply.type === 'Result') return { type: 'Result', value: reply.value, isVolatile: true }
   return { ...reply, isVolatile: true }
 }
 
