@@ -53,6 +53,8 @@ export function dispatchTo(handlers: Readonly<Record<string, Handler>>): Handler
     const handler = handlers[type]
     if (typeof handler !== 'function' || isInherited(handlers, type)) return UNHANDLED
     const result = handler.call(handlers, message, context)
+    // The usual end of a tell.
+    if (result === undefined && (message as Request).replyTo === undefined) return SAME
     return typeof result === 'object' &&
       typeof (result as PromiseLike<unknown> | null)?.then === 'function'
       ? replyWhenResolved(message as Request, result)
