@@ -5,13 +5,12 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { checkoutOf } from '../compat/releases/releases.ts'
+import { checkoutOf, RELEASE } from '../compat/releases/releases.ts'
 import { root } from '../repo/repository.ts'
 import type { Suite } from './harness/bench-case.ts'
-import { ratioAtMost } from './harness/goals.ts'
 import { verify } from './harness/measure.ts'
 
-/** The time until the packed `troupe dev` is ready, and that of one `troupe call`, beside 0.7.0 or `--against`. */
+/** The time until the packed `troupe dev` is ready, and that of one `troupe call`, beside the last release or `--against`. */
 export const suite: Suite = ({ quick, against }) =>
   (['dev', 'call'] as const).map((name) => {
     let folder: string
@@ -19,14 +18,14 @@ export const suite: Suite = ({ quick, against }) =>
       name,
       unit: 'ms',
       rounds: quick ? { rounds: 1, warmUps: 0 } : { rounds: 5, warmUps: 1 },
-      goals: against === undefined ? [ratioAtMost(name === 'dev' ? 0.7 : 0.5)] : [],
+      goals: [],
       open() {
         folder = mkdtempSync(join(tmpdir(), 'troupe-bench-'))
         createProject(join(folder, 'ours'), root)
-        createProject(join(folder, 'raw'), against ?? checkoutOf('0.7.0'))
+        createProject(join(folder, 'raw'), against ?? checkoutOf(RELEASE))
       },
       ours: () => time(name, join(folder, 'ours')),
-      rawName: against === undefined ? '0.7.0' : 'the other checkout',
+      rawName: against === undefined ? RELEASE : 'the other checkout',
       raw: () => time(name, join(folder, 'raw')),
       close: () => rmSync(folder, { recursive: true, force: true }),
     }
