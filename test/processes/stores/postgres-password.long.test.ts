@@ -147,6 +147,16 @@ describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
     await expect.poll(culprits, WAIT).toHaveLength(1)
   })
 
+  it('is not used for a --store of another command than start that has its own password', async () => {
+    const own = store.replace(':stale@', `:${encodeURIComponent(FIRST)}@`)
+    writeFileSync(file, 'of another role\n')
+    const { output } = await troupe(folder, ['migrate', '--store', own], {
+      TROUPE_STORE_PASSWORD_FILE: NAME,
+    }).ended
+
+    expect(output).toContain('is up to date')
+  })
+
   it('is used by troupe migrate, dev, check, export and import', async () => {
     const flags = ['--store', store, '--store-password-file', NAME]
     const run = async (...args: string[]) =>
