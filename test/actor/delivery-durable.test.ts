@@ -13,7 +13,7 @@ import {
 import { jsonCodec as storedJsonCodec } from '@troupe/persistence'
 import { ActorTestKit, MemoryDisk, type TestProbe } from '@troupe/testkit'
 import { KeyedRandom } from '@troupe/testkit/spi'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 
 const FILE = 'delivery/p.log'
 const PATIENT = { timeout: 60_000 }
@@ -235,38 +235,22 @@ describe('DiskProducerQueue', () => {
 
   it.each([
     ['returns text', { encode: JSON.stringify, decode: JSON.parse }],
+    ['returns a plain object', { encode: () => ({}) }],
     ['is from the persistence package', storedJsonCodec()],
     [
       'returns a DataView',
       { encode: (m: string) => new DataView(new TextEncoder().encode(`x"${m}"`).buffer, 1) },
     ],
   ])(
-    'stores complete messages, and warns once, if its codec does not return a Uint8Array (the codec %s)',
+    'rejects a message that it could not decode after a restart (the codec %s)',
     async (_, codec) => {
-      const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-      onTestFinished(() => warn.mockRestore())
-      const disk = new MemoryDisk()
-      const queue = new DiskProducerQueue<string>(disk, FILE, codec as never)
+      const queue = new DiskProducerQueue<string>(new MemoryDisk(), FILE, codec as never)
       await queue.load()
-      await queue.storeSent([entry(1), entry(2)])
 
-      expect(warn.mock.calls).toEqual([
-        [expect.stringContaining(FILE), { code: 'TROUPE_QUEUE_CODEC' }],
-      ])
-      await expect(queue.load()).rejects.toMatchObject({ code: 'QUEUE_DAMAGED' })
-      const { unconfirmed } = await new DiskProducerQueue(disk, FILE, jsonCodec()).load()
-      expect(unconfirmed).toEqual([entry(1), entry(2)])
+      expect(() => queue.check('m1')).toThrow('did not return bytes')
+      await expect(queue.storeSent([entry(1)])).rejects.toThrow('did not return bytes')
     },
   )
-
-  it('rejects a message if its codec returns a plain object instead of bytes', async () => {
-    const codec = { encode: () => ({}) }
-    const queue = new DiskProducerQueue<string>(new MemoryDisk(), FILE, codec as never)
-    await queue.load()
-
-    expect(() => queue.check('m1')).toThrow('did not return bytes')
-    await expect(queue.storeSent([entry(1)])).rejects.toThrow('did not return bytes')
-  })
 })
 
 // ---- with the controller ----

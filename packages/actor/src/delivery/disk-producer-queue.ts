@@ -1,7 +1,7 @@
 import { ActorError, reasonOf } from '../errors.ts'
 import type { Disk } from '../platform.ts'
 import type { DurableProducerQueue } from './durable-producer-queue.ts'
-import { extractBytes, type MessageCodec, requireBytes } from './message-codec.ts'
+import { type MessageCodec, requireBytes } from './message-codec.ts'
 import type { Entry, Restored } from './producer-window.ts'
 import { encodeRecord, QueueState, readLog, type StoredEntry } from './queue-log.ts'
 
@@ -26,7 +26,6 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   #state = new QueueState()
   #logBytes = 0
   #isLoaded = false
-  #hasWarnedOfCodec = false
   /** Whether a write may have left a partial record, so that the file must be rewritten. */
   #mayHaveTornTail = false
   #nextBatch: Batch = newWriteBatch()
@@ -65,16 +64,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   }
 
   #encodeMessage(message: A): Uint8Array {
-    const encoded = this.#codec.encode(message)
-    const content = extractBytes(encoded)
-    if (content !== undefined && !this.#hasWarnedOfCodec) {
-      this.#hasWarnedOfCodec = true
-      globalThis.process.emitWarning(
-        `the codec of ${this.#file} does not return a Uint8Array. Its messages are stored, but it may fail to decode them after a restart; use jsonCodec of troupe/actor/delivery`,
-        { code: 'TROUPE_QUEUE_CODEC' },
-      )
-    }
-    return content ?? requireBytes(encoded)
+    return requireBytes(this.#codec.encode(message))
   }
 
   async storeSent(messages: readonly Entry<A>[]): Promise<void> {

@@ -26,18 +26,6 @@ export function jsonCodec<A>(): MessageCodec<A> {
 }
 
 /**
- * Extracts the bytes of a string, a `DataView` or a persistence codec's `{ bytes, version }`. Otherwise returns
- * undefined.
- */
-export function extractBytes(encoded: unknown): Uint8Array | undefined {
-  if (typeof encoded === 'string') return new TextEncoder().encode(encoded)
-  if (encoded instanceof DataView)
-    return new Uint8Array(encoded.buffer, encoded.byteOffset, encoded.byteLength)
-  const hasBytes = typeof encoded === 'object' && encoded !== null && 'bytes' in encoded
-  return hasBytes ? requireBytes(encoded.bytes) : undefined
-}
-
-/**
  * Converts a codec's result to bytes. Rejects strings and `{ bytes, version }` objects, whose content `new Uint8Array`
  * would lose.
  */
@@ -65,10 +53,7 @@ export function payloadsOf<A>(message: A, chunking: Chunking<A> | undefined): Pa
   const whole: Payload<A>[] = [{ type: 'Whole', message }]
   if (chunking === undefined) return whole
   const { bytesMax, codec } = chunking
-  const encoded = codec.encode(message)
-  // A message that travels whole does not use the codec's result, so text is allowed here.
-  if (encoded.length <= bytesMax) return whole
-  const bytes = requireBytes(encoded)
+  const bytes = requireBytes(codec.encode(message))
   if (bytes.length <= bytesMax) return whole
   const count = Math.ceil(bytes.length / bytesMax)
   return Array.from({ length: count }, (_, index) => ({

@@ -1,4 +1,4 @@
-/** Bundles apps that Node.js cannot load as separate modules. Release 0.2 bundled every app. */
+/** Bundles apps that Node.js cannot load as separate modules. */
 import {
   build,
   type BuildFailure,
