@@ -13,16 +13,9 @@ const SEED = Number(process.env['TROUPE_FUZZ_SEED'] ?? 1)
 const AT_ONCE = 10
 const STREAMS = [0, 1, 2] as const
 /**
- * What a batch of 30 frames, with all they set off, may cost in CPU time. A long run has the process to
- * itself; in a short one the threads of other tests count as well, unless Node.js can measure one thread.
+ * What a batch of 30 frames, with all they set off, may cost in CPU time.
  */
 const STALL_MS_MAX = FRAMES > 100_000 ? 50 : 250
-const cpuUsage = (since?: NodeJS.CpuUsage): NodeJS.CpuUsage =>
-  Reflect.apply(
-    Reflect.get(process, 'threadCpuUsage') ?? Reflect.get(process, 'cpuUsage'),
-    process,
-    [since],
-  )
 
 interface Question {
   readonly n: number
@@ -149,9 +142,9 @@ describe('randomly corrupted frames from an authenticated peer', () => {
           }
         }
         if (asked * 1_000 < sent) ask(asked++)
-        const usage = cpuUsage()
+        const usage = process.threadCpuUsage()
         await cluster.clock.advance('20ms')
-        const { user, system } = cpuUsage(usage)
+        const { user, system } = process.threadCpuUsage(usage)
         longestMs = Math.max(longestMs, (user + system) / 1_000)
       }
       await cluster.clock.advance('5s')

@@ -1,7 +1,9 @@
 import { localClusterSettings } from '@troupe/cluster'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
-import { beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { changeOfferedFeatures } from './offered-features.ts'
+
+vi.mock('../../packages/cluster/src/security/identity.ts', { spy: true })
 
 /** An optional feature. */
 const BIT = 2 ** 20

@@ -1,13 +1,24 @@
 import { onTestFinished, vi } from 'vitest'
-import * as identities from '../../packages/cluster/src/security/identity.ts'
+import { identityOf } from '../../packages/cluster/src/security/identity.ts'
 
-/** Changes the feature bits that nodes offer, if they start during the current test. `name` is the node's host. */
+const original = await vi.importActual<{ identityOf: typeof identityOf }>(
+  '../../packages/cluster/src/security/identity.ts',
+)
+
+/**
+ * Changes the feature bits that nodes offer, if they start during the current test. `name` is the node's host. The test
+ * file must mock `identity.ts` with `spy: true`.
+ */
 export function changeOfferedFeatures(change: (name: string, features: number) => number): void {
-  const { identityOf } = identities
-  const spy = vi.spyOn(identities, 'identityOf').mockImplementation((...parameters) => {
-    const identity = identityOf(...parameters)
+  const spy = vi.mocked(identityOf).mockImplementation((...parameters) => {
+    const identity = original.identityOf(...parameters)
     const [name = ''] = identity.self.address.split(':')
-    return { ...identity, features: change(name, identity.features) }
+    return {
+      ...identity,
+      get features() {
+        return change(name, identity.features)
+      },
+    }
   })
-  onTestFinished(() => spy.mockRestore())
+  onTestFinished(() => void spy.mockReset())
 }

@@ -1,8 +1,10 @@
 import { CapturedLogs } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 import { changeOfferedFeatures } from './offered-features.ts'
+
+vi.mock('../../packages/cluster/src/security/identity.ts', { spy: true })
 
 const reasonFor = (name: string): string =>
   `upgrade ${name}:2551 to 0.12.0 first: it runs a release before 0.12, or sets disabledFeatures`
@@ -52,6 +54,40 @@ describe('a peer that lacks a required feature', () => {
       { level: 'error', fields: { peer: 'c:2551' } },
       { level: 'error', fields: { peer: 'c:2551' } },
     ])
+  })
+
+  it('makes a new node stop that has joined through another member, and is not downed', async () => {
+    // `a` links to `b` before that turns outdated, as a node on 0.12.0 could at any time.
+    let isOutdated = false
+    changeOfferedFeatures((name, features) =>
+      name === 'b' && isOutdated ? features - FEATURES.SpentIds : features,
+    )
+    await using cluster = new TestCluster({ seedNodes: async () => ['a:2551'] })
+    const [a, b, c] = cluster.nodes
+    for (const node of [a, b]) await startAndJoin(cluster, node)
+    await cluster.clock.advance('5s')
+    isOutdated = true
+
+    await c.start()
+    const { cluster: newcomer } = c
+    await cluster.clock.advance('5s')
+    expect(newcomer.isShutDown).toBe(true)
+    await cluster.clock.advance('2m')
+    expect(cluster.isFormed(['a', 'b'])).toBe(true)
+  })
+
+  it('is not inferred from a close reason, which proves nothing', async () => {
+    await using cluster = new TestCluster({ nodes: 1, seedNodes: async () => ['x:2551'] })
+    const [a] = cluster.nodes
+    await a.start()
+    const { network } = a.system.platform
+    const connect = network!.connect.bind(network)
+    network!.connect = (host, port, handlers) =>
+      connect(host, port, { ...handlers, onClose: () => handlers.onClose(reasonFor('x')) })
+    await cluster.clock.advance('1m')
+
+    expect(a.cluster.remoting.failureOf('x:2551')).toBe(reasonFor('x'))
+    expect(a.cluster.isShutDown).toBe(false)
   })
 
   it('stays in the roster, and makes a new node on its store stop', async () => {

@@ -2,6 +2,7 @@ import { createHash, createHmac } from 'node:crypto'
 import type { Link } from '@troupe/actor'
 import { ByteWriter } from '@troupe/crdt/wire'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { REQUIRED_FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 
 /** Who a link claims to come from. */
 export interface Claim {
@@ -74,7 +75,7 @@ function hello({ address, uid, stream }: Claim, to: string): Uint8Array {
   writer.uint(0)
   writer.raw(new TextEncoder().encode('troupe'))
   writer.uint(1)
-  writer.uint(1)
+  writer.uint(REQUIRED_FEATURES)
   writer.string('test')
   writer.uint(stream)
   writer.string(address)

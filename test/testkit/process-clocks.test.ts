@@ -2,7 +2,7 @@ import { checkSimulation } from '@troupe/testkit/simulator'
 import { randomUUIDv7 } from 'node:crypto'
 import { defineApp, entity } from 'troupe'
 import { testApp } from 'troupe/test'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const { Now } = Temporal
 const time = new Intl.DateTimeFormat('sv', {
@@ -68,4 +68,21 @@ it('randomUUIDv7 follows virtual time under testApp', async () => {
     return Number.parseInt(id.slice(0, 13).replace('-', ''), 16)
   }
   expect(await elapsedIn20Seconds(read)).toBe(20_000)
+})
+
+it('a clock that code on a node has captured is real after the test', async () => {
+  let captured = () => 0
+  await elapsedIn20Seconds(() => (captured = process.uptime.bind(process))())
+
+  expect(Math.abs(captured() - process.uptime())).toBeLessThan(5)
+})
+
+it('testApp and probes work on a build of Node.js without Temporal', async () => {
+  vi.stubGlobal('Temporal', undefined)
+  onTestFinished(() => void vi.unstubAllGlobals())
+  await using t = await testApp(defineApp({ name: 'app' }), { nodes: 1 })
+  const probe = t.createProbe<object>()
+  probe.ref.tell({ tags: new Set([{ a: 1 }]) })
+
+  await probe.expectMessage({ tags: new Set([{ a: 1 }]) })
 })

@@ -1,5 +1,5 @@
 import { reasonOf } from '@troupe/actor/spi'
-import { CapturedLogs } from '@troupe/testkit'
+import { ActorTestKit, CapturedLogs } from '@troupe/testkit'
 import {
   actor,
   type ActorRef,
@@ -70,7 +70,27 @@ describe('a throw inside `using` whose disposal throws too', () => {
       message: expect.stringMatching(BOTH),
       errors: [{ message: 'insert failed' }, { message: 'rollback failed' }],
     })
+    expect(t.errors[0]?.message).toMatch(BOTH)
     await expect(t.stop()).rejects.toThrow(BOTH)
+  })
+
+  it('gives a logger both errors, also as a cause', async () => {
+    await using kit = ActorTestKit.create()
+    const cause = thrownBy(insert) as Error
+    kit.system.log.error({ err: new Error('outer', { cause }) }, 'as a cause')
+    kit.system.log.error({ err: cause }, 'as err')
+
+    expect(kit.logs.matching({ level: 'error' }).map(({ fields }) => fields['err'])).toMatchObject([
+      { message: 'outer', cause: { message: expect.stringMatching(BOTH) } },
+      { message: expect.stringMatching(BOTH) },
+    ])
+  })
+
+  it('gives a test both errors of setup', async () => {
+    const app = defineApp({ name: 'app', setup: () => insert() })
+    await expect(testApp(app, { nodes: 1, logger: new CapturedLogs().logger })).rejects.toThrow(
+      BOTH,
+    )
   })
 
   it('keeps both errors in a reply to another node', async () => {

@@ -14,6 +14,11 @@ import {
 } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
+import {
+  findPath,
+  type FindRequest,
+  foundEntities,
+} from '../../packages/troupe/src/client/find-client.ts'
 
 const duration = (fields: Temporal.DurationLikeObject) => Temporal.Duration.from(fields)
 const instant = (ms: number) => Temporal.Instant.fromEpochMilliseconds(ms)
@@ -78,6 +83,20 @@ it('an index takes an Instant or a ZonedDateTime as it does a Date', async () =>
   expect((await t.inspect('bill', '1')).indexes).toEqual([
     { name: 'byDue', parts: [new Date(DAY)] },
   ])
+})
+
+it('a client sends the Temporal times of a find as Dates', async () => {
+  const paths: string[] = []
+  const read = async (sent: FindRequest) => (
+    paths.push(findPath(sent)),
+    { found: [], hasMore: false }
+  )
+  for (const at of [instant, (ms: number) => new Date(ms)])
+    await Array.fromAsync(
+      foundEntities(read, { type: 'bill', index: 'byDue' }, [at(1)], { from: at(2), to: at(3) }),
+    )
+
+  expect(paths).toEqual([paths[1], expect.stringContaining('00.003Z')])
 })
 
 it("the test kits' clocks and probes take a Duration", async () => {
@@ -155,6 +174,15 @@ it.each<[string, (n: number) => unknown]>([
   ['a Set of dates', (day) => new Set([new Temporal.PlainDate(2030, 1, day), 'other'])],
   ['a Set of objects with an Instant', (ms) => new Set([{ at: instant(ms) }, { at: instant(9) }])],
   ['a Map of Durations', (hours) => new Map([['a', duration({ hours })]])],
+  ['an error whose cause is an Instant', (ms) => new Error('late', { cause: instant(ms) })],
+  ['a Set of URLs', (n) => new Set([new URL(`http://127.0.0.1/${n}`)])],
+  [
+    'an error that contains itself',
+    (ms) => {
+      const error = new Error('late')
+      return Object.assign(error, { at: instant(ms), error })
+    },
+  ],
   ['an error with an Instant', (ms) => Object.assign(new Error('late'), { at: instant(ms) })],
 ])('a probe matches only an equal value: %s', async (_, create) => {
   await using kit = ActorTestKit.create()

@@ -86,6 +86,27 @@ it.each(['PROMETHEUS', 'OPENMETRICS'])(
   },
 )
 
+it('troupe start labels the process metrics, and uses the format of @prometheus-io/client, if the app uses only that library', async () => {
+  const folder = project()
+  const library = join(root, 'node_modules/@prometheus-io/client/index.js')
+  writeFileSync(
+    join(folder, 'app.ts'),
+    `import { createRequire } from 'node:module'
+    const client = createRequire(import.meta.url)(${JSON.stringify(library)})
+    client.register.setContentType(client.Registry.OPENMETRICS_CONTENT_TYPE)
+    client.collectDefaultMetrics()
+    new client.Counter({ name: 'orders_total', help: 'Orders.' }).inc()
+    ${readFileSync(join(folder, 'app.ts'), 'utf8')}`,
+  )
+  await using node = await troupeStart(folder)
+  const text = await (await fetch(`${node.url}/_troupe/metrics`)).text()
+
+  expect(text.match(/^process_resident_memory_bytes\S*/gm)).toEqual([
+    expect.stringContaining('node_name='),
+  ])
+  expect(text).toMatch(/^orders_total 1\n# EOF\n$/m)
+})
+
 it("troupe start serves its own and the app's metrics as one OpenMetrics document if the app's registry uses that format", async () => {
   const folder = project()
   const library = join(root, 'node_modules/prom-client/index.js')

@@ -90,10 +90,10 @@ describe('payloadsOf', () => {
     }
   })
 
-  it('throws if the codec returns a string for a message that needs chunking', () => {
+  it('throws if the codec returns a string', () => {
     const text = { bytesMax: 4, codec: { encode: JSON.stringify, decode: JSON.parse } as never }
 
-    expect(payloadsOf('ab', text)).toEqual([{ type: 'Whole', message: 'ab' }])
+    expect(() => payloadsOf('a', text)).toThrow('the codec did not return bytes')
     expect(() => payloadsOf('abc', text)).toThrow('the codec did not return bytes')
   })
 

@@ -1,5 +1,5 @@
 import { SharedStore } from '../arbiter/shared-store.ts'
-import type { UniqueAddress } from '../node-address.ts'
+import { sameNode, type UniqueAddress } from '../node-address.ts'
 import { outdatedPeerReason } from '../security/handshake.ts'
 import { type ClusterSettings, joinConfigOf } from '../settings.ts'
 import type { MembershipEnvironment } from './environment.ts'
@@ -7,7 +7,7 @@ import { membersAt } from './gossip.ts'
 import { describeDifferences } from './join-config.ts'
 import { STORE_IDENTITY } from './join-gate.ts'
 import { Joining, type JoiningEffect } from './joining.ts'
-import type { MemberStatus } from './member.ts'
+import { compareAge, type MemberStatus } from './member.ts'
 import { membershipProtocol, type MembershipMessage } from './messages.ts'
 import { SecondClusterDetector } from './second-cluster-detector.ts'
 
@@ -67,11 +67,7 @@ export class JoiningDriver {
     const status = this.#status
     if (status !== undefined && status !== 'Joining' && status !== 'WeaklyUp') return 'Done'
     if (this.#env.settings.arbiter !== undefined && this.#seeds.length === 0) return 'NotYet'
-    const outdated = this.#outdatedPeer
-    if (outdated !== undefined) {
-      this.#onOutdatedPeer(outdated)
-      return 'NotYet'
-    }
+    if (this.#stopIfOutdated(this.#seeds)) return 'NotYet'
     if (status === undefined && now >= this.#nextWarningAt) this.#warnNotJoined(now)
     if (status === undefined || !this.#joining.isDone) this.#perform(this.#joining.tick(now))
     else if (now - this.#welcomedAt > this.#env.settings.seedTimeoutMs) {
@@ -81,25 +77,33 @@ export class JoiningDriver {
     return 'NotYet'
   }
 
-  /** The address of a seed or member that lacks a required feature, if this node has dialed one. */
-  get #outdatedPeer(): string | undefined {
-    const { membership, remoting } = this.#env
-    const members = Array.from(membership.gossip.members.values(), ({ node }) => node.address)
-    return [...this.#seeds, ...members].find((address) => remoting.isOutdated(address))
+  /**
+   * Shuts this node down if it has joined a cluster with an outdated member. It can be Up before it first dials that
+   * member.
+   */
+  checkOlderMembers(): void {
+    const members = [...this.#env.membership.gossip.members.values()]
+    const self = members.find(({ node }) => sameNode(node, this.#env.self))
+    if (self === undefined) return
+    const older = members.filter((member) => compareAge(member, self) < 0)
+    this.#stopIfOutdated(older.map(({ node }) => node.address))
   }
 
   /**
-   * Shuts this joining node down. It would take the peer for silent, and so form a second cluster beside it, or have it
-   * downed.
+   * Shuts this node down, and returns true, if one of the peers lacks a required feature. This node would take the peer
+   * for silent, and so form a second cluster beside it, or have it downed.
    */
-  #onOutdatedPeer(address: string): void {
-    if (this.#env.node.isShutDown) return
-    const reason = outdatedPeerReason(address)
+  #stopIfOutdated(addresses: readonly string[]): boolean {
+    const peer = addresses.find((address) => this.#env.remoting.isOutdated(address))
+    if (peer === undefined) return false
+    if (this.#env.node.isShutDown) return true
+    const reason = outdatedPeerReason(peer)
     this.#env.log.error(
-      { peer: address, reason },
+      { peer, reason },
       'cannot join because a seed or member runs a release before 0.12; shutting down. Upgrade that node to 0.12.0 first',
     )
     this.#env.node.shutDown(reason)
+    return true
   }
 
   /** Logs each seed's link status, which shows causes such as a wrong secret, a closed port or a missing first seed. */

@@ -237,6 +237,7 @@ class MembershipDriver implements MembershipEnvironment {
         this.#stallDriver.tick()
         this.#heartbeats.tick()
         this.#dialForFeatures()
+        this.#joining.checkOlderMembers()
         return
       case 'LearnFeatures':
         this.#dialForFeatures()

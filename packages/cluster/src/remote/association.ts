@@ -147,6 +147,10 @@ export class Association {
     return undefined
   }
 
+  get isPeerOutdated(): boolean {
+    return this.#streams.values().some(({ isPeerOutdated }) => isPeerOutdated)
+  }
+
   /** Watch messages that were not acknowledged yet. */
   get unacknowledgedCount(): number {
     let sum = 0

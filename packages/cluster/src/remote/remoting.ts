@@ -25,7 +25,6 @@ import { dropServiceMessage } from '../links/service-message.ts'
 import { LEFT, type Protocol, REMOVED, type StreamName } from '../links/protocol.ts'
 import { Quarantine } from '../links/quarantine.ts'
 import { formatAddress, nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
-import { outdatedPeerReason } from '../security/handshake.ts'
 import { type Credentials, identityOf } from '../security/identity.ts'
 import { MessageTypes } from '../serialization/message-types.ts'
 import type { RefTranslator } from '../serialization/payload-codec.ts'
@@ -442,7 +441,7 @@ export class Remoting implements RefTransport {
    * @internal
    */
   isOutdated(address: string): boolean {
-    return this.failureOf(address) === outdatedPeerReason(address)
+    return this.#associations.get(address)?.isPeerOutdated === true
   }
 }
 

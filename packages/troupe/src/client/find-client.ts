@@ -3,7 +3,7 @@ import { TroupeError } from '../errors.ts'
 import { encode } from '../values.ts'
 import { limitsOf, type ReadLimits } from './read-limits.ts'
 import { checkCount, checkOptionNames } from './stream-client.ts'
-import { encodeParts } from './tuple.ts'
+import { encodeParts, sendablePart } from './tuple.ts'
 import type { FindOptions, Found, ReadOptions } from '../api/index-types.ts'
 
 export interface FindRequest extends Omit<FindOptions, keyof ReadOptions> {
@@ -39,7 +39,15 @@ export async function* foundEntities(
   checkOptionNames(options, ['from', 'to', 'reverse', 'limit', 'after', 'timeout', 'signal'])
   const { timeout, signal, ...range } = options
   const limits = limitsOf({ timeout, signal })
-  let request: FindRequest = { ...range, kind: 'Find', type, index, prefix: copy(prefix) }
+  let request: FindRequest = {
+    ...range,
+    from: sendablePart(range.from),
+    to: sendablePart(range.to),
+    kind: 'Find',
+    type,
+    index,
+    prefix: copy(prefix),
+  }
   // Validate on the client, so that every transport fails alike.
   boundsOf(request)
   for (;;) {
@@ -105,5 +113,5 @@ export function findPath(request: FindRequest): string {
 
 /** Copies a prefix, because the caller may change its array between two pages. */
 function copy(prefix: readonly unknown[]): readonly unknown[] {
-  return Array.isArray(prefix) ? [...(prefix as unknown[])] : prefix
+  return Array.isArray(prefix) ? Array.from(prefix as unknown[], sendablePart) : prefix
 }

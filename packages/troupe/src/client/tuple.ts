@@ -47,6 +47,12 @@ function encodePart(part: unknown): string | undefined {
   return `${hex}00`
 }
 
+/** Converts a Temporal time, which cannot be sent, to the `Date` that has the same key. */
+export function sendablePart<Part>(part: Part): Part | Date {
+  const ms = momentMs(part)
+  return ms === undefined ? part : new Date(ms)
+}
+
 function encodeNumber(type: string, value: number): string | undefined {
   if (Number.isNaN(value)) return undefined
   DOUBLE.setFloat64(0, value === 0 ? 0 : value)

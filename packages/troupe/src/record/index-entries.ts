@@ -3,9 +3,8 @@ import type { IndexEntry } from '@troupe/persistence'
 import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
 import { decode } from '../values.ts'
-import { keyOf } from '../client/tuple.ts'
-import type { IndexPart, InspectedIndex } from '../api/index-types.ts'
-import { momentMs } from '../duration.ts'
+import { keyOf, sendablePart } from '../client/tuple.ts'
+import type { InspectedIndex } from '../api/index-types.ts'
 
 export interface Entry extends IndexEntry {
   readonly name: string
@@ -71,13 +70,7 @@ export function toWrite(entries: readonly Entry[] | undefined): IndexEntry[] | u
 export function toInspection(entries: readonly Entry[] | undefined): InspectedIndex[] | undefined {
   return entries?.map(({ name, parts, error }) => ({
     name,
-    ...(parts && { parts: parts.map(asData) }),
+    ...(parts && { parts: parts.map(sendablePart) }),
     ...(error && { error: error.message.slice(0, 1_000) }),
   }))
-}
-
-/** Converts a Temporal value, which cannot be sent, to the `Date` that has the same key. */
-function asData(part: IndexPart): IndexPart {
-  const ms = momentMs(part)
-  return ms === undefined ? part : new Date(ms)
 }

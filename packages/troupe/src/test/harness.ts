@@ -1,5 +1,5 @@
 import { ActorError, type ActorRef, type AskOptions } from '@troupe/actor'
-import { PromiseRef, RUN_TIME, type SystemCore } from '@troupe/actor/spi'
+import { PromiseRef, RUN_TIME, type SystemCore, unsuppressed } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
 import type { EntityRef } from '@troupe/sharding'
 import { EMPTY_PARTITION, warnOfEmptyCheck } from '@troupe/testkit/spi'
@@ -217,7 +217,7 @@ export async function startOrStop(backend: Backend, prepare: () => unknown): Pro
     await backend.stop()
     // Wait for the remaining node starts, because the virtual-time globals stay installed until they end.
     await Promise.allSettled(starts)
-    throw error
+    throw unsuppressed(error)
   }
 }
 

@@ -46,7 +46,6 @@ export type {
   TestEdge,
   TestEdgeOptions,
   TestNode,
-  WithWarnings,
 } from './types.ts'
 
 /**

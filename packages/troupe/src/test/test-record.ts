@@ -1,6 +1,6 @@
 /** Records a test app's timeline, and the errors that reached no caller. */
 import type { ActorSystem } from '@troupe/actor'
-import { topLevelNameOf, type Mistake, unsuppressed } from '@troupe/actor/spi'
+import { topLevelNameOf, type Mistake, reasonOf, unsuppressed } from '@troupe/actor/spi'
 import type { MessageLog } from '@troupe/testkit/spi'
 import { inspect } from 'node:util'
 import { printable, printableLines } from '../terminal.ts'
@@ -90,7 +90,7 @@ export class TestRecord implements TimelineSink {
   }
 
   unexpected(thrown: unknown, { kind, name, type, id, work, at }: Begun): void {
-    const error = isError(thrown) ? thrown : new Error(textOf(thrown), { cause: thrown })
+    const error = asError(thrown)
     // Ignore task timeouts that a fault or deploy may have caused.
     const isDisturbed = this.#hasFaults || this.#hasDeployed
     if (isDisturbed && error instanceof TroupeError && error.code === 'TASK_TIMED_OUT') return
@@ -122,10 +122,10 @@ export class TestRecord implements TimelineSink {
     }
     messages.onMistake = (actor, thrown, isRetry) => {
       if (this.#isClosed) return
-      const error = isError(thrown) ? thrown : new Error(textOf(thrown), { cause: thrown })
+      const error = asError(thrown)
       if (this.#hasFaults && isStoreOutage(error)) return
       const stack = stackOf(error)
-      const reason = isError(error.cause) ? error.cause.message.slice(0, 1_000) : ''
+      const reason = isError(error.cause) ? reasonOf(error.cause).slice(0, 1_000) : ''
       const cause = stack.includes(reason) ? '' : `\n  caused by: ${reason}`
       const report = printableLines(
         `actor ${actor}: ${stack}${cause}${error instanceof UserError ? RETURN_IT : ''}`,
@@ -261,6 +261,10 @@ export class TestRecord implements TimelineSink {
 /** Detects errors by shape, because `instanceof` fails across realms (Jest). */
 function isError(value: unknown): value is Error {
   return typeof (value as Error | undefined)?.message === 'string'
+}
+
+function asError(thrown: unknown): Error {
+  return isError(thrown) ? unsuppressed(thrown) : new Error(textOf(thrown), { cause: thrown })
 }
 
 function isLostRequest(error: unknown): boolean {

@@ -77,7 +77,7 @@ it.each([new Map([[1, 2]]), new Set([1]), new Date(5), [2, 1]].map((value) => [v
         try {
           value[name]!(...args)
         } catch (error) {
-          if (!(error instanceof TypeError)) throw error
+          if (!(error instanceof TypeError || error instanceof RangeError)) throw error
         }
     assert.equal(encode(value, 'state'), frozen.text)
   },
