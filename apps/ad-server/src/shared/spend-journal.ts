@@ -33,10 +33,13 @@ export class SpendJournal {
   #unconfirmedCalls: number | undefined
   /** The start of the last minute in which tombstones were dropped. */
   #forgotAt = 0
+  /** The members at the last durable write. */
+  #memberIds: string
 
   constructor(data: DistributedData, members: JournalMembers) {
     this.#members = members
     this.#data = data
+    this.#memberIds = idsOf(members)
   }
 
   /**
@@ -149,11 +152,21 @@ export class SpendJournal {
 
   #omitsLines(to: keyof typeof KEYS): boolean {
     if (to === 'memory') return true
+    // Include spend lines after a change of the members. A campaign that crashed has lost the latest reports, and a node
+    // that restarts at once is never unreachable.
+    const memberIds = idsOf(this.#members)
+    const hasChanged = memberIds !== this.#memberIds
+    this.#memberIds = memberIds
+    if (hasChanged) return false
     // Include spend lines after a write fails or stays unconfirmed for several seconds. Tolerate shorter delays,
     // because writing lines adds load.
     if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
     return this.#members.state.unreachable.length === 0
   }
+}
+
+function idsOf({ state }: JournalMembers): string {
+  return state.members.map(({ node }) => node.uid).join()
 }
 
 export interface JournalMembers {
