@@ -4,6 +4,7 @@ import { Cluster, ClusterError } from '@troupe/cluster'
 import { webSocketNetwork } from '@troupe/cluster/spi'
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { REQUIRED_FEATURES } from '../../../packages/cluster/src/links/protocol.ts'
 import { WebSocket } from 'ws'
 import {
   freePorts,
@@ -344,7 +345,7 @@ describe('a peer that violates the protocol after the handshake', () => {
     writer.uint(0)
     writer.raw(new TextEncoder().encode('troupe'))
     writer.uint(1)
-    writer.uint(0)
+    writer.uint(REQUIRED_FEATURES)
     writer.string('test')
     writer.uint(1)
     writer.string('127.0.0.1:9')
