@@ -39,7 +39,7 @@ export const SHARDING_FIGURES: readonly Figure<ShardRegionState>[] = [
     'Messages for entities that were dropped on this node, by reason.',
     ({ dropped }) => dropped,
     'reason',
-    `NodeLeftCluster NodeRemoved ShardBufferFull ShardByFailed ShardCountDiffers
+    `NodeLeftCluster NodeRemoved OlderRelease ShardBufferFull ShardByFailed ShardCountDiffers
     ShardRegionStopped`.split(/\s+/),
   ],
 ]

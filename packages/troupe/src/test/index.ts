@@ -46,6 +46,7 @@ export type {
   TestEdge,
   TestEdgeOptions,
   TestNode,
+  WithWarnings,
 } from './types.ts'
 
 /**

@@ -320,3 +320,10 @@ export interface AppFaultOptions extends Omit<FaultOptions, 'nodes' | 'healsCore
    */
   readonly store?: boolean
 }
+
+/**
+ * `Options` with the `strict` of {@link TestAppOptions}.
+ *
+ * @typeParam Options - For example, `TestAppOptions`.
+ */
+export type WithWarnings<Options> = Omit<Options, 'strict'> & Pick<TestAppOptions, 'strict'>
