@@ -176,7 +176,7 @@ export interface DeadLetterReport {
   readonly latest: string | undefined
 }
 
-export const FAULTS = [
+export const FAULTS: readonly Fault[] = [
   'kill',
   'restart',
   'pause',
@@ -185,9 +185,9 @@ export const FAULTS = [
   'isolate',
   'slow',
   'heal',
-] as const
+]
 /** A fault to inject into a local cluster. */
-export type Fault = (typeof FAULTS)[number]
+export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' | 'slow' | 'heal'
 
 /**
  * The maximum delay of the `slow` fault. A handshake between nodes incurs the delay three times, and must finish within
