@@ -22,9 +22,18 @@ export async function runTests(args, { nodeFlags = [], ...options } = {}) {
   try {
     const env = { ...process.env, ...options.env, TROUPE_TALLY_FILE: file }
     const { code, output } = await runNode(
-      [...YOUNG_GENERATION, ...nodeFlags, tools.vitest, 'run', ...args],
+      [
+        ...YOUNG_GENERATION,
+        ...nodeFlags,
+        tools.vitest,
+        'run',
+        '--config',
+        join(root, 'vitest.config.ts'),
+        ...args,
+      ],
       {
         // In the folder of a package or app, as under `npm test -w`, vitest.config.ts selects only its tests.
+        // Vitest does not look for that file in parent folders.
         cwd: ['packages', 'apps'].includes(relative(root, '..')) ? process.cwd() : root,
         ...options,
         env,

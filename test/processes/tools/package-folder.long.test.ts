@@ -6,14 +6,22 @@ import { succeed } from '../support/troupe-command.ts'
 const vitest = (folder: string, ...args: string[]) =>
   succeed(
     join(root, folder),
-    [process.execPath, join(root, 'node_modules/vitest/vitest.mjs'), ...args],
+    [
+      process.execPath,
+      join(root, 'node_modules/vitest/vitest.mjs'),
+      ...args,
+      '--config',
+      join(root, 'vitest.config.ts'),
+    ],
     { NO_COLOR: '1' },
   )
 
-it("vitest runs test files given by relative path from a package's folder", async () => {
+it("npm test runs test files given by relative path from a package's folder", async () => {
   const files = ['src/max-register.test.ts', '../../test/crdt/printing.test.ts']
 
-  expect(await vitest('packages/crdt', 'run', ...files)).toMatch(/Test Files +2 passed/)
+  expect(
+    await succeed(join(root, 'packages/crdt'), ['npm', 'test', '--', ...files], { NO_COLOR: '1' }),
+  ).toMatch(/Test Files +2 passed/)
 })
 
 it.each([
