@@ -162,7 +162,7 @@ async function pausedReader(): Promise<Story> {
 
 /** Two nodes, and an actor on the second one that counts what the first one tells it. */
 async function pair(settings: { readonly reconnectMs?: number }) {
-  const cluster = await TestCluster.start({ nodes: 2, settings })
+  const cluster = await TestCluster.start({ nodes: 2, arbiter: false, settings })
   const [a, b] = cluster.nodes
   const heard = { count: 0 }
   const listener = b.system.systemActorOf<string>(

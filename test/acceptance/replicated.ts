@@ -77,7 +77,11 @@ export const replicatedTests: readonly AcceptanceTest[] = [
 ]
 
 /** Nobody is downed: what a partition costs is delay, not members. */
-const OPTIONS: SimulationOptions = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
+const OPTIONS: SimulationOptions = {
+  arbiter: false,
+  nodes: 5,
+  settings: { stableAfterMs: 3_600_000 },
+}
 
 async function world(seed: number, body: SimulationBody): Promise<void> {
   const { error } = await runSimulation(seed, OPTIONS, body)

@@ -30,6 +30,7 @@ function turnover(name: 'expiry' | 'freed-names', rate: number): BenchCase {
     ours: async () => {
       const expireAfterMs = { 'expiry-*': 30_000 }
       await using cluster = await TestCluster.start({
+        arbiter: false,
         start: ({ system }) => DistributedData.start(system, { expireAfterMs }),
       })
       const [writer, observer] = [dataOf(cluster.nodes[1]), dataOf(cluster.nodes[2])]
@@ -68,7 +69,7 @@ function replacements(count: number): BenchCase {
     goals: [valueAtMost(1.3), alsoAtMost('map of counters', 1.3)],
     rounds: ONCE,
     ours: async () => {
-      await using cluster = await TestCluster.start({ start: dataOf })
+      await using cluster = await TestCluster.start({ arbiter: false, start: dataOf })
       const { nodes, clock } = cluster
       const add = async (node: SimulatedNode): Promise<void> => {
         void dataOf(node).update(Views, (views) => views.increment())
