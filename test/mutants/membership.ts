@@ -103,8 +103,8 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'a node forms a second cluster beside a seed that lacks a required feature',
     file: at('joining-driver'),
-    search: 'if (outdated !== undefined)',
-    replacement: 'if (outdated === null)',
+    search: 'this.#stopIfOutdated(this.#seeds)',
+    replacement: 'this.#stopIfOutdated([])',
     tests: ['test/cluster/outdated-peers'],
   },
 ]
