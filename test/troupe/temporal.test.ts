@@ -60,7 +60,11 @@ describe('a reminder', () => {
   })
 
   it.each<[string, () => unknown, string]>([
-    ['a Duration with months', () => duration({ months: 1 }), 'got P1M. Use days, not months or years'],
+    [
+      'a Duration with months',
+      () => duration({ months: 1 }),
+      'got P1M. Use days, not months or years',
+    ],
     ['a date without a time zone', () => Temporal.PlainDate.from('2030-01-01'), 'got 2030-01-01'],
   ])('is refused, given %s', async (_, when, text) => {
     await expect(runsOf(when)).rejects.toThrow(text)
