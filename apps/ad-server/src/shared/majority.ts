@@ -6,7 +6,7 @@ export const REMOVE_ATTEMPTS = 6
 
 /**
  * Runs `write` with majority consistency, retrying if it rejects. Even a failed attempt takes effect on the nodes that
- * it reaches.
+ * it reaches. The attempts have a timeout because an operator waits for the reply.
  */
 export function withMajority(
   system: ActorSystem,

@@ -15,7 +15,7 @@ import {
 
 /**
  * Stores one entity type's coordinator state in a replicated map, with majority reads and writes. No shard may be
- * allocated without a majority, so callers retry on failure.
+ * allocated without a majority, so callers retry if a call rejects or is not confirmed.
  *
  * The map uses causal ordering instead of timestamps. Members reject timestamps far in the future, which would block a
  * coordinator with a wrong clock.
@@ -31,7 +31,7 @@ export class ReplicatedHomes {
     this.#timeoutMs = timeoutMs
   }
 
-  /** Reads the state from a majority, or returns undefined on failure. */
+  /** Reads the state from a majority. Rejects if that fails, and returns undefined if the key was deleted. */
   async load(): Promise<StoredHomes | undefined> {
     const consistency = readMajority({ timeoutMs: this.#timeoutMs() })
     const reply = await this.#data.get(this.#key, { consistency })

@@ -1,6 +1,6 @@
 import type { ActorContext } from '@troupe/actor'
 import { RateLimitedLog } from '@troupe/actor/spi'
-import { readMajority, writeMajority } from '@troupe/replicator'
+import { readMajority, ReplicatorError, writeMajority } from '@troupe/replicator'
 import type { Environment } from '../environment.ts'
 import { type ShardId, tryShardOf } from '../shard-id.ts'
 import { type IdSetKey, RememberedIdKeys } from './remembered-id-keys.ts'
@@ -29,6 +29,10 @@ interface Reply {
   readonly type: string
   readonly reason?: string
   readonly cause?: unknown
+}
+
+function failedReply(cause: unknown): Reply {
+  return { type: cause instanceof ReplicatorError ? cause.code : 'Failed', cause }
 }
 
 /** Wraps a `RememberingMessage` for the region's mailbox. */
@@ -256,7 +260,7 @@ export class RememberedEntities {
     const consistency = readMajority({ timeoutMs: TIMEOUT_MS })
     const reading = data.get(this.#keys.forShard(shard), { consistency })
     const done = (reply: Reply) => toRegionCommand({ type: 'Loaded', shard, epoch, reply })
-    this.#context.pipeToSelf(reading, done, (cause) => done({ type: 'Failed', cause }))
+    this.#context.pipeToSelf(reading, done, (cause) => done(failedReply(cause)))
   }
 
   #onIdsLoaded({ shard, epoch }: ShardEpoch, reply: Reply): void {
@@ -298,7 +302,7 @@ export class RememberedEntities {
     const { epoch } = open
     const done = (reply: Reply) => toRegionCommand({ type: 'Written', shard, epoch, reply })
     this.#context.pipeToSelf(this.#storeChanges(shard, changes), done, (cause) =>
-      done({ type: 'Failed', cause }),
+      done(failedReply(cause)),
     )
   }
 

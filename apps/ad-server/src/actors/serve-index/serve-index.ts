@@ -8,7 +8,7 @@ import { type Candidate, type ServeView, serveView } from '../../shared/serve-vi
  * replicated map, so changing ten creatives sends at most ten small maps instead of the whole slot.
  *
  * Every operation is a plan: a function that takes the buckets' contents and returns the edits to make. A plan runs
- * inside the replica's update function, because contents that were read earlier may be outdated.
+ * immediately before its write, because contents that were read earlier may be outdated.
  */
 export const BUCKETS = 32
 
