@@ -83,7 +83,7 @@ describe('the week detects the fault of', { timeout: 900_000 }, () => {
   it('a durable cart that is deleted at checkout', async () => {
     const remove = (data: Data, customer: string) => data.delete(recipes.cart.scope.Cart(customer))
 
-    await expect(changed('cart', { remove })).rejects.toThrow(/keeps failing.*DataDeleted/)
+    await expect(changed('cart', { remove })).rejects.toThrow(/keeps failing.*was deleted/)
   })
 
   it('a cart that writes count + 1', async () => {

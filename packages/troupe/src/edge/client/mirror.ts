@@ -7,7 +7,7 @@ import {
   type Replica,
 } from '@troupe/crdt'
 import { ByteReader, type Codec, list, map, optional, record } from '@troupe/crdt/wire'
-import { LayoutReader, LayoutWriter } from '@troupe/crdt/spi'
+import { frozen, LayoutReader, LayoutWriter } from '@troupe/crdt/spi'
 import type { AnyKey } from '@troupe/replicator/keys'
 import {
   checkOf,
@@ -173,4 +173,6 @@ export const READER: Replica = {
   id: 'edge',
   stamp: () => ({ wallMs: 0, counter: 0, replica: 'edge' }),
   observe: () => true,
+  // A reader's change would be saved with the copy, and no delta would repair it.
+  lend: ({ value }) => frozen(value),
 }
