@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type App, defineApp } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
-import { GSetKey, readMajority, writeMajority } from 'troupe/replicator'
+import { GSetKey, readMajority, type ReplicatorError, writeMajority } from 'troupe/replicator'
 import type { Simulation } from 'troupe/testkit/simulation'
 import { harness, whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
@@ -42,7 +42,7 @@ async function started({ cluster, clock, random: randomFor }: Simulation) {
         void data.get(Orders, { consistency: readMajority({ timeoutMs: 8_000 }) }).then((reply) => {
           if (reply.type !== 'GetSuccess') return
           missed.push(...before.filter((each) => !reply.value.has(each)))
-        })
+        }, (error: ReplicatorError) => expect(error.code).toBe('READ_FAILED'))
       }
       await clock.advance(Math.min(everyMs, end - clock.now))
     }

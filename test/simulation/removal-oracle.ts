@@ -1,5 +1,5 @@
 import type { Crdt } from '@troupe/crdt'
-import { DistributedData, type Key, readMajority } from '@troupe/replicator'
+import { DistributedData, type Key, readMajority, type ReplicatorError } from '@troupe/replicator'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import type { Simulation } from '@troupe/testkit/simulation'
 import { isInAction } from './minority-faults.ts'
@@ -83,6 +83,8 @@ export class RemovalOracle<T extends ShownMap> {
     const running = node.incarnation
     const reading = DistributedData.get(node.system).get(this.#key, {
       consistency: readMajority({ timeoutMs: 600 }),
+    }).catch((error: ReplicatorError) => {
+      if (error.code !== 'READ_FAILED') throw error
     })
     const reply = await unlessCrashed(reading, node, running, this.#world.clock)
     if (reply?.type !== 'GetSuccess') return

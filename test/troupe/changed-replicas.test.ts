@@ -7,10 +7,10 @@ import type { Replica } from '../../packages/troupe/src/client/node-reports.ts'
 import { Monitor } from '../../packages/troupe/src/node/monitor.ts'
 import { keyReport } from '../../packages/troupe/src/server/gateway/actor-routes.ts'
 
-const Cart = LWWMapKey.create<string, { count: number }>('cart')
-const Lines = ORSetKey.create<{ count: number }>('lines')
+const Cart = LWWMapKey.create<string, Uint8Array>('cart')
+const Lines = ORSetKey.create<Uint8Array>('lines')
 
-it('the report of `troupe data` names the node that mutated a replicated value in place, until the value is written again', async () => {
+it('the report of `troupe data` names the node that mutated replicated bytes in place, until the value is written again', async () => {
   const monitors: Monitor[] = []
   const setup = (node: unknown) => void monitors.push(new Monitor(node as never))
   await using t = await testApp(defineApp({ name: 'shop', entities: {}, setup }))
@@ -21,18 +21,18 @@ it('the report of `troupe data` names the node that mutated a replicated value i
   }
   const agreed = ['The replicas agree.', 'The replicas agree.']
   const [a, b] = t.nodes
-  await a.data.update(Cart, (cart) => cart.put('tea', { count: 1 }))
-  await a.data.update(Lines, (lines) => lines.add({ count: 1 }))
+  await a.data.update(Cart, (cart) => cart.put('tea', Uint8Array.of(1)))
+  await a.data.update(Lines, (lines) => lines.add(Uint8Array.of(1)))
   expect(await verdicts()).toEqual(agreed)
 
-  b.data.read(Cart)!.get('tea')!.count++
-  a.data.read(Lines)!.toJSON()[0]!.count++
+  b.data.read(Cart)!.get('tea')![0]!++
+  a.data.read(Lines)!.toJSON()[0]![0]!++
   expect(await verdicts()).toEqual([
     expect.stringContaining('differ: the entry "tea" was changed in place on b'),
     expect.stringContaining('differ: a value was changed in place on a'),
   ])
 
-  await a.data.update(Cart, (cart) => cart.put('tea', { count: 2 }))
+  await a.data.update(Cart, (cart) => cart.put('tea', Uint8Array.of(2)))
   await a.data.update(Lines, (lines) => lines.clear())
   expect(await verdicts()).toEqual(agreed)
 })

@@ -472,10 +472,7 @@ describe('an entity() handle used as a value', () => {
       const update = node.data.update(LWWMapKey.create<string, unknown>('map'), (map) =>
         map.put('a', value),
       )
-      expect(await t.run(update)).toMatchObject({
-        type: 'ModifyFailure',
-        cause: { message: expect.stringContaining(CURE) },
-      })
+      await expect(t.run(update)).rejects.toThrow(CURE)
     }
   })
 

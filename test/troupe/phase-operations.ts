@@ -71,7 +71,6 @@ export function targets(arrived: Set<string>) {
     (consistency: typeof readLocal) =>
     async ({ node }: Scene): Promise<Result> => {
       const reply = await node.data.get(Flags, { consistency })
-      if (reply.type === 'GetFailure') return 'error'
       return judged(reply.type === 'GetSuccess' && isOn(reply.value))
     }
   const update =

@@ -19,10 +19,8 @@ it('settings.replicator limits the number of keys with keysMax, and expires keys
   const count = async (name: string) =>
     (await t.run(data.update(GCounterKey.create(name), (hits) => hits.increment()))).type
 
-  expect([await count('cache-1'), await count('cache-2')]).toEqual([
-    'UpdateSuccess',
-    'ModifyFailure',
-  ])
+  expect(await count('cache-1')).toBe('UpdateSuccess')
+  await expect(count('cache-2')).rejects.toMatchObject({ code: 'TOO_MANY_KEYS' })
   await t.clock.advance('40s')
   expect([...data.keys()]).toEqual([])
 })

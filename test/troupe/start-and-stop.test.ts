@@ -206,29 +206,31 @@ describe('the app code of a starting node', () => {
     expect(limits).toEqual([5, 5, 5])
   })
 
-  it('runs the callback of a failed readFirst only once it has the data', async () => {
-    const [replies, seen]: [string[], unknown[]] = [[], []]
+  it('never runs the callback of a failed readFirst, not even once it has the data', async () => {
+    const [failures, seen]: [string[], unknown[]] = [[], []]
     const wait = { timeoutMs: 500 }
     async function fill({ data, name }: NodeContext) {
       if (name !== 'c') return
       const options = { readFirst: readMajority(wait), consistency: writeMajority(wait) }
-      const { type } = await data.update(Flags, (flags) => seen.push(flags.get('gifts')), options)
-      replies.push(type)
+      await data
+        .update(Flags, (flags) => void seen.push(flags.get('gifts')), options)
+        .catch(({ code }) => failures.push(code))
     }
     const { logger } = recorder()
     await using t = await testApp(defineApp({ name: 'site', deps: { fill } }), { logger })
     await t.nodes[2].leave()
     await t.nodes[0].data.update(Flags, (flags) => flags.put('gifts', 'on'))
-    replies.length = seen.length = 0
+    failures.length = seen.length = 0
     t.network.partition(['c'])
     const restarted = t.nodes[2].restart()
     await t.clock.advance('3s')
-    expect({ replies, seen }).toEqual({ replies: ['UpdateTimeout'], seen: [] })
+    expect({ failures, seen }).toEqual({ failures: ['READ_FAILED'], seen: [] })
 
     t.network.heal()
     await restarted
-    await t.clock.until(() => seen.length > 0)
-    expect(seen).toEqual(['on'])
+    await t.clock.advance('5s')
+    expect(t.nodes[2].data.read(Flags)?.get('gifts')).toBe('on')
+    expect(seen).toEqual([])
   })
 })
 

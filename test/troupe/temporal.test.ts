@@ -159,11 +159,9 @@ describe.each<[string, () => object, string]>([
 
     await expect(t.client.box('a').take(create())).rejects.toThrow(cure)
     await expect(t.client.box('a').keep()).rejects.toThrow(cure)
-    expect(
-      await node.data.update(LWWMapKey.create('map'), (map) => map.put('a', [create()])),
-    ).toMatchObject({
-      cause: { message: expect.stringContaining(cure) },
-    })
+    await expect(
+      node.data.update(LWWMapKey.create('map'), (map) => map.put('a', [create()])),
+    ).rejects.toThrow(cure)
     t.errors.length = 0
     await expect(
       request(refOf(node, Desk), { type: 'Put', value: create() }),

@@ -61,7 +61,7 @@ describe('writes and readiness during a partition', () => {
       expect(await write(t, 1, writeTo(2, { timeoutMs: 800 }))).toBe('UpdateSuccess')
       expect(await write(t, 1, writeLocal)).toBe('UpdateSuccess')
       const read = t.nodes[1].data.get(Orders, { consistency: readMajority({ timeoutMs: 800 }) })
-      expect((await t.run(read)).type).toBe('GetFailure')
+      await expect(t.run(read)).rejects.toMatchObject({ code: 'READ_FAILED' })
       expect(await t.client.counter('x').add()).toBe(1)
 
       t.network.heal()

@@ -71,7 +71,7 @@ it.each([
 )
 
 it.each(['tags', 'lists'])(
-  'testApp prints a warning when an update function returns a different CRDT instance than it was given (CRDT key name: %s)',
+  'an update rejects when its function returns a different CRDT instance than it was given (CRDT key name: %s)',
   async (key) => {
     await using t = await testApp(app, { nodes: 1, strict: false })
     const { data } = t.nodes[0]
@@ -83,9 +83,14 @@ it.each(['tags', 'lists'])(
     await data.update(Lists, (map) => map.update('old', (set) => (set.add('tea'), set)))
     await data.update(Lists, (map) => map.get('old'))
     expect(printed).toEqual([])
-    if (key === 'tags') await data.update(Tags, () => GSet.create())
-    else await data.update(Lists, (map) => map.update('new', () => map.get('old')))
-    expect(printed).toEqual([expect.stringMatching(`returned another CRDT.*\\s+key: ${key}`)])
+    const update =
+      key === 'tags'
+        ? data.update(Tags, () => GSet.create())
+        : data.update(Lists, (map) => map.update('new', () => map.get('old')))
+    await expect(update).rejects.toMatchObject({
+      code: 'IGNORED_CHANGE',
+      message: expect.stringContaining(key),
+    })
   },
 )
 

@@ -18,10 +18,11 @@ class Line {
   price: unknown = 5
 }
 
-const Cart = LWWMapKey.create<string, { count: number }>('cart-1')
+/** Each line is one byte, because other values are frozen. */
+const Cart = LWWMapKey.create<string, Uint8Array>('cart-1')
 async function addSlowly(data: DistributedData) {
   const line = data.read(Cart)!.get('tea')!
-  line.count++
+  line[0]!++
   await new Promise((resolve) => setTimeout(resolve, 2_000))
   await data.update(Cart, (cart) => cart.put('tea', line))
 }
@@ -58,18 +59,18 @@ type Tools = Pick<Harness, 'clock' | 'errors'> & {
 const taken = (t: Tools) => t.errors.splice(0).map(({ message }) => message)
 async function putTea(t: Tools) {
   const { data } = t.nodes[0]!
-  await data.update(Cart, (cart) => cart.put('tea', { count: 1 }))
+  await data.update(Cart, (cart) => cart.put('tea', Uint8Array.of(1)))
   await t.clock.advance(100)
   return data.read(Cart)!.get('tea')!
 }
 async function changeTea(t: Tools) {
   const line = await putTea(t)
-  line.count++
+  line[0]!++
 }
 const failUpdate = (t: Tools, error: Error) =>
-  t.nodes[0]!.data.update(Cart, () => {
+  expect(t.nodes[0]!.data.update(Cart, () => {
     throw error
-  })
+  })).rejects.toBe(error)
 
 let printed: string[]
 beforeEach(() => {
@@ -78,7 +79,7 @@ beforeEach(() => {
   return () => spy.mockRestore()
 })
 
-describe('a replicated value that is mutated in place, outside data.update', () => {
+describe('a replicated Uint8Array that is mutated in place, outside data.update', () => {
   const report = /changed in place.*put, set or add.*\s+key: cart-1\s+entry: tea/
 
   it.each([1, 3])(
@@ -123,7 +124,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
     const line = await putTea(t)
     await t.fetch('/')
     await t.stop()
-    expect([line.count, printed]).toEqual([2, []])
+    expect([line[0], printed]).toEqual([2, []])
   })
 
   it("fails simulateApp and exploreApp under strict: 'warnings'", async () => {
@@ -157,7 +158,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
   it('is found within three minutes by the incremental scan of a map with 12,000 entries', async () => {
     await using t = await testApp(app, { strict, nodes: 1 })
     await t.nodes[0].data.update(Cart, (cart) => {
-      for (let count = 0; count < 12_000; count++) cart.put(`item-${count}`, { count })
+      for (let count = 0; count < 12_000; count++) cart.put(`item-${count}`, Uint8Array.of(count))
     })
     await changeTea(t)
     const found = []
@@ -182,7 +183,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
     await putTea(t)
     for (let i = 0; i < 100; i++) refOf(t.nodes[0], Adder).tell('Add')
     await t.clock.advance('199s')
-    expect(t.nodes[0].data.read(Cart)?.get('tea')).toEqual({ count: 101 })
+    expect(t.nodes[0].data.read(Cart)?.get('tea')).toEqual(Uint8Array.of(101))
     await t.stop()
     expect(printed).toEqual([])
   })
@@ -194,7 +195,7 @@ describe('a replicated value that is mutated in place, outside data.update', () 
       .clerk('1')
       .add()
       .catch(() => {})
-    await t.clock.until(() => line.count === 2)
+    await t.clock.until(() => line[0] === 2)
     await t.stop()
     expect(printed).toEqual([])
   })
