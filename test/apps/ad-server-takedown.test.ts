@@ -1,10 +1,13 @@
 import { LWWMapKey } from '@troupe/replicator'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { CampaignDirectory } from '../../apps/ad-server/src/actors/campaign/campaign-directory.ts'
 import { CampaignReplica } from '../../apps/ad-server/src/actors/campaign/campaign-replica.ts'
+import { Takedowns } from '../../apps/ad-server/src/catalog/takedowns.ts'
 import { dataOf, replicatedCluster } from '../replicator/fixture.ts'
 import { recordOf, SHOES } from './ad-server-cluster.ts'
+
+const REMOVAL = { op: 'remove', kind: 'campaign', id: 'shoes' } as const
 
 interface Campaigns {
   readonly directory: CampaignDirectory
@@ -58,4 +61,36 @@ it("CampaignReplica.forgetOutdated retains only the record from the campaign's m
   const [key = ''] = dataOf(cluster.nodes[0]).keys()
   const records = dataOf(cluster.nodes[0]).read(LWWMapKey.create(key))
   expect([...(records?.keys() ?? [])]).toEqual([`${SHOES}|3`])
+})
+
+it('a takedown stays pending, and is retried, if the replicator refuses its first writes', async () => {
+  await using cluster = await replicatedCluster()
+  const [a, b] = cluster.nodes
+  const [takedowns, other] = [a, b].map((node) => new Takedowns(node.system, dataOf(node))) as [
+    Takedowns,
+    Takedowns,
+  ]
+  const refusal = new Error('too many keys')
+  vi.spyOn(dataOf(a), 'update').mockRejectedValueOnce(refusal).mockRejectedValueOnce(refusal)
+
+  await cluster.run(takedowns.add(REMOVAL))
+  await cluster.run(other.readConfirmed())
+
+  expect([...other.pending.values()]).toEqual([REMOVAL])
+})
+
+it('Takedowns.readConfirmed resolves with the local takedowns if no majority replies', async () => {
+  await using cluster = await replicatedCluster()
+  const [a, b, c] = cluster.nodes
+  const [takedowns, other] = [a, c].map((node) => new Takedowns(node.system, dataOf(node))) as [
+    Takedowns,
+    Takedowns,
+  ]
+  await cluster.run(takedowns.add(REMOVAL))
+  await cluster.clock.advance('1s')
+  cluster.network.partition([c], [a, b])
+
+  await cluster.run(other.readConfirmed())
+
+  expect(other.pending.size).toBe(1)
 })

@@ -1,14 +1,17 @@
 import { Behaviors } from '@troupe/actor'
 import { localClusterSettings } from '@troupe/cluster'
+import { DistributedData, ReplicatorError } from '@troupe/replicator'
 import { ShardedDaemonProcess } from '@troupe/sharding'
+import { CapturedLogs } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { InstanceLog } from './instance-log.ts'
 
 /** Nodes that run the workers of one daemon process, watched from above. */
 class Daemons implements AsyncDisposable {
   readonly cluster: TestCluster
   readonly log: InstanceLog
+  readonly logs = new CapturedLogs()
   readonly processes = new Map<string, ShardedDaemonProcess>()
   /** Makes the worker with this index fail as soon as it starts. */
   failing: number | undefined
@@ -17,6 +20,7 @@ class Daemons implements AsyncDisposable {
     this.cluster = new TestCluster({
       nodes: 3,
       settings: localClusterSettings(),
+      logger: () => this.logs.logger,
       start: (node) => this.#startOn(node, count, shards),
     })
     this.log = new InstanceLog(
@@ -81,6 +85,31 @@ describe('the workers of a daemon process', { timeout: 60_000 }, () => {
     expect(daemons.perNode).toEqual([2, 2, 2])
     expect(daemons.log.violations).toEqual([])
   })
+
+  it.each([
+    ['get', 'READ_FAILED'],
+    ['update', 'STORE_NOT_LOADED'],
+  ] as const)(
+    'start without a failure of their keeper if its first %s rejects with %s',
+    async (method, code) => {
+      const original = DistributedData.prototype[method] as (...args: unknown[]) => never
+      let rejections = 0
+      using _ = vi.spyOn(DistributedData.prototype, method).mockImplementation(function (
+        this: DistributedData,
+        ...args: [{ name: string }, ...unknown[]]
+      ) {
+        if (rejections > 0 || !args[0].name.includes('|daemon|')) return original.apply(this, args)
+        rejections++
+        return Promise.reject(new ReplicatorError(code, 'not now'))
+      })
+      await using daemons = new Daemons(3)
+      await daemons.cluster.form()
+      await daemons.until(of(3))
+
+      expect(rejections).toBe(1)
+      expect(daemons.logs.matching({ level: 'error' })).toEqual([])
+    },
+  )
 
   it('are spread evenly over the nodes even if there are more workers than shards', async () => {
     await using daemons = new Daemons(18, 12)

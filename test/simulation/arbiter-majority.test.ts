@@ -39,10 +39,15 @@ async function started({ cluster, clock, random: randomFor }: Simulation) {
           })
           .then(({ type }) => type === 'UpdateSuccess' && confirmed.push(id))
         if (!hasReads) continue
-        void data.get(Orders, { consistency: readMajority({ timeoutMs: 8_000 }) }).then((reply) => {
-          if (reply.type !== 'GetSuccess') return
-          missed.push(...before.filter((each) => !reply.value.has(each)))
-        }, (error: ReplicatorError) => expect(error.code).toBe('READ_FAILED'))
+        void data.get(Orders, { consistency: readMajority({ timeoutMs: 8_000 }) }).then(
+          (reply) => {
+            if (reply.type !== 'GetSuccess') return
+            missed.push(...before.filter((each) => !reply.value.has(each)))
+          },
+          (error: ReplicatorError) => {
+            if (error.code !== 'READ_FAILED') throw error
+          },
+        )
       }
       await clock.advance(Math.min(everyMs, end - clock.now))
     }

@@ -81,11 +81,13 @@ export class RemovalOracle<T extends ShownMap> {
     if (!isInAction(node)) return
     const removed = [...this.#removed]
     const running = node.incarnation
-    const reading = DistributedData.get(node.system).get(this.#key, {
-      consistency: readMajority({ timeoutMs: 600 }),
-    }).catch((error: ReplicatorError) => {
-      if (error.code !== 'READ_FAILED') throw error
-    })
+    const reading = DistributedData.get(node.system)
+      .get(this.#key, {
+        consistency: readMajority({ timeoutMs: 600 }),
+      })
+      .catch((error: ReplicatorError) => {
+        if (error.code !== 'READ_FAILED') throw error
+      })
     const reply = await unlessCrashed(reading, node, running, this.#world.clock)
     if (reply?.type !== 'GetSuccess') return
     const back = removed.filter((id) => reply.value.has(id))

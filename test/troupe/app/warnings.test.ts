@@ -68,9 +68,11 @@ async function changeTea(t: Tools) {
   line[0]!++
 }
 const failUpdate = (t: Tools, error: Error) =>
-  expect(t.nodes[0]!.data.update(Cart, () => {
-    throw error
-  })).rejects.toBe(error)
+  expect(
+    t.nodes[0]!.data.update(Cart, () => {
+      throw error
+    }),
+  ).rejects.toBe(error)
 
 let printed: string[]
 beforeEach(() => {
