@@ -31,7 +31,7 @@ describe('the removal of a key from an ORMultiMap or PNCounterMap', () => {
     expect([a.toJSON(), b.toJSON()]).toEqual([{ ada: ['pear'] }, { ada: ['pear'] }])
   })
 
-  it("drops the removing replica's count, but keeps the whole count of a replica that incremented the key concurrently", () => {
+  it('undoes the counts that the removing replica has seen, and keeps a concurrent increment', () => {
     const [a, b] = ['a', 'b'].map((id) => PNCounterMap.create(replica(id))) as [
       PNCounterMap<string>,
       PNCounterMap<string>,
@@ -45,7 +45,7 @@ describe('the removal of a key from an ORMultiMap or PNCounterMap', () => {
     b.increment('clicks')
     exchange(a, b)
 
-    expect([a.get('clicks'), b.get('clicks')]).toEqual([6, 6])
+    expect([a.get('clicks'), b.get('clicks')]).toEqual([1, 1])
   })
 
   it('makes a later PNCounterMap update of that key start from zero', () => {

@@ -23,8 +23,8 @@ export interface ReadonlyPNCounterMap<K extends string> {
 }
 
 /**
- * A map of counters that go up and down. Removing a key resets its counter; see `ResettableCounter` for the effect on
- * concurrent updates.
+ * A map of counters that go up and down. Removing a key undoes the counts that this replica has seen. Concurrent
+ * counts survive, and restore the key.
  * Source: maps with embedded counters, as in Riak data types.
  */
 export class PNCounterMap<K extends string>
