@@ -251,7 +251,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a node grants the rights that its own callers wait for',
     file: replicator('bounded-counters'),
-    search: 'demands.get(data)?.get(key.name)?.serveCallers()',
+    search: 'demands.get(data.replicator)?.get(key.name)?.serveCallers()',
     replacement: '',
     tests: ['test/replicator/bounded-counters.test'],
   },

@@ -47,8 +47,7 @@ it.for([
     const counts = Derive.fold(Cities, { initial, add })
     for (const city of ['Oslo', 'Rome', 'Bern']) {
       await data.update(Cities, (cities) => cities.add(city))
-      // A reader's change is not the fault of the fold.
-      Object.assign(data.read(counts)?.value ?? {}, { read: city.length })
+      expect(data.read(counts)?.value).toSatisfy(Object.isFrozen)
     }
 
     expect(data.metrics.refused.get('FunctionFailed') ?? 0).toBe(failures)

@@ -74,7 +74,10 @@ it('an update with an entry larger than valueBytesMax fails with INVALID_VALUE, 
   nodes.deliver()
 
   expect(results).toEqual([
-    { type: 'Threw', cause: expect.objectContaining({ code: 'INVALID_VALUE' }) as unknown },
+    {
+      type: 'CallbackFailed',
+      cause: expect.objectContaining({ code: 'INVALID_VALUE' }) as unknown,
+    },
   ])
   expect(b.prices()).toEqual({ apple: 1 })
 })
@@ -83,7 +86,10 @@ it('valueBytesMax limits local updates of maps and sets, but not the values merg
   const { nodes, a, b } = two({ valueBytesMax: 900_000 })
   const [strict] = new Nodes('c', { valueBytesMax: 2_000 }).all as [Node]
   const refused = [
-    { type: 'Threw', cause: expect.objectContaining({ code: 'INVALID_VALUE' }) as unknown },
+    {
+      type: 'CallbackFailed',
+      cause: expect.objectContaining({ code: 'INVALID_VALUE' }) as unknown,
+    },
   ]
   const text = 'x'.repeat(890_000)
   expect(a.update(Pages, (map) => map.put('front', text))).toEqual([{ type: 'Success' }])

@@ -113,10 +113,7 @@ it('a node at its keysMax limit refuses to create more keys with TOO_MANY_KEYS, 
     )
   await count(a, 'one')
   await count(a, 'two')
-  expect(await count(a, 'three')).toMatchObject({
-    type: 'ModifyFailure',
-    cause: { code: 'TOO_MANY_KEYS' },
-  })
+  await expect(count(a, 'three')).rejects.toMatchObject({ code: 'TOO_MANY_KEYS' })
   await count(b, 'four')
   await cluster.clock.advance('50ms')
 

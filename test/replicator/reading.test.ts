@@ -57,24 +57,23 @@ describe('DistributedData.get', () => {
     const read = (node: typeof a) =>
       cluster.run(dataOf(node).get(Prices, { consistency: readMajority({ timeoutMs }) }))
 
-    expect(await read(a)).toEqual({ type: 'GetFailure', key: Prices, reason: 'Timeout' })
+    await expect(read(a)).rejects.toMatchObject({
+      code: 'READ_FAILED',
+      message: expect.stringMatching(/prices.*within timeoutMs/) as unknown,
+    })
     expect(await read(b)).toMatchObject({ type: 'NotFound' })
   })
 
-  it('fails with NotEnoughReplicas when readFrom asks for more nodes than exist', async () => {
+  it('rejects with READ_FAILED when readFrom asks for more nodes than exist', async () => {
     await using cluster = await replicatedCluster()
     const reading = dataOf(cluster.nodes[0]).get(Prices, {
       consistency: readFrom(4, { timeoutMs }),
     })
 
-    expect(await cluster.run(reading)).toEqual({
-      type: 'GetFailure',
-      key: Prices,
-      reason: 'NotEnoughReplicas',
-    })
+    await expect(cluster.run(reading)).rejects.toThrow('too few replicas are available')
   })
 
-  it('fails with KeyHasOtherType when another node has the key with a different type', async () => {
+  it('rejects with KEY_HAS_OTHER_TYPE when another node has the key with a different type', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a, c], [b])
@@ -84,15 +83,12 @@ describe('DistributedData.get', () => {
     const wrong = GCounterKey.create('prices')
     const reading = dataOf(b).get(wrong, { consistency: readAll({ timeoutMs: 3_000 }) })
 
-    expect(await cluster.run(reading)).toMatchObject({
-      type: 'GetFailure',
-      reason: 'KeyHasOtherType',
-    })
+    await expect(cluster.run(reading)).rejects.toMatchObject({ code: 'KEY_HAS_OTHER_TYPE' })
   })
 })
 
 describe('DistributedData.delete', () => {
-  it('deletes the key on all nodes despite a concurrent update, and later requests for the key return DataDeleted', async () => {
+  it('deletes the key on all nodes despite a concurrent update, and then reads and deletions return DataDeleted, and updates reject', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 3)))
@@ -115,10 +111,11 @@ describe('DistributedData.delete', () => {
       const replies = [
         await cluster.run(data.get(Prices)),
         await cluster.run(data.get(Prices, { consistency: readMajority({ timeoutMs }) })),
-        await cluster.run(data.update(Prices, (map) => map.put('plum', 5))),
         await cluster.run(data.delete(Prices)),
       ]
       expect(replies.map(({ type }) => type)).toEqual(replies.map(() => 'DataDeleted'))
+      const update = data.update(Prices, (map) => map.put('plum', 5))
+      await expect(update).rejects.toMatchObject({ code: 'KEY_DELETED' })
     }
   })
 

@@ -14,7 +14,7 @@ import {
   type ReplicatorMessage,
   replicatorProtocol,
 } from '../../packages/replicator/src/wire/protocol.ts'
-import type { WriteResult } from '../../packages/replicator/src/replies.ts'
+import type { DeleteResult } from '../../packages/replicator/src/replies.ts'
 import { Node, Nodes, Prices, three, timeoutMs, Views } from './machines.ts'
 
 describe('a lost update', () => {
@@ -387,7 +387,7 @@ it('a node that writes to a key during a partition drops the key once the partit
   const [a, b] = nodes.all as [Node, Node]
   let isCut = true
   nodes.loses = () => isCut
-  const deleted: WriteResult[] = []
+  const deleted: DeleteResult[] = []
   a.put('apple', 1)
   a.replicator.delete(Prices, writeLocal, (result) => deleted.push(result))
   nodes.deliver()

@@ -72,24 +72,13 @@ describe('a node that has not joined', () => {
     expect(write).toEqual([])
   })
 
-  it('refuses and counts the updates beyond 10,000 waiting ones, but no call with a timeout', () => {
+  it('fails its waiting calls when it stops', async () => {
     const { c } = beforeJoin()
-    const calls = Array.from({ length: 10_001 }, () => read(c))
-    const held = Array.from({ length: 10_001 }, () => c.replicator.afterSync('prices', () => {}))
-
-    expect(calls.flat()).toEqual([])
-    expect(held.indexOf(false)).toBe(10_000)
-    expect(c.replicator.counters.refusals.get('TooManyWaiting')).toBe(1)
-  })
-
-  it('fails its waiting calls when it stops, and counts the updates that never ran', async () => {
-    const { c } = beforeJoin()
-    const calls = [c.put('apple', 2, writeAll({ timeoutMs })), read(c)]
-    c.replicator.afterSync('prices', () => expect.unreachable())
+    const levels = [writeAll({ timeoutMs }), writeMajority()]
+    const calls = [...levels.map((level) => c.put('apple', 2, level)), read(c)]
     await c.replicator.close(false)
 
-    expect(calls).toEqual([NO_QUORUM, NO_QUORUM])
-    expect(c.replicator.counters.refusals.get('NodeLeft')).toBe(1)
+    expect(calls).toEqual([NO_QUORUM, NO_QUORUM, NO_QUORUM])
   })
 })
 

@@ -125,7 +125,7 @@ describe('an update in a cluster', () => {
     )
   })
 
-  it('is applied locally but returns UpdateTimeout when its readFirst read times out', async () => {
+  it('writes nothing, and rejects with READ_FAILED, when its readFirst read times out', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a], [b, c])
@@ -133,8 +133,10 @@ describe('an update in a cluster', () => {
       readFirst: readMajority({ timeoutMs }),
     })
 
-    expect(await cluster.run(update)).toMatchObject({ type: 'UpdateTimeout', reason: 'Timeout' })
-    expect(dataOf(a).read(Prices)?.get('apple')).toBe(3)
+    await expect(cluster.run(update)).rejects.toMatchObject({ code: 'READ_FAILED' })
+    cluster.network.heal()
+    await cluster.clock.advance('5s')
+    for (const node of [a, b, c]) expect(dataOf(node).read(Prices)).toBeUndefined()
   })
 
   it('is not rolled back after a timeout, and replicates once the partition heals', async () => {
@@ -201,7 +203,7 @@ describe('the modify function of an update', () => {
     expect(dataOf(a).metrics).toMatchObject({ keys: 0, deltasSent: 0 })
   })
 
-  it('causes ModifyFailure if it throws, and the changes it made before are still replicated', async () => {
+  it('makes the update reject with its error if it throws, and the changes it made before are still replicated', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const cause = new Error('no price')
@@ -210,7 +212,7 @@ describe('the modify function of an update', () => {
       throw cause
     })
 
-    expect(await cluster.run(update)).toEqual({ type: 'ModifyFailure', key: Prices, cause })
+    await expect(update).rejects.toBe(cause)
     expect(dataOf(a).metrics.refused.get('FunctionFailed')).toBe(1)
     await cluster.clock.advance('50ms')
     expect(dataOf(b).read(Prices)?.get('apple')).toBe(3)

@@ -15,6 +15,8 @@ import {
   readAll,
   readFrom,
   readMajority,
+  ReplicatorError,
+  type ReplicatorErrorCode,
   writeAll,
   writeLocal,
   writeMajority,
@@ -115,8 +117,8 @@ class Ledger {
     ]!
     const isChecked = !this.isColdStart && consistency.type !== 'ReadFrom'
     const earlier = isChecked ? [...this.majority.get(key.name)!] : []
-    const reply = await node.data.get(key, { consistency })
-    if (reply.type === 'GetFailure' || earlier.length === 0) return
+    const reply = await node.data.get(key, { consistency }).catch(ignoring('READ_FAILED'))
+    if (reply === undefined || earlier.length === 0) return
     this.reached.reads++
     const missed = earlier.find((id) => reply.type !== 'GetSuccess' || !reply.value.has(id))
     if (missed !== undefined)
@@ -135,6 +137,13 @@ class Ledger {
         views.length > 0 &&
         views.every((view) => view.some(({ node }) => node.uid === cluster.self.uid)),
     )
+  }
+}
+
+/** Returns a handler that turns the error with this code into undefined. */
+function ignoring(code: ReplicatorErrorCode): (error: unknown) => undefined {
+  return (error) => {
+    if (!(error instanceof ReplicatorError && error.code === code)) throw error
   }
 }
 
@@ -189,11 +198,13 @@ function appOf(ledger: Ledger, world: Simulation): App {
       const isPlain = random.below(2) === 0
       await Promise.all([
         burst(node),
-        node.data.update(
-          Flags,
-          (flags) => flags.has('gifts') || flags.put('gifts', 'off'),
-          isPlain ? {} : { readFirst: readMajority(wait), consistency: writeMajority(wait) },
-        ),
+        node.data
+          .update(
+            Flags,
+            (flags) => flags.has('gifts') || flags.put('gifts', 'off'),
+            isPlain ? {} : { readFirst: readMajority(wait), consistency: writeMajority(wait) },
+          )
+          .catch(ignoring('READ_FAILED')),
       ])
     },
   }) as unknown as App

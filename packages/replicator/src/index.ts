@@ -46,6 +46,8 @@ export {
   readLocal,
   readMajority,
   readMajorityPlus,
+  type UntimedMajority,
+  type UntimedOptions,
   type WriteConsistency,
   writeAll,
   writeLocal,

@@ -30,7 +30,9 @@ export interface ReplicatorMetrics {
   readonly digestRounds: number
   /** Keys or entries that anti-entropy found to differ. */
   readonly repairs: number
-  /** Objects found changed in place, and values changed outside an update. Always set by `DistributedData`. */
+  /** Majority writes without a timeout that are not confirmed yet. Always set by `DistributedData`. */
+  readonly waitingWrites?: number
+  /** Keys whose value was changed outside an update. Always set by `DistributedData`. */
   readonly changedInPlace?: number
   /** Rejected changes and calls, by reason. */
   readonly refused: ReadonlyMap<string, number>
@@ -80,6 +82,7 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
     bytesReceived: counters.bytesReceived,
     digestRounds: counters.antiEntropyRounds,
     repairs: counters.repairs,
+    waitingWrites: replicator.untimedWrites.size,
     changedInPlace: counters.changedInPlace,
     refused: new Map(counters.refusals),
     storeFailures: replicator.durable?.failures ?? 0,
@@ -140,8 +143,13 @@ export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorH
     ({ repairs }) => repairs,
   ],
   [
+    'replicator_waiting_writes',
+    'Majority writes without a timeout that are not confirmed yet.',
+    ({ waitingWrites }) => waitingWrites,
+  ],
+  [
     'replicator_changed_in_place_total',
-    'Objects in replicated values that were changed in place, and not written back; sampled.',
+    'Keys whose value was changed outside an update.',
     ({ changedInPlace }) => changedInPlace,
   ],
   [

@@ -1,4 +1,3 @@
-import { reasonOf } from '@troupe/actor/spi'
 import type { Crdt, CrdtType } from '@troupe/crdt'
 import { ReplicatorError } from './errors.ts'
 import type { AnyKey, Key } from './key.ts'
@@ -19,6 +18,8 @@ export type RefusalOfCall =
   | 'KeyHasOtherType'
   /** This node cannot load its durable keys, and takes no part in replication until it can. */
   | 'StoreNotLoaded'
+  /** Too many majority writes without a timeout are waiting. */
+  | 'TooManyWaiting'
 
 /** The write has reached its consistency level. */
 export interface UpdateSuccess<T extends Crdt, View> {
@@ -35,8 +36,8 @@ export interface UpdateTimeout<T extends Crdt, View> {
   readonly reason: ShortfallReason
 }
 /**
- * The update's callback threw or was async (ASYNC_UPDATE), and its changes so far stay. Or the update was rejected
- * without effect: `cause` is then a `ReplicatorError`, such as STORE_NOT_LOADED or TOO_MANY_KEYS.
+ * The replicator actor's reply where {@link DistributedData.update} rejects with `cause`. If the callback threw, its
+ * earlier changes stay.
  */
 export interface ModifyFailure<T extends Crdt, View> {
   readonly type: 'ModifyFailure'
@@ -56,7 +57,7 @@ export interface StoreFailure<T extends Crdt, View> {
   readonly type: 'StoreFailure'
   readonly key: Key<T, View>
 }
-/** How an update ended. */
+/** The replicator actor's reply to an update. */
 export type UpdateReply<T extends Crdt, View> =
   | UpdateSuccess<T, View>
   | UpdateTimeout<T, View>
@@ -75,13 +76,13 @@ export interface NotFound<T extends Crdt, View> {
   readonly type: 'NotFound'
   readonly key: Key<T, View>
 }
-/** Too few members replied, or the read was refused. */
+/** The replicator actor's reply where too few members replied, or the read was refused. */
 export interface GetFailure<T extends Crdt, View> {
   readonly type: 'GetFailure'
   readonly key: Key<T, View>
   readonly reason: ShortfallReason | RefusalOfCall
 }
-/** How a read ended. */
+/** The replicator actor's reply to a read. */
 export type GetReply<T extends Crdt, View> =
   | GetSuccess<T, View>
   | NotFound<T, View>
@@ -148,16 +149,20 @@ export interface ReplicaCount {
   readonly count: number
 }
 
-/** The internal outcome of an update or deletion. */
-export type WriteResult =
-  | ReadResult
-  | { readonly type: 'StoreFailure' }
+/** The internal outcome of a write that was applied on this node. */
+export type WriteResult = ReadResult | { readonly type: 'StoreFailure' }
+/** The internal outcome of a deletion. `Deleted` means that the key had been deleted before. */
+export type DeleteResult = WriteResult | { readonly type: 'Deleted' }
+/** Why an update was not applied, or only up to its callback's mistake. */
+export type UpdateFailure =
   | { readonly type: 'Deleted' }
-  | { readonly type: 'Threw'; readonly cause: unknown }
+  | { readonly type: 'CallbackFailed'; readonly cause: unknown }
 /** The internal outcome of a read. The value is in the local replica. */
 export type ReadResult =
   | { readonly type: 'Success' }
   | { readonly type: 'Shortfall'; readonly reason: ShortfallReason }
+
+export const NO_QUORUM: ReadResult = { type: 'Shortfall', reason: 'NotEnoughReplicas' }
 
 /** Converts a quorum's outcome to a read or write result. */
 export function resultOf(outcome: Outcome): ReadResult
@@ -169,7 +174,10 @@ export function resultOf(outcome: Outcome | 'StoreFailure'): WriteResult {
 
 // These replies are untyped. The public API casts them to the key's type.
 
-export function updateReply(key: AnyKey, result: WriteResult): UpdateReply<Crdt, unknown> {
+export function updateReply(
+  key: AnyKey,
+  result: WriteResult | UpdateFailure,
+): UpdateReply<Crdt, unknown> {
   switch (result.type) {
     case 'Success':
       return { type: 'UpdateSuccess', key }
@@ -179,14 +187,14 @@ export function updateReply(key: AnyKey, result: WriteResult): UpdateReply<Crdt,
       return { type: 'StoreFailure', key }
     case 'Deleted':
       return { type: 'DataDeleted', key }
-    case 'Threw':
+    case 'CallbackFailed':
       return { type: 'ModifyFailure', key, cause: result.cause }
     default:
       return result satisfies never
   }
 }
 
-export function deleteReply(key: AnyKey, result: WriteResult): DeleteReply<Crdt, unknown> {
+export function deleteReply(key: AnyKey, result: DeleteResult): DeleteReply<Crdt, unknown> {
   switch (result.type) {
     case 'Success':
       return { type: 'DeleteSuccess', key }
@@ -196,10 +204,6 @@ export function deleteReply(key: AnyKey, result: WriteResult): DeleteReply<Crdt,
       return { type: 'StoreFailure', key }
     case 'Deleted':
       return { type: 'DataDeleted', key }
-    case 'Threw':
-      throw new Error(
-        `broken invariant: a deletion runs no code of users (${reasonOf(result.cause)})`,
-      )
     default:
       return result satisfies never
   }
@@ -213,13 +217,16 @@ export function getReply(
 ): GetReply<Crdt, unknown> {
   if (result.type === 'Shortfall') return { type: 'GetFailure', key, reason: result.reason }
   try {
-    const entry = replicator.findEntry(key)
-    if (entry === undefined) return { type: 'NotFound', key }
-    if (entry.value === undefined) return { type: 'DataDeleted', key }
-    return { type: 'GetSuccess', key, value: entry.value }
+    return valueReply(key, replicator.findEntry(key))
   } catch (error) {
     return getFailure(key, error)
   }
+}
+
+export function valueReply(key: AnyKey, entry: Entry | undefined): GetReply<Crdt, unknown> {
+  if (entry === undefined) return { type: 'NotFound', key }
+  if (entry.value === undefined) return { type: 'DataDeleted', key }
+  return { type: 'GetSuccess', key, value: entry.value }
 }
 
 export function getFailure(key: AnyKey, error: unknown): GetReply<Crdt, unknown> {
@@ -233,6 +240,7 @@ export function deleteFailure(key: AnyKey, error: unknown): DeleteReply<Crdt, un
 
 function refusalOf(error: unknown): RefusalOfCall {
   if (!(error instanceof ReplicatorError)) throw error
+  if (error.code === 'TOO_MANY_WAITING') return 'TooManyWaiting'
   return error.code === 'STORE_NOT_LOADED' ? 'StoreNotLoaded' : 'KeyHasOtherType'
 }
 

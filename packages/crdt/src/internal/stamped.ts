@@ -41,7 +41,7 @@ export function checkUserValue(data: unknown, bytesMax: number): void {
 
 /** Copies validated data for storage, so that the caller's later mutations affect no replica. */
 export function keptCopy<T>(data: T, replica: Replica | undefined): T {
-  if (typeof data !== 'object' || data === null || replica?.sharesValues === true) return data
+  if (typeof data !== 'object' || data === null) return data
   replica?.written?.(data)
   return copyValue(data) as T
 }

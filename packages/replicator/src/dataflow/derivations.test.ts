@@ -18,6 +18,7 @@ function fixture() {
   const derivations = new Derivations({
     find: ({ name }: AnyKey) => entries.get(name),
     subscriptions,
+    outsideUpdate: (act) => act(),
     failed: (name, error) => errors.push(`${name}: ${String(error)}`),
   })
   const write = ({ name }: { name: string }, change: (set: ORSet<string>) => void): void => {

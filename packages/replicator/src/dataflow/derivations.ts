@@ -1,4 +1,5 @@
 import { LWWRegister, ORSet, type Replica, type Stamp } from '@troupe/crdt'
+import { frozen } from '@troupe/crdt/spi'
 import type { AnyKey } from '../key.ts'
 import {
   type Listener,
@@ -16,6 +17,8 @@ export interface DerivationsHost {
   /** Returns a key's entry. Throws KEY_HAS_OTHER_TYPE. */
   find(key: AnyKey): Entry | undefined
   readonly subscriptions: Subscriptions
+  /** Runs `act` so that it reads frozen objects, not the copies of an update callback. */
+  outsideUpdate(act: () => void): void
   /** Reports an error while computing the derived value `name`. */
   failed(name: string, error: unknown): void
 }
@@ -38,7 +41,7 @@ export class Derivations {
   /** Refreshes the derived value, and returns its entry. */
   find(derived: Derived<unknown>): Entry {
     const { machine, entry } = this.#derivationOf(derived)
-    machine.refresh()
+    this.#host.outsideUpdate(() => machine.refresh())
     return entry
   }
 
@@ -113,6 +116,5 @@ const HERE: Replica = {
   id: STAMP.replica,
   stamp: () => STAMP,
   observe: () => true,
-  // Store values without copying: a fold may change its result in place, and a join's pairs share their elements.
-  sharesValues: true,
+  lend: ({ value }) => frozen(value),
 }

@@ -50,13 +50,18 @@ export class DerivedFold {
       this.#purityChecksLeft = 0
       this.#onError(new ImpureFold(IN_PLACE))
     }
-    if (Object.is(result, before)) return
+    if (Object.is(result, before) && !this.#differsFromValue(result)) return
     this.#accumulator = result
     try {
       this.value.set(result)
     } catch (error) {
       this.#onError(error)
     }
+  }
+
+  /** Whether the fold has changed `result` in place since `value` copied it. */
+  #differsFromValue(result: unknown): boolean {
+    return typeof result === 'object' && tryEncode(result) !== tryEncode(this.value.value)
   }
 
   /** Whether a changed `initial` has made a recomputed `result` wrong. A pure fold never runs on the copy. */
@@ -138,4 +143,4 @@ function tryEncode(value: unknown): string | undefined {
 const COUNTED_TWICE =
   'a fold has changed its initial value, so its result after a removal is wrong; return a new object from add and remove'
 const IN_PLACE =
-  'a fold has changed its accumulator in place, so it can count elements twice and miss notifications; return a new object from add and remove'
+  'a fold has changed its accumulator in place, so it can count elements twice; return a new object from add and remove'
