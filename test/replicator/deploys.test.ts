@@ -459,6 +459,8 @@ describe('the decrement rights of a bounded counter', () => {
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({
+        // With the arbiter, the evicted node would hand its transfer over through the store.
+        arbiter: false,
         replicator: durable({ pruneAfterMs: 10_000 }),
       })
       const [a, b, c] = cluster.nodes
@@ -603,6 +605,8 @@ describe('the decrement rights of a bounded counter', () => {
     { tags: 'long' },
     async (transfer) => {
       await using cluster = await replicatedCluster({
+        // With the arbiter, the evicted node would hand its transfer over through the store.
+        arbiter: false,
         replicator: durable({ pruneAfterMs: 10_000 }),
       })
       const [a, b, c] = cluster.nodes
@@ -710,11 +714,71 @@ describe('garbage collection across restarts', { tags: 'long' }, () => {
     for (let i = 0; i < 3; i++) {
       await deploy(cluster, true)
       await cluster.clock.advance('45s')
-      const { type } = await cluster.run(dataOf(a).update(Session, () => {}))
+      const updated = dataOf(a)
+        .update(Session, () => {})
+        .then(
+          ({ type }) => type,
+          ({ code }: { code: string }) => code,
+        )
+      const type = await cluster.run(updated)
       seen.push(`${(dataOf(a).read(Prices) as LWWMap<string, number>).tombstones} ${type}`)
     }
 
-    expect([seen[0], seen[2]]).toEqual(['1 DataDeleted', '0 UpdateSuccess'])
+    expect([seen[0], seen[2]]).toEqual(['1 KEY_DELETED', '0 UpdateSuccess'])
+  })
+
+  it(
+    'keeps the stored copies at one size, although one of them rests between deploys',
+    { tags: 'long' },
+    async () => {
+      const Views = GCounterKey.create('views')
+      await using cluster = await replicatedCluster({
+        nodes: 4,
+        replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 240_000 }),
+      })
+      let resting = cluster.nodes[3]!
+      await resting.stop()
+      const sizes: number[] = []
+      for (let turn = 0; turn < 36; turn++) {
+        await start(cluster, resting)
+        await cluster.run(dataOf(resting).update(Views, (views) => views.increment()))
+        await cluster.clock.advance('1s')
+        resting = cluster.nodes[turn % 4]!
+        await resting.stop()
+        if (turn % 3 < 2) continue
+        await cluster.clock.advance('110s')
+        const records = await cluster.run(new MemoryStore(resting.disk).load())
+        sizes.push(records.values().reduce((sum, { length }) => sum + length, 0))
+      }
+
+      expect(dataOf(cluster.nodes[0]).read(Views)?.value).toBe(36)
+      expect(sizes[11]).toBeLessThan(1.3 * sizes[5]!)
+    },
+  )
+
+  it('keeps the deletion of a key that has left the durable keys, although the leader has no records of it', async () => {
+    let keys = ['s*']
+    await using cluster = await replicatedCluster({
+      replicator: ({ name, disk }) => ({
+        durable: { keys: name === 'a' ? ['other'] : keys, store: new MemoryStore(disk) },
+      }),
+    })
+    const [a, b, c] = cluster.nodes
+    await cluster.run(dataOf(b).update(Session, (counter) => counter.increment()))
+    await cluster.clock.advance('1s')
+    keys = ['other']
+    for (const node of [b, c]) await node.stop()
+    await start(cluster, b)
+    await cluster.run(dataOf(a).delete(Session))
+    await cluster.clock.advance('2m')
+    await start(cluster, c)
+    await cluster.clock.advance('5s')
+
+    expect(cluster.nodes.map((node) => dataOf(node).read(Session))).toEqual([
+      undefined,
+      undefined,
+      undefined,
+    ])
   })
 
   it("forgets a departed replica's id without double-counting, although an older store that has the id returns", async () => {

@@ -278,14 +278,11 @@ describe('a failing durable store', () => {
       a.crash()
       const broken = a.troubleDisk({ type: 'Failing', chance: 1 })
       await a.start()
-      const refused = [
-        { type: 'ModifyFailure', key: Prices, cause: { code: 'STORE_NOT_LOADED' } },
-        { type: 'GetFailure', key: Prices, reason: 'StoreNotLoaded' },
-        { type: 'ReplicationDeleteFailure', key: Prices, reason: 'StoreNotLoaded' },
-      ]
+      const rejection = { status: 'rejected', reason: { code: 'STORE_NOT_LOADED' } }
+      const refused = [rejection, rejection, rejection]
       const replies = () =>
         cluster.run(
-          Promise.all([
+          Promise.allSettled([
             dataOf(a).update(Prices, (map) => map.put('pear', 2)),
             dataOf(a).get(Prices),
             dataOf(a).delete(Prices),

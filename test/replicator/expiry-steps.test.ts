@@ -30,12 +30,13 @@ it("after a member vetoes a key's expiry, the leader proposes the expiry again o
   nodes.deliver()
   for (let tick = 1; tick <= 12; tick++) {
     nodes.advance(10_000)
-    if (tick === 5) b.replicator.findEntry(Views)
+    // The member reports only the first read, because the second follows within half a period.
+    if (tick === 3 || tick === 5) b.replicator.findEntry(Views)
     a.replicator.housekeepingTick({ isLeader: true, areAllReachable: true })
     nodes.deliver()
   }
 
-  expect(proposedAt).toEqual([60_000, 110_000])
+  expect(proposedAt).toEqual([90_000, 110_000])
   expect([...b.replicator.keyNames()]).toEqual([])
 })
 

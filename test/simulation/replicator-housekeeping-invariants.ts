@@ -19,7 +19,7 @@ interface Snapshot {
 /** The invariants of packages/replicator/src/housekeeping/README.md, under the same names. */
 export class HousekeepingInvariants {
   /** What the workload has done. */
-  readonly model = { views: 0, stock: 0, usedAt: new Map<string, number>() }
+  readonly model = { views: 0, stock: 0, used: 0, billed: 0, usedAt: new Map<string, number>() }
   /** The invariants that have applied to some step. */
   readonly checked = new Set<string>()
   /** The first violation of each invariant. A throw would only fail the replicator's actor. */

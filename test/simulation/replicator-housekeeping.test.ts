@@ -23,6 +23,8 @@ const Room = ORSetKey.create<number>('room')
 /** It keeps an element of every process, so that the ids in `Room` are dropped as spent. */
 const Guests = ORSetKey.create<number>('guests')
 const Likes = PNCounterMapKey.create<string>('likes')
+/** One node at a time bills a count and removes it, while the others go on counting. */
+const Usage = PNCounterMapKey.create<string>('usage')
 const Prices = LWWMapKey.create<string, number>('prices')
 
 simulation(
@@ -31,6 +33,62 @@ simulation(
   { nodes: 3, seeds: seeds(8, 2), settings: { stableAfterMs: 3_600_000 } },
   forgetUnderFaults,
 )
+
+simulation(
+  'a key in memory expires no earlier than expireAfterMs after its last use, and within a bounded time, while nodes keep crashing',
+  { nodes: 3, seeds: seeds(8, 2) },
+  expireUnderCrashes,
+)
+
+async function expireUnderCrashes(world: Simulation): Promise<void> {
+  const { clock, nodes, network } = world
+  const random = world.random('operations')
+  const usedAt = new Map<string, number>()
+  // A cleanup can take a few more ticks, since each crash interrupts it.
+  const longestMs = 2.5 * EXPIRY_MS + 120_000 + 60_000
+  await world.onStart(({ system }) => {
+    DistributedData.start(system, { expireAfterMs: { 'session-*': EXPIRY_MS } })
+  })
+  const formed = () =>
+    clock.until(
+      () => world.cluster.isFormed() && nodes.every((node) => dataOf(node).isComplete),
+      '3m',
+    )
+  await formed()
+  const plan = Array.from({ length: 24 }, () => ({
+    index: random.below(3),
+    isCutOff: random.below(2) === 0,
+    isCrash: random.below(5) > 0,
+  }))
+
+  for (const { index, isCutOff, isCrash } of world.workload('operations', plan)) {
+    const node = nodes[index]!
+    const name = `session-${usedAt.size}`
+    void dataOf(node).update(GCounterKey.create(name), (counter) => counter.increment())
+    usedAt.set(name, clock.now)
+    await clock.advance('12s')
+    const heal = isCrash && isCutOff ? network.isolate(node, nodes) : undefined
+    // The first session is used until the end, and the others for a while.
+    for (const [each, at] of usedAt) {
+      if (clock.now - at >= EXPIRY_MS || (each !== 'session-0' && random.below(3) > 0)) continue
+      expect(dataOf(node).read(GCounterKey.create(each)), each).toBeDefined()
+      usedAt.set(each, clock.now)
+    }
+    await clock.advance(100)
+    if (isCrash) node.crash()
+    else await node.stop()
+    heal?.()
+    await node.start()
+    await formed()
+
+    const kept = new Set(nodes.flatMap((each) => [...dataOf(each).keys()]))
+    for (const [each, at] of usedAt) {
+      const idleMs = clock.now - at
+      if (kept.has(each)) expect(idleMs, `${each} has stayed`).toBeLessThan(longestMs)
+      else expect(idleMs, `${each} has expired`).toBeGreaterThanOrEqual(EXPIRY_MS)
+    }
+  }
+}
 
 /** With an even seed, the counters and maps are durable. */
 async function forgetUnderFaults(world: Simulation): Promise<void> {
@@ -70,6 +128,15 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
     void data.update(Likes, (likes) => likes.increment('tea'))
     void data.update(Prices, (prices) => [prices.remove(`${round - 1}`), prices.put(`${round}`, 1)])
   }
+  const use = (node: SimulatedNode): void => {
+    model.used++
+    void dataOf(node).update(Usage, (usage) => usage.increment('acme'))
+  }
+  const bill = (node: SimulatedNode): void =>
+    void dataOf(node).update(Usage, (usage) => {
+      model.billed += usage.get('acme') ?? 0
+      usage.remove('acme')
+    })
   /** Only this node knows of these uses. */
   const read = (node: SimulatedNode): void => {
     for (const [name, at] of model.usedAt)
@@ -81,6 +148,10 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
     away.add(nodes[index]!.cluster.self.uid)
     const undo = isPause ? nodes[index]!.pause() : network.isolate(nodes[index]!, nodes)
     write(nodes[(index + 1) % 3]!)
+    use(nodes[(index + 2) % 3]!)
+    // Without the arbiter, the node that is cut off stays a member, and its counts arrive after the reset.
+    if (!isPause && !hasArbiter(world)) use(nodes[index]!)
+    bill(nodes[(index + 1) % 3]!)
     await clock.advance(forMs)
     undo()
     // The arbiter evicts a node that was cut off for long, and its host restarts it.
@@ -94,7 +165,7 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
 
   await world.onStart((node) => {
     const { system, disk } = node
-    const keys = [Views, Stock, Likes, Prices].map(({ name }) => name)
+    const keys = [Views, Stock, Likes, Usage, Prices].map(({ name }) => name)
     const data = DistributedData.start(system, {
       expireAfterMs: { 'session-*': EXPIRY_MS },
       pruneAfterMs: 20_000,
@@ -120,6 +191,7 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
   for (const { replaced, isCrash, calmMs, cut, cutMs, isPause } of steps) {
     const node = nodes[replaced]!
     write(node)
+    for (const each of nodes) use(each)
     await clock.advance('25s')
     read(node)
     if (isCrash) node.crash()
@@ -140,5 +212,6 @@ async function forgetUnderFaults(world: Simulation): Promise<void> {
     )
   const replicas = nodes.map(dataOf)
   for (const data of replicas) expect(data.read(Views)?.value).toBe(model.views)
+  for (const data of replicas) expect(data.read(Usage)?.get('acme')).toBe(model.used - model.billed)
   expect(replicas.reduce((sum, data) => sum + data.read(Stock)!.rights, 0)).toBe(model.stock)
 }

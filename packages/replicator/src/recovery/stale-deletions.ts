@@ -65,7 +65,7 @@ export class StaleDeletions {
    * unknown time (0) may be recent, and stays. Every release accepts `Retire` from non-leaders.
    */
   #revoke(name: string, deletedAt: number): boolean {
-    if (deletedAt === 0 || deletedAt >= this.cutoffWallMs || !this.#durableKeys?.isDurable(name))
+    if (deletedAt === 0 || deletedAt >= this.cutoffWallMs || !this.#durableKeys?.isStored(name))
       return false
     this.#revokedNames.add(name)
     for (const to of this.#members.peers)
