@@ -51,7 +51,9 @@ function turnover(name: 'expiry' | 'freed-names', rate: number): BenchCase {
         const probes = Array.from({ length: created }, (_, i) =>
           observer.update(keyOf(i), () => {}),
         )
-        return (await Promise.all(probes)).filter(({ type }) => type === 'UpdateSuccess').length
+        // The update of a name that is still deleted rejects.
+        return (await Promise.allSettled(probes)).filter(({ status }) => status === 'fulfilled')
+          .length
       }
       const before = await goneAfter(90)
       const after = await goneAfter(60)

@@ -3,7 +3,10 @@ import assert from 'node:assert/strict'
 
 /** Returns a program of the release as its user has to change it for this checkout. */
 export function afterUpgrade(source: string): string {
-  return source.replaceAll(/\bdefaults: '0\.11',?/g, '')
+  return source
+    .replaceAll(/\bdefaults: '0\.11',?/g, '')
+    // A failed `data.get` rejects, so its reply needs no check.
+    .replaceAll(/^ *if \(\w+\.type === 'GetFailure'\) .*\n/gm, '')
 }
 
 /** Returns an app of this checkout as its user runs it on the release, and after a rollback. */
