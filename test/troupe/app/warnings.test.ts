@@ -1,8 +1,8 @@
 import { AssertionError } from 'node:assert'
 import { pino } from 'pino'
-import { actor, defineApp, entity, refOf } from 'troupe'
+import { defineApp, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
-import { type DistributedData, LWWMapKey } from 'troupe/replicator'
+import { type DistributedData, type LWWMap, LWWMapKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { exploreApp, simulateApp, testApp, type Harness } from 'troupe/test'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
@@ -18,24 +18,7 @@ class Line {
   price: unknown = 5
 }
 
-/** Each line is one byte, because other values are frozen. */
-const Cart = LWWMapKey.create<string, Uint8Array>('cart-1')
-async function addSlowly(data: DistributedData) {
-  const line = data.read(Cart)!.get('tea')!
-  line[0]!++
-  await new Promise((resolve) => setTimeout(resolve, 2_000))
-  await data.update(Cart, (cart) => cart.put('tea', line))
-}
-const Adder = actor('adder', ({ data }) =>
-  Behaviors.receive<'Add'>(async () => {
-    await addSlowly(data)
-    return Behaviors.same
-  }),
-)
-const clerk = entity('clerk', {
-  state: {},
-  methods: { add: (self) => addSlowly(self.data) },
-})
+const Cart = LWWMapKey.create<string, number>('cart-1')
 const till = EntityType.create('till', () =>
   Behaviors.receive<{ type: 'Pay' | 'Quote'; amount?: unknown; replyTo: ActorRef<unknown> }>(
     ({ type, replyTo }) => {
@@ -50,7 +33,7 @@ const session = EntityType.create('session', () =>
     return Behaviors.receive(() => Behaviors.same)
   }),
 )
-const app = defineApp({ name: 'shop', entities: { clerk, till, session }, actors: [Adder] })
+const app = defineApp({ name: 'shop', entities: { till, session } })
 const strict = 'warnings'
 
 type Tools = Pick<Harness, 'clock' | 'errors'> & {
@@ -58,21 +41,20 @@ type Tools = Pick<Harness, 'clock' | 'errors'> & {
 }
 const taken = (t: Tools) => t.errors.splice(0).map(({ message }) => message)
 async function putTea(t: Tools) {
-  const { data } = t.nodes[0]!
-  await data.update(Cart, (cart) => cart.put('tea', Uint8Array.of(1)))
+  await t.nodes[0]!.data.update(Cart, (cart) => cart.put('tea', 1))
   await t.clock.advance(100)
-  return data.read(Cart)!.get('tea')!
 }
 async function changeTea(t: Tools) {
-  const line = await putTea(t)
-  line[0]!++
+  await putTea(t)
+  ;(t.nodes[0]!.data.read(Cart) as LWWMap<string, number>).put('tea', 2)
 }
-const failUpdate = (t: Tools, error: Error) =>
-  expect(
-    t.nodes[0]!.data.update(Cart, () => {
-      throw error
-    }),
-  ).rejects.toBe(error)
+/** Starts an update that throws, and does not await it. */
+async function failUpdate(t: Tools, error: Error) {
+  void t.nodes[0]!.data.update(Cart, () => {
+    throw error
+  })
+  await t.clock.advance(1)
+}
 
 let printed: string[]
 beforeEach(() => {
@@ -81,53 +63,18 @@ beforeEach(() => {
   return () => spy.mockRestore()
 })
 
-describe('a replicated Uint8Array that is mutated in place, outside data.update', () => {
-  const report = /changed in place.*put, set or add.*\s+key: cart-1\s+entry: tea/
+describe('a replicated value that is changed outside data.update', () => {
+  const report = /changed outside an update.*\s+key: cart-1/
 
-  it.each([1, 3])(
-    'makes stop() reject in a strict test, even after a deploy (%i nodes)',
-    async (nodes) => {
-      const t = await testApp(app, { nodes, strict, arbiter: true })
-      await t.deploy(app)
-      await changeTea(t)
-      await expect(t.stop()).rejects.toThrow(report)
-    },
-  )
-
-  it.each(['busy', 'deployed', 'gone'])(
-    'makes a strict test fail even if the node is afterward busy, redeployed or has left (node state: %s)',
+  it.each(['running', 'deployed', 'gone'])(
+    'makes stop() reject in a strict test (node state: %s)',
     async (state) => {
-      const Sleeper = actor('sleeper', () =>
-        Behaviors.receive<'Sleep'>(async (message, { self }) => {
-          await new Promise((resolve) => setTimeout(resolve, 1_000))
-          self.tell(message)
-          return Behaviors.same
-        }),
-      )
-      const t = await testApp({ ...app, actors: [Sleeper] }, { strict, nodes: 2, arbiter: true })
+      const t = await testApp(app, { strict, nodes: 2, arbiter: true })
       await changeTea(t)
-      if (state === 'busy') refOf(t.nodes[0], Sleeper).tell('Sleep')
-      else await (state === 'gone' ? t.nodes[0].leave() : t.deploy(app))
+      if (state !== 'running') await (state === 'gone' ? t.nodes[0].leave() : t.deploy(app))
       await expect(t.stop()).rejects.toThrow(report)
     },
   )
-
-  it('is not reported if a timer that is pending at the end of the test then saves the value with data.update', async () => {
-    const t = await testApp(
-      {
-        ...app,
-        http:
-          ({ data }) =>
-          (_, response) =>
-            void (addSlowly(data), response.end()),
-      },
-      { strict, nodes: 1 },
-    )
-    const line = await putTea(t)
-    await t.fetch('/')
-    await t.stop()
-    expect([line[0], printed]).toEqual([2, []])
-  })
 
   it("fails simulateApp and exploreApp under strict: 'warnings'", async () => {
     await expect(
@@ -143,71 +90,23 @@ describe('a replicated Uint8Array that is mutated in place, outside data.update'
     expect(printed).toEqual([expect.stringMatching(report)])
   })
 
-  it('is logged after a minute, only once, and only by the node on which the mutation happened', async () => {
+  it('is logged and counted once, by the node on which the change happened', async () => {
     const lines: string[] = []
     const logger = pino({ level: 'warn' }, { write: (line) => void lines.push(line) })
     await using t = await testApp(app, { strict, logger })
     await changeTea(t)
-    await t.clock.advance('59s')
-    expect(lines).toEqual([])
-    for (let i = 0; i < 3; i++) await t.clock.advance('1m')
-    expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ key: 'cart-1', entry: 'tea' }])
+    await t.clock.advance('1m')
+    expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ key: 'cart-1' }])
     expect(t.nodes.map(({ data }) => data.metrics.changedInPlace)).toEqual([1, 0, 0])
     expect(taken(t)).toEqual([expect.stringMatching(report)])
-    expect(printed).toEqual([])
-  })
-
-  it('is found within three minutes by the incremental scan of a map with 12,000 entries', async () => {
-    await using t = await testApp(app, { strict, nodes: 1 })
-    await t.nodes[0].data.update(Cart, (cart) => {
-      for (let count = 0; count < 12_000; count++) cart.put(`item-${count}`, Uint8Array.of(count))
-    })
-    await changeTea(t)
-    const found = []
-    for (let i = 0; i < 3; i++) {
-      await t.clock.advance('1m')
-      found.push(taken(t).length)
-    }
-    expect(found).toEqual([0, 0, 1])
-  })
-
-  it('is not reported once its key is deleted', async () => {
-    await using t = await testApp(app, { strict, nodes: 1 })
-    await changeTea(t)
-    await t.clock.advance('30s')
-    await t.nodes[0].data.delete(Cart)
-    await t.clock.advance('1m')
-    expect(printed).toEqual([])
-  })
-
-  it('is not reported if an actor follows each mutation with an await and then saves the value with data.update', async () => {
-    const t = await testApp(app, { strict, nodes: 1 })
-    await putTea(t)
-    for (let i = 0; i < 100; i++) refOf(t.nodes[0], Adder).tell('Add')
-    await t.clock.advance('199s')
-    expect(t.nodes[0].data.read(Cart)?.get('tea')).toEqual(Uint8Array.of(101))
-    await t.stop()
-    expect(printed).toEqual([])
-  })
-
-  it('is not reported if the test ends while the mutating method is still running', async () => {
-    const t = await testApp(app, { strict, nodes: 1 })
-    const line = await putTea(t)
-    t.client
-      .clerk('1')
-      .add()
-      .catch(() => {})
-    await t.clock.until(() => line[0] === 2)
-    await t.stop()
-    expect(printed).toEqual([])
   })
 })
 
-describe('an error thrown by a replicated data callback', () => {
+describe('an error of a listener, or of an update that nothing awaits', () => {
   it("is printed and added to t.errors once per distinct error, even after the log's rate limit is reached", async () => {
     await using t = await testApp(app, { strict, nodes: 1 })
     for (let i = 0; i < 20; i++) await failUpdate(t, new Error('no price'))
-    expect(taken(t)).toEqual([expect.stringMatching(/callback failed\s+Error: no price/)])
+    expect(taken(t)).toEqual([expect.stringMatching(/nothing awaits it.*Error: no price/s)])
     await failUpdate(t, new Error('no price'))
     t.nodes[0].data.subscribe(Cart, () => {
       throw new Error('no view')

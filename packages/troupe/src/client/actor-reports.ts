@@ -75,7 +75,6 @@ export interface KeyReport {
     /** The node's value, or null if missing or unreported. */
     readonly value: unknown
     readonly problem?: string
-    readonly changedInPlace?: { readonly entry?: string }
   }[]
 }
 
@@ -103,12 +102,6 @@ export function inspected(
 
 export function verdictOf({ agree, nodes }: KeyReport): string {
   if (agree) return 'The replicas agree.'
-  const changed = nodes.find(({ changedInPlace }) => changedInPlace)
-  if (changed !== undefined) {
-    const entry = changed.changedInPlace?.entry
-    const what = entry === undefined ? 'a value' : `the entry ${JSON.stringify(entry)}`
-    return `The replicas differ: ${what} was changed in place on ${changed.node}, and has not been written back, so other nodes lack the change. If that lasts, change a copy, and write it with put, set or add in an update.`
-  }
   const problems = nodes.flatMap(({ problem }) => problem ?? [])
   if (problems.length > 0) return `The replicas are not known to agree. ${problems.join('. ')}.`
   const isSame = new Set(nodes.map(({ value }) => encode(value, 'value'))).size === 1

@@ -107,12 +107,6 @@ export class Timeline {
     }
   }
 
-  isRunningOn(node: string): boolean {
-    return [...this.#runs.values()].some(
-      ({ begun, progress }) => begun.node === node && progress.status === undefined,
-    )
-  }
-
   select(selection: Selection = {}): Selected {
     const {
       type,
