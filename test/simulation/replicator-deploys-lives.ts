@@ -160,9 +160,15 @@ export class LivesModel {
     key: Key<T, View>,
     modify: (value: T) => unknown,
   ): Promise<boolean> {
-    const { type } = await this.#cluster.run(data.update(key, modify, MAJORITY))
-    expect(type).toMatch(key.name === Wishes.name ? /Success|Deleted/ : /Success/)
-    return type === 'UpdateSuccess'
+    try {
+      const { type } = await this.#cluster.run(data.update(key, modify, MAJORITY))
+      expect(type).toBe('UpdateSuccess')
+      return true
+    } catch (error) {
+      if (key.name === Wishes.name && (error as { code?: string }).code === 'KEY_DELETED')
+        return false
+      throw error
+    }
   }
 }
 
