@@ -9,8 +9,7 @@ const writers = ['test/simulation/replicator-writers.test']
 const merging = ['test/simulation/replicator-merging.test']
 const replies = {
   tests: ['test/simulation/replicator-replies.test'],
-  simulation:
-    "each reply of the replicator is true from a node's first instruction to its last, with defaults 0.10",
+  simulation: "each reply of the replicator is true from a node's first instruction to its last",
 }
 const equal = 'after a partition of five nodes with writes on all sides'
 const removed = 'the removal of a map entry'
@@ -42,6 +41,34 @@ export const replicationMutants: readonly Mutant[] = [
     search: 'this.#read(key, readFirst).then(update)',
     replacement: 'this.#read(key, readFirst).then(update, update)',
     ...replies,
+  },
+  {
+    name: 'replies: a retry of an untimed write counts the peers that have no backlog',
+    file: replicator('driver/untimed-writes'),
+    search: 'dissemination.queueUnsentChanges(entry, from)',
+    replacement: '',
+    ...replies,
+  },
+  {
+    name: 'replies: an untimed write resolves unconfirmed',
+    file: replicator('driver/calls'),
+    search: 'if (isUntimed(level)) return unconfirmedError(key, env.hasLeft())',
+    replacement: '',
+    tests: ['test/replicator/untimed-writes.test'],
+  },
+  {
+    name: 'stock: a sale is not confirmed by a majority',
+    file: replicator('bounded-counters'),
+    search: "if (type === 'UpdateSuccess') return true",
+    replacement: 'if (type) return true',
+    tests: ['test/replicator/bounded-counters.test'],
+  },
+  {
+    name: 'stock: a refund travels without its decrement',
+    file: replicator('bounded-counters'),
+    search: '  counter.increment(1)\n  counter.decrement(1)\n',
+    replacement: '',
+    tests: ['test/replicator/bounded-counters.test'],
   },
   {
     name: 'replies: peers count as having a write from before the join',

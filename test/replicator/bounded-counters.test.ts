@@ -1,3 +1,5 @@
+import { BoundedCounter, encodeState, HybridClock, mergeState } from '@troupe/crdt'
+import { ByteWriter } from '@troupe/crdt/wire'
 import {
   BoundedCounterKey,
   decrementOnDemand,
@@ -124,5 +126,59 @@ describe('a replicated BoundedCounter', () => {
     await cluster.clock.until(() => dataOf(a).read(Seats)?.rights === 8, '5m')
 
     expect(dataOf(a).read(Seats)?.value).toBe(8)
+  })
+})
+
+describe('decrementOnDemand on a node that is cut off', () => {
+  async function cutOffSeller() {
+    const cluster = await replicatedCluster({ replicator: { pruneAfterMs: 30_000 } })
+    const [a, b, c] = cluster.nodes
+    for (const node of cluster.nodes) grantOnDemand(dataOf(node), Seats)
+    await dataOf(a).update(Seats, (seats) => seats.increment(10))
+    await cluster.clock.advance('100ms')
+    cluster.network.partition([a], [b, c])
+    return cluster
+  }
+
+  it('waits a second for a majority, then returns false and gives the amount back', async () => {
+    await using cluster = await cutOffSeller()
+    const startedAt = cluster.clock.now
+    const sale = decrementOnDemand(dataOf(cluster.nodes[0]), Seats, 4, { timeoutMs: 1 })
+    expect(await cluster.run(sale)).toBe(false)
+    expect(cluster.clock.now - startedAt).toBeCloseTo(1_000, -1)
+    cluster.network.heal()
+    await cluster.clock.advance('5s')
+
+    expect(cluster.nodes.map((node) => dataOf(node).read(Seats)?.value)).toEqual([10, 10, 10])
+  })
+
+  it('sells nothing that the others sell again after its crash', async () => {
+    await using cluster = await cutOffSeller()
+    const [a, b, c] = cluster.nodes
+    const sell = (node: SimulatedNode) =>
+      cluster.run(decrementOnDemand(dataOf(node), Seats, 10, { timeoutMs: 500 }))
+    const before = await sell(a)
+    a.crash()
+    cluster.network.heal()
+    await cluster.clock.until(() => [b, c].some((node) => dataOf(node).read(Seats)?.rights), '5m')
+    await cluster.clock.advance('100ms')
+
+    expect([before, await sell(b), await sell(c)]).toEqual([false, true, false])
+  })
+
+  it('sends the decrement with its refund, so that a peer that missed it gains no stock', async () => {
+    await using cluster = await cutOffSeller()
+    const data = dataOf(cluster.nodes[0])
+    const peer = BoundedCounter.create(new HybridClock('peer', { wallMs: () => 1 }))
+    const counter = data.read(Seats) as BoundedCounter
+    mergeState(peer, encodeState(counter))
+    const sale = decrementOnDemand(data, Seats, 4, { timeoutMs: 500 })
+    const decrementedAt = counter.changes
+    await cluster.run(sale)
+    const writer = new ByteWriter()
+    counter.writeChanges(writer, decrementedAt, Infinity)
+    mergeState(peer, writer.finish())
+
+    expect([counter.changes > decrementedAt, peer.value]).toEqual([true, 10])
   })
 })

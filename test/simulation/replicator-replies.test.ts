@@ -10,12 +10,12 @@ simulation(
   async (world) => void (await repliesAreTrue(world)),
 )
 
-it('the simulation of replies checks quorums before a join, writes during a stop, refusals and reads', async () => {
+it('the simulation of replies checks quorums before a join, writes during a stop, refusals, reads, and untimed writes that wait or fail', async () => {
   let reached = {}
   await runSimulation(1, WORLD, async (world) => {
     reached = await repliesAreTrue(world)
   })
 
-  expect(Object.keys(reached)).toHaveLength(4)
+  expect(Object.keys(reached)).toHaveLength(6)
   for (const count of Object.values(reached)) expect(count).toBeGreaterThan(5)
 })

@@ -17,6 +17,7 @@ import {
   readMajority,
   ReplicatorError,
   type ReplicatorErrorCode,
+  type WriteConsistency,
   writeAll,
   writeLocal,
   writeMajority,
@@ -40,6 +41,8 @@ interface Process {
   readonly node: NodeContext
   /** The ids in the key `memory` that this process has confirmed, at any level. */
   readonly confirmed: string[]
+  /** The majority writes without a timeout that have not settled. */
+  readonly waiting: Set<Promise<void>>
   isAlive(): boolean
 }
 
@@ -51,7 +54,7 @@ class Ledger {
   /** The ids that a majority has confirmed, by key. */
   readonly majority = new Map<string, string[]>(KEYS.map(({ name }) => [name, []]))
   /** How many replies were checked, by situation. */
-  readonly reached = { early: 0, late: 0, refused: 0, reads: 0 }
+  readonly reached = { early: 0, late: 0, refused: 0, reads: 0, waited: 0, unconfirmed: 0 }
   /** True during a full restart, whose first node can hold an older copy. */
   isColdStart = false
   readonly #world: Simulation
@@ -73,7 +76,9 @@ class Ledger {
     const late = timerTask(() => this.fault('no reply in time', process.node.name))
     const key = KEYS[this.#random.below(2)]!
     const isRead = this.#random.below(3) === 0
-    const call = isRead ? this.#read(process, key, timeoutMs) : this.#write(process, key, timeoutMs)
+    const call = isRead
+      ? this.#read(process, key, timeoutMs)
+      : this.#timedWrite(process, key, timeoutMs)
     // A call's timeout begins once the durable keys are loaded.
     await Promise.race([call, process.node.data.loading])
     timers.start(late, timeoutMs + SLACK_MS)
@@ -81,18 +86,48 @@ class Ledger {
     timers.cancel(late)
   }
 
-  async #write(process: Process, key: (typeof KEYS)[number], timeoutMs: number) {
-    const { data, name, system, cluster } = process.node
+  /** Starts a majority write without a timeout now and then. It may fail only on a node that is stopping. */
+  startUntimedWrite(process: Process): void {
+    const { node, waiting } = process
+    if (replicatorOf(node.data).untimedWrites.size > waiting.size)
+      this.fault('a write still waits after its reply', node.name)
+    if (this.#random.below(3) > 0) return
+    const startedAt = this.#world.clock.now
+    const confirmed = (type: string): void => {
+      if (type !== 'UpdateSuccess') this.fault('an untimed write resolved unconfirmed', type)
+      if (this.#world.clock.now - startedAt > 1_000) this.reached.waited++
+    }
+    const failed = (error: unknown): void => {
+      ignoring('NOT_CONFIRMED')(error)
+      this.reached.unconfirmed++
+      if (node.system.coordinatedShutdown.reason === undefined && !node.cluster.isShutDown)
+        this.fault('an untimed write failed on a running node', node.name)
+    }
+    const write = this.#write(process, KEYS[this.#random.below(2)]!, writeMajority())
+      .then(confirmed, failed)
+      .finally(() => waiting.delete(write))
+    waiting.add(write)
+  }
+
+  #timedWrite(process: Process, key: (typeof KEYS)[number], timeoutMs: number) {
     const wait = { timeoutMs }
     const levels = [writeLocal, writeTo(2, wait), writeMajority(wait), writeAll(wait)]
-    const consistency = levels[this.#random.below(levels.length)]!
+    return this.#write(process, key, levels[this.#random.below(levels.length)]!)
+  }
+
+  /** Returns the type of the reply. */
+  async #write(process: Process, key: (typeof KEYS)[number], consistency: WriteConsistency) {
+    const { data, name, system, cluster } = process.node
     // An update that changes nothing must confirm the value that it saw.
     const repeated = key.name === 'memory' && this.#random.below(3) === 0
     const id =
       (repeated && process.confirmed.at(-1 - this.#random.below(20))) || `${name}${this.#ids++}`
     const [before, isEarly] = [this.#members(), cluster.selfMember?.status !== 'Up']
     const { type } = await data.update(key, (set) => set.has(id) || set.add(id), { consistency })
-    if (type !== 'UpdateSuccess') return void this.reached.refused++
+    if (type !== 'UpdateSuccess') {
+      this.reached.refused++
+      return type
+    }
     if (system.coordinatedShutdown.reason !== undefined) this.reached.late++
     else if (isEarly && consistency.type !== 'WriteLocal') this.reached.early++
     const members = this.#members().filter((each) => before.includes(each))
@@ -108,6 +143,7 @@ class Ledger {
     if (key.name === 'memory') process.confirmed.push(id)
     const isMajority = consistency.type === 'WriteMajority' || consistency.type === 'WriteAll'
     if (isMajority) this.majority.get(key.name)!.push(id)
+    return type
   }
 
   async #read({ node }: Process, key: (typeof KEYS)[number], timeoutMs: number) {
@@ -171,15 +207,19 @@ function appOf(ledger: Ledger, world: Simulation): App {
         const { system, name } = node
         const machine = world.nodes.find((each) => each.name === name)!
         const isAlive = () => machine.isRunning && machine.system === system
-        const process = { node, confirmed: [], isAlive }
+        const process: Process = { node, confirmed: [], waiting: new Set(), isAlive }
         ledger.processes.push(process)
         const tick = timerTask(() => {
           void ledger.call(process)
+          ledger.startUntimedWrite(process)
           system.platform.timers.start(tick, random.below(400))
         })
         tick.fire()
         for (const phase of SHUTDOWN_PHASES)
-          system.coordinatedShutdown.addTask(phase, 'write', () => void burst(node))
+          system.coordinatedShutdown.addTask(phase, 'write', () => {
+            void burst(node)
+            ledger.startUntimedWrite(process)
+          })
         const started = burst(node)
         if (random.below(4) === 0) await started
         return { [Symbol.asyncDispose]: async () => void (await burst(node, 800)) }
@@ -237,6 +277,7 @@ export async function repliesAreTrue(world: Simulation) {
   async function leave(name: string) {
     const process = alive().find(({ node }) => node.name === name)!
     await cluster.nodes.find((each) => each.name === name)!.stop()
+    if (process.waiting.size > 0) ledger.fault('an untimed write outlived its node', name)
     const lost = process.confirmed.find((id) => !alive().some((each) => holds(each, 'memory', id)))
     if (lost !== undefined) ledger.fault('a graceful leave lost a confirmed write', lost)
   }
@@ -296,8 +337,11 @@ export async function repliesAreTrue(world: Simulation) {
   for (const { kind, name } of world.workload('events', plan)) {
     await EVENTS[kind]!(name)
     const earlier = [...ledger.majority].map(([key, ids]) => [key, [...ids]] as const)
+    const waiting = new Set(alive().flatMap((process) => [...process.waiting]))
     await settle()
     for (const process of alive()) {
+      if (!process.waiting.isDisjointFrom(waiting))
+        ledger.fault('an untimed write waits in a healthy cluster', `after ${kind}`)
       if (process.node.data.read(Flags)?.get('gifts') !== 'on')
         ledger.fault('setup undid a confirmed write', `after ${kind}`)
       for (const [key, ids] of earlier)

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import {
+  isUntimed,
   requiredReplies,
   readAll,
   readFrom,
@@ -120,4 +121,26 @@ it('the consistency level factories throw INVALID_CONSISTENCY for an invalid tim
   expect(() => writeMajority({ timeoutMs, minCap: -1 })).toThrow(invalid)
   expect(() => readMajorityPlus({ timeoutMs, additional: 0.5 })).toThrow(invalid)
   expect(() => readFrom(2.5, { timeoutMs })).toThrow(invalid)
+})
+
+describe('writeMajority without timeoutMs', () => {
+  it('is untimed, with or without other options', () => {
+    const levels = [
+      writeMajority(),
+      writeMajority({ minCap: 3 }),
+      writeMajorityPlus({ additional: 1 }),
+    ]
+
+    expect(levels.map(isUntimed)).toEqual([true, true, true])
+    expect(isUntimed(writeMajority({ timeoutMs }))).toBe(false)
+  })
+
+  it.each([800, null, { timeout: 800 }, { timeoutMs: undefined }, { minCap: -1 }])(
+    'does not take %o for a wish to wait without a limit',
+    (options) => {
+      expect(() => writeMajority(options as never)).toThrow(
+        expect.objectContaining({ code: 'INVALID_CONSISTENCY' }),
+      )
+    },
+  )
 })

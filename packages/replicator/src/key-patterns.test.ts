@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { KeyPatterns } from './settings.ts'
+import { KeyPatterns, replicatorSettings } from './settings.ts'
 
 it('KeyPatterns.find prefers an exact name, and then the longest matching pattern', () => {
   const patterns = new KeyPatterns([
@@ -17,4 +17,13 @@ it('KeyPatterns.find prefers an exact name, and then the longest matching patter
     'all',
   ])
   expect(new KeyPatterns([['shop-*', 1]]).find('shop')).toBeUndefined()
+})
+
+it.each([
+  ['cart-*-items', "use 'cart-*'"],
+  [{ name: 'prices' }, "expected a key's name"],
+])('the setting durable.keys refuses %o', (pattern, message) => {
+  const durable = { keys: [pattern as string], store: {} as never }
+
+  expect(() => replicatorSettings({ durable })).toThrow(message)
 })
