@@ -23,7 +23,8 @@
 import type { Dot } from './author.ts'
 import { type Count, type Reset, type Run, runOf, type Write } from './counts.ts'
 
-export type Payload = number | readonly [count: number, ...triples: (number | string)[]]
+export type PayloadArray = [count: number, ...triples: (number | string)[]]
+export type Payload = number | Readonly<PayloadArray>
 
 type Triple = readonly [name: string, number: number, count: number]
 
@@ -77,10 +78,15 @@ export function encodeWrite({ own, taken, tookAfter }: Write): Payload {
 export function decodeWrite({ author: { replica }, from: number, value }: Dot): Write {
   const payload = value as Payload
   const count = typeof payload === 'number' ? payload : payload[0]
+  const tag = tagOf(replica)
+  // The usual payload needs no parsing.
+  if (typeof payload !== 'number' && soleCountIn(payload) !== undefined && payload[1] === tag) {
+    const run = { from: (payload[2] as number) - 1, base: 0, last: number }
+    return { own: { replica, number, count, run }, taken: [], tookAfter: Infinity }
+  }
   const triples = triplesIn(payload)
   const takenRuns = triples.filter((each) => isNote(each) && each[0].startsWith(TAKEN_RUN))
   const taken = triples.filter((each) => !isNote(each)).map((each) => takenCount(each, takenRuns))
-  const tag = tagOf(replica)
   const ownRuns = triples.filter((each) => isNote(each) && each[0].startsWith(tag))
   const isIntact =
     ownRuns.length === 1 &&
