@@ -79,10 +79,10 @@ describe('while a node keeps crashing', { tags: 'long', timeout: 120_000 }, () =
     const [a, , c] = cluster.nodes
     await signIn(cluster, a)
     await cluster.clock.advance('1s')
-    for (let i = 0; i < 16; i++) {
-      await crashFor(cluster, c, 30_000)
-      expect(hasSession(a), `after crash ${i}`).toBe(true)
-    }
+    const expired: string[] = []
+    dataOf(a).subscribePrefix('session-', () => {}, { onDeleted: (name) => expired.push(name) })
+    for (let i = 0; i < 12; i++) await crashFor(cluster, c, 45_000)
+    expect(expired).toEqual([])
     await cluster.clock.advance(PERIOD + 20_000)
 
     expect(cluster.nodes.map(hasSession)).toEqual([false, false, false])
