@@ -105,8 +105,6 @@ export class Dot implements Tracked<Dot> {
   readonly to: number
   readonly path: Path
   value: unknown
-  /** The value's hash, for detecting in-place mutation. Not part of the digest. */
-  valueHash = 0
   isLive: boolean
   /** The next dot of the same `ORSet` element. */
   next: Dot | undefined

@@ -2,10 +2,9 @@ import { ByteReader } from '../wire/byte-reader.ts'
 import { ByteWriter } from '../wire/byte-writer.ts'
 import { malformed } from '../wire/wire-error.ts'
 import type { Range } from './dot-ranges.ts'
-import { hashBytes } from './hash.ts'
 import { readMapKey } from './map-key.ts'
 import { ReplicaNamesReader, ReplicaNamesWriter } from './stamp-wire.ts'
-import { isObject, valueCodec } from './stamped.ts'
+import { valueCodec } from './stamped.ts'
 
 /** The map keys leading to a nested value; empty at the top level. */
 export type Path = readonly string[]
@@ -16,8 +15,6 @@ interface Addition {
   readonly number: number
   readonly path: Path
   readonly value: unknown
-  /** The encoded value's hash, or 0 for a primitive. */
-  readonly valueHash: number
 }
 
 /** The sequence numbers of one replica's removed or superseded additions, as sorted ranges. */
@@ -47,8 +44,7 @@ export class DotWriter {
     this.#writer = writer
   }
 
-  /** Writes an addition. Returns the value's hash, or 0 for a primitive. */
-  addition(replica: string, number: number, path: Path, value: unknown): number {
+  addition(replica: string, number: number, path: Path, value: unknown): void {
     this.flush()
     const writer = this.#writer
     writer.byte(ADDITION)
@@ -56,9 +52,7 @@ export class DotWriter {
     writer.uint(number)
     writer.uint(path.length)
     for (const key of path) writer.string(key)
-    const start = writer.length
     valueCodec.write(writer, value)
-    return isObject(value) ? hashBytes(writer.dataView, start, writer.length) : 0
   }
 
   removal(replica: string, from: number, to: number): void {
@@ -112,10 +106,8 @@ export function readDots(reader: ByteReader): DotDelta {
       const number = numberFrom(reader)
       const path: string[] = []
       for (let keys = reader.uint(PATH_MAX); keys > 0; keys--) path.push(readMapKey(reader))
-      const start = reader.position
       const value = valueCodec.read(reader)
-      const valueHash = isObject(value) ? hashBytes(reader.dataView, start, reader.position) : 0
-      additions.push({ replica, number, path, value, valueHash })
+      additions.push({ replica, number, path, value })
     } else throw malformed(`unknown change kind ${kind}`)
   }
   return { additions, removals }

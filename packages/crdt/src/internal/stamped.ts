@@ -76,15 +76,15 @@ export function isObject(data: unknown): data is object {
   return typeof data === 'object' && data !== null
 }
 
-/** Returns the hash and size of the encoded data. The hash is 0 if encoding fails. */
-export function measureValue(data: unknown): { readonly hash: number; readonly bytes: number } {
+/** Returns the hash of the encoded data, or 0 if it cannot be encoded. */
+export function hashValue(data: unknown): number {
   scratch.reset()
   try {
     valueCodec.write(scratch, data)
   } catch {
-    return { hash: 0, bytes: scratch.length }
+    return 0
   }
-  return { hash: hashBytes(scratch.dataView, 0, scratch.length), bytes: scratch.length }
+  return hashBytes(scratch.dataView, 0, scratch.length)
 }
 
 // A scratch buffer, reset before each use.
