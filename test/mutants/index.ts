@@ -12,6 +12,7 @@ import { deliveryMutants } from './deliveries.ts'
 import { deployMutants } from './deploys.ts'
 import { downingMutants } from './downing.ts'
 import { entityMutants } from './entities.ts'
+import { evictionMutants } from './evictions.ts'
 import { exploringMutants } from './exploring.ts'
 import { handoverMutants } from './handovers.ts'
 import { housekeepingMutants } from './housekeeping.ts'
@@ -56,6 +57,7 @@ export const mutants: readonly Mutant[] = [
   ...deployMutants,
   ...downingMutants,
   ...entityMutants,
+  ...evictionMutants,
   ...exploringMutants,
   ...handoverMutants,
   ...housekeepingMutants,
