@@ -11,7 +11,7 @@ import { seeds } from './seeds.ts'
 
 const app = defineApp({ name: 'orders', entities: {} }) as unknown as App
 const Orders = GSetKey.create<string>('orders')
-/** What an evicted side confirms in its first second can be lost. */
+/** Until its handover, majority reads miss what an evicted side has confirmed in its first second. */
 const DOUBT_MS = 1_500
 const FIVE = { ...clusterOptions({ nodes: 5, arbiter: true }), startWithin: 1_000 }
 

@@ -1,6 +1,6 @@
 /** The processes of a churn simulation, and the supervisor that keeps them running as Kubernetes would. */
-import { Behaviors } from 'troupe/actor'
-import type { ClusterEvent } from 'troupe/cluster'
+import { type ActorSystem, Behaviors } from 'troupe/actor'
+import { Cluster, type ClusterEvent } from 'troupe/cluster'
 import type { DistributedData } from 'troupe/replicator'
 import type { SimulatedNode } from 'troupe/testkit/cluster'
 import type { Simulation } from 'troupe/testkit/simulation'
@@ -28,6 +28,7 @@ export interface Process {
   readonly machine: SimulatedNode
   readonly startedAt: number
   readonly whenEnded: Promise<void>
+  system?: ActorSystem
   node?: ProbedNode
   uid?: string
   slot?: string | undefined
@@ -35,6 +36,18 @@ export interface Process {
   endedAt?: number
   /** When another member first saw this one removed from their cluster. */
   outlivedAt?: number
+  /** The members that this one has seen removed. */
+  readonly outlived: Set<Process>
+  /** Each list of the members that this process has counted for majorities, oldest first. */
+  readonly views: (readonly Process[])[]
+  /** The ready members at the time when this process became ready. */
+  syncedFrom: readonly Process[]
+  /** When its shutdown began, or it was killed. */
+  stoppingAt?: number
+  wasKilled?: boolean
+  /** The last time at which its store was away or flaky. */
+  lostStoreAt?: number
+  hadSlowClock?: boolean
   /** The latest time that a fast clock has shown this process. Its timestamps stay that far ahead. */
   sawTime: number
 }
@@ -51,6 +64,7 @@ export class Fleet {
   readonly pods: Pod[] = []
   /** Every process so far, in the order of their starts. */
   readonly processes: Process[] = []
+  lacksStore: (machine: SimulatedNode) => boolean = () => false
   onReady: (process: Process) => void = () => {}
   readonly #world: Simulation
   readonly #launch: (machine: SimulatedNode) => Promise<void>
@@ -113,8 +127,11 @@ export class Fleet {
   async signal(process: Process, signal: Signal): Promise<void> {
     const { machine } = process
     if (process.endedAt !== undefined || !machine.isRunning) return
-    if (signal === 'SIGKILL') machine.crash()
-    else {
+    process.stoppingAt ??= this.#world.clock.now
+    if (signal === 'SIGKILL') {
+      process.wasKilled = true
+      machine.crash()
+    } else {
       void machine.stop()
       this.#world.cluster.world.after(GRACE_MS, () => void this.signal(process, 'SIGKILL'))
     }
@@ -127,13 +144,31 @@ export class Fleet {
     if (byMs === 0) return
     for (const process of this.running) this.readClock(process)
     this.#clockErrors.set(machine, errorMs)
+    for (const process of this.running) this.readClock(process)
     machine.jumpWall(byMs)
   }
 
   /** Returns the time that a process would now stamp a write with. */
   readClock(process: Process): number {
     const shown = this.#world.clock.now + (this.#clockErrors.get(process.machine) ?? 0)
+    if (shown < this.#world.clock.now) process.hadSlowClock = true
     return (process.sawTime = Math.max(process.sawTime, shown))
+  }
+
+  /** Returns the processes that `process` counts for majorities. */
+  votersOf({ system }: Process): Process[] {
+    return Cluster.get(system!)
+      .state.members.filter(({ status }) => status === 'Up' || status === 'Leaving')
+      .map(({ node }) => this.processes.find(({ uid }) => uid === node.uid)!)
+  }
+
+  /** Records which processes have no working store. Call it before a store fault ends. */
+  noteStoreFaults(): void {
+    for (const process of this.running) this.#noteStoreFault(process)
+  }
+
+  #noteStoreFault(process: Process): void {
+    if (this.lacksStore(process.machine)) process.lostStoreAt = this.#world.clock.now
   }
 
   /** Probes the readiness of a process whose `setup` has been called. */
@@ -145,6 +180,7 @@ export class Fleet {
     while (process.endedAt === undefined && !node.isReady)
       await clock.advance(clock.now - process.startedAt < 10 * SECOND ? 2 : 50)
     if (process.endedAt !== undefined) return
+    process.syncedFrom = this.votersOf(process).filter((each) => this.serving.includes(each))
     process.readyAt = clock.now
     cluster.world.trace.note(`${node.name} is ready`)
     this.onReady(process)
@@ -156,10 +192,17 @@ export class Fleet {
     const process = this.running.find((each) => each.machine === machine)
     if (process === undefined) return
     process.uid = cluster.self.uid
+    process.system = system
+    system.coordinatedShutdown.addTask('before-service-unbind', 'note the stop', () => {
+      process.stoppingAt ??= this.#world.clock.now
+    })
     const listener = Behaviors.receive<ClusterEvent>((event) => {
+      process.views.push(this.votersOf(process))
       if (event.type !== 'MemberRemoved') return Behaviors.same
       const removed = this.processes.find(({ uid }) => uid === event.member.node.uid)
-      if (removed !== undefined && removed !== process) removed.outlivedAt ??= this.#world.clock.now
+      if (removed === undefined || removed === process) return Behaviors.same
+      removed.outlivedAt ??= this.#world.clock.now
+      process.outlived.add(removed)
       return Behaviors.same
     })
     cluster.subscribe(system.systemActorOf(listener, 'removals'))
@@ -187,12 +230,18 @@ export class Fleet {
       machine,
       startedAt: clock.now,
       sawTime: 0,
+      outlived: new Set(),
+      views: [],
+      syncedFrom: [],
       whenEnded: machine.whileRunning(new Promise<void>(() => {})).catch(() => {
         this.readClock(process)
+        this.#noteStoreFault(process)
         process.endedAt = clock.now
+        process.stoppingAt ??= clock.now
       }),
     }
     this.processes.push(process)
+    this.readClock(process)
     cluster.world.after(STARTUP_MS, () => {
       if (process.readyAt === undefined) void this.signal(process, 'SIGKILL')
     })

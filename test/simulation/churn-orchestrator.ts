@@ -18,6 +18,9 @@ const EVENTS = [
   'scaleToZero',
   'partition',
   'partition',
+  'healingPartition',
+  'healingPartition',
+  'healingPartition',
   'storeAway',
   'storeCutOff',
 ] as const
@@ -163,11 +166,44 @@ export class Orchestrator {
     for (const heal of heals) heal()
   }
 
+  /**
+   * Cuts some pods of a settled cluster off until they are evicted, and sometimes kills one. The links and the store
+   * return in either order.
+   */
+  async healingPartition(): Promise<void> {
+    const { pods } = this.#fleet
+    if (pods.length < 3) await this.startSome(3 - pods.length)
+    await this.#until(() => this.#fleet.isSettled, 50)
+    if (pods.length < 2) return
+    const cut = this.#somePods(1 + this.#random.below(pods.length - 1))
+    const side = cut.map(({ machine }) => machine.name)
+    const rest = this.#world.nodes.filter(({ name }) => !side.includes(name))
+    const hasStore = this.#chance(3)
+    const heals = [this.#world.network.partition(side, rest)]
+    if (!hasStore) heals.splice(this.#random.below(2), 0, this.#cutOff(side))
+    this.#note(`partition whose sides ${hasStore ? 'both have' : 'do not both have'} the store`)
+    // A majority that has lost the store confirms writes only in its first second.
+    for (let i = 0; i < 8; i++, await this.#sleep(100)) this.#clients.write()
+    const { process } = cut[0]!
+    if (this.#chance(4) && process !== undefined) void this.#fleet.signal(process, this.#signal())
+    await this.#world.clock.advance(5 * SECOND)
+    if (!hasStore && this.#chance(12)) {
+      this.#note('partition that outlasts pruneAfterMs')
+      await this.#clients.quietDuring(this.#world.clock.advance(5 * MINUTE))
+    }
+    await this.#sleep(this.#pick([15, 55]) * SECOND)
+    for (const heal of heals) {
+      heal()
+      await this.#sleep(this.#pick([1, 1, 15, 45]) * SECOND)
+    }
+  }
+
   async storeAway(): Promise<void> {
     const share = this.#pick([1, 0.3])
     this.#note(share === 1 ? 'store away' : 'flaky store')
     this.#store.fail(share)
     await this.#sleep(12 * SECOND)
+    this.#fleet.noteStoreFaults()
     this.#store.fail(0)
     this.#world.cluster.world.trace.note('store back')
   }
@@ -268,6 +304,7 @@ export class Orchestrator {
     const heal = this.#store.cutOff(names)
     return () => {
       trace.note(`store back for ${names.join()}`)
+      this.#fleet.noteStoreFaults()
       heal()
     }
   }

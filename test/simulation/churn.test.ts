@@ -18,6 +18,12 @@ const SITUATIONS = [
   'replacement of all nodes',
   'scale to zero',
   'partition',
+  'partition whose sides both have the store',
+  'partition whose sides do not both have the store',
+  'partition that outlasts pruneAfterMs',
+  'kept addition in memory of an evicted node',
+  'kept removal in memory of an evicted node',
+  'quorum check',
   'loss of a majority that is not replaced',
   'store away',
   'flaky store',
@@ -41,7 +47,7 @@ const reached = new Map<string, number>()
 
 // One test for each seed, so that a long run reports every seed that fails.
 it.for(SEEDS)(
-  'under churn, no confirmed durable write is lost, undone or counted twice, and the cluster starts, seed %i',
+  'under churn, no confirmed write is lost, undone or counted twice, and the cluster starts, seed %i',
   { timeout: 1_500_000 },
   async (seed) => {
     useSeed(seed)

@@ -1,4 +1,4 @@
-/** An app with durable keys runs on the arbiter and its node slots, while its processes come and go at random. */
+/** An app with replicated keys runs on the arbiter and its node slots, while its processes come and go at random. */
 import { type App, defineApp } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import type { SimulatedNode } from 'troupe/testkit/cluster'
@@ -47,6 +47,7 @@ export async function churn(world: Simulation, reached: Map<string, number>): Pr
     onWarning(machine, DISCARD_WARNING, () => ledger.discardWasLogged())
   })
   const { machines, store } = await virtualBackend(app, cluster, memoryStore(), {})
+  fleet.lacksStore = ({ name }) => store.failingShare > 0 || store.isCutOff(name)
   const clients = new Clients(world, fleet, ledger)
   if (clients.hasOnlyCarts) reach('only carts')
   const orchestrator = new Orchestrator(world, fleet, store, clients, reach)
