@@ -44,6 +44,14 @@ export const suites: readonly AcceptanceTest[] = [
     }),
   },
   {
+    name: 'partitions',
+    proves:
+      'Three nodes on PostgreSQL, and on a folder, keep every write, removal and reset of both sides through 20 partitions of 5 to 60 s.',
+    minutes: 22,
+    files: ['test/processes/stores/evicted-writes'],
+    env: (scale) => ({ TROUPE_PARTITIONS: `${Math.ceil(20 * scale)}` }),
+  },
+  {
     name: 'persistent-state',
     proves:
       'Persistent actors lose none of 120,000 confirmed changes in 200 process kills, and survive 100 full disks without loss.',

@@ -54,7 +54,7 @@ export const FAULTS: readonly Fault[] = [
 export const NAMED_FAULTS = FAULTS.map((fault) => [fault.name, fault] as const)
 
 const PAUSE_MS = 1_500
-/** A node that is being evicted may confirm writes for this long after the fault has begun. */
+/** A node that is being evicted may confirm writes for this long after the fault has begun. Reads miss them until its handover. */
 const GRACE_MS = 1_500
 /** A fault that ends nodes does so within this time, even if it has healed before. */
 const WATCH_MS = 14_000
@@ -166,7 +166,7 @@ function judge(reports: readonly Report[], began: number) {
       .map((at) => Math.round(at - began))
   return {
     endedNodes: distinct(reports, 'life') - lastLives.size,
-    lostWrites: lost.filter((write) => !isExcused(write)).length,
+    lostWrites: lost.length,
     staleReads: stale.length,
     firstStaleRead: stale[0] && `${when(stale[0].read)} missed ${when(stale[0].write)}`,
     doubledActors: doubled.map((own) => own[0]!.actor),
@@ -183,7 +183,6 @@ function judge(reports: readonly Report[], began: number) {
         tells.filter(({ at }) => at < began),
         'node',
       ),
-      excusedLostWrites: lost.filter(isExcused).length,
       lostTells: tellsByWay
         .map((own) => Math.max(...own.map(({ tick }) => tick)) + 1 - distinct(own, 'tick'))
         .reduce((sum, count) => sum + count, 0),
