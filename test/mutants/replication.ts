@@ -40,7 +40,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: replicator('driver/calls'),
     search: 'this.#read(key, readFirst).then(update)',
     replacement: 'this.#read(key, readFirst).then(update, update)',
-    ...replies,
+    tests: ['test/replicator/failed-calls.test'],
   },
   {
     name: 'replies: a retry of an untimed write counts the peers that have no backlog',

@@ -16,6 +16,7 @@ import {
 } from '@troupe/replicator'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { faults, type Simulation } from '@troupe/testkit/simulation'
+import { ignoring } from './replicator-errors.ts'
 
 /** A register, or something that claims to be one. */
 export interface Register extends Crdt {
@@ -176,7 +177,10 @@ async function write(
         break
       default:
         if (draws.below(8) === 0) await data.delete(pick(DELETED))
-        else await data.update(pick(DELETED), (map) => map.put(pick(NAMES), text))
+        else
+          await data
+            .update(pick(DELETED), (map) => map.put(pick(NAMES), text))
+            .catch(ignoring('KEY_DELETED'))
     }
   }
 }

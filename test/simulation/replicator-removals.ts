@@ -14,6 +14,7 @@ import type { SimulatedNode } from '@troupe/testkit/cluster'
 import type { Simulation } from '@troupe/testkit/simulation'
 import { isInAction, MinorityFaults } from './minority-faults.ts'
 import { RemovalOracle, type ShownMap, unlessCrashed } from './removal-oracle.ts'
+import { ignoring } from './replicator-errors.ts'
 
 /** A map, or something that claims to be one. */
 export interface CreativeMap extends ShownMap {
@@ -89,7 +90,12 @@ export async function removalsLast(
           (map) => map.remove(id),
           { consistency: removal, ...(areClocksOff && { readFirst }) },
         )
-        const reply = await unlessCrashed(removing, node, running, clock)
+        const reply = await unlessCrashed(
+          removing.catch(ignoring('READ_FAILED')),
+          node,
+          running,
+          clock,
+        )
         if (reply?.type === 'UpdateSuccess') oracle.removed(id, node)
       }
       await clock.advance(50 + draws.below(500))

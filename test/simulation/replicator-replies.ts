@@ -15,8 +15,6 @@ import {
   readAll,
   readFrom,
   readMajority,
-  ReplicatorError,
-  type ReplicatorErrorCode,
   type WriteConsistency,
   writeAll,
   writeLocal,
@@ -26,6 +24,7 @@ import {
 import type { Simulation } from 'troupe/testkit/simulator'
 import { harness, whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
+import { ignoring } from './replicator-errors.ts'
 
 const KEYS = [GSetKey.create<string>('memory'), GSetKey.create<string>('durable')] as const
 const Flags = LWWMapKey.create<string, string>('flags')
@@ -173,13 +172,6 @@ class Ledger {
         views.length > 0 &&
         views.every((view) => view.some(({ node }) => node.uid === cluster.self.uid)),
     )
-  }
-}
-
-/** Returns a handler that turns the error with this code into undefined. */
-function ignoring(code: ReplicatorErrorCode): (error: unknown) => undefined {
-  return (error) => {
-    if (!(error instanceof ReplicatorError && error.code === code)) throw error
   }
 }
 
