@@ -300,7 +300,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'resets: a node that is cut off removes the records of its own counts',
     file: replicator('housekeeping/value-pruner'),
-    search: 'if (!areAllReachable) return this.#resetSettler.restart(now)',
+    search: 'if (!areAllReachable) return this.resetSettler.restart(now)',
     replacement: '',
     tests: ['test/replicator/counter-resets.test'],
   },
