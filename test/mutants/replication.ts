@@ -47,7 +47,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: replicator('driver/untimed-writes'),
     search: 'dissemination.queueUnsentChanges(entry, from)',
     replacement: '',
-    ...replies,
+    tests: ['test/replicator/untimed-writes.test'],
   },
   {
     name: 'replies: an untimed write resolves unconfirmed',

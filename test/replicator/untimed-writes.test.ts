@@ -11,6 +11,7 @@ import { MemoryStore } from '@troupe/testkit/spi'
 import { describe, expect, expectTypeOf, it, vi } from 'vitest'
 import { WaitingWrites } from '../../packages/replicator/src/quorum/waiting-writes.ts'
 import { dataOf, replicatedCluster } from './fixture.ts'
+import { three } from './machines.ts'
 
 const Orders = GCounterKey.create('orders')
 const untimed = { consistency: writeMajority() }
@@ -93,7 +94,7 @@ describe('a majority write without a timeout', () => {
     await expect(data.update(Orders, () => {}, untimed)).rejects.toThrow('this node has left')
   })
 
-  it('rejects with NOT_CONFIRMED if the others refuse it, even after they have dropped its delta', async () => {
+  it('rejects with NOT_CONFIRMED if the others refuse it', async () => {
     await using cluster = await replicatedCluster(NO_EVICTION)
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a], [b, c])
@@ -104,6 +105,24 @@ describe('a majority write without a timeout', () => {
     await cluster.clock.until(() => call.state !== 'waiting', '1m')
 
     expect(call.state).toBe('NOT_CONFIRMED')
+  })
+
+  it('is not confirmed by peers that have refused it between two rounds, and so have no backlog', () => {
+    const { nodes, a, b } = three()
+    nodes.loses = (from, to) => from === a || to === a
+    b.update(GCounterKey.create('prices'), (counter) => counter.increment())
+    nodes.deliver()
+    const results = a.put('apple', 1, writeMajority())
+    for (let attempt = 0; attempt < 5; attempt++) nodes.advance(200)
+    const { dissemination } = a.replicator.parts
+    nodes.loses = (from, _to, { type }) => from !== a && type !== 'Refused'
+    dissemination.requeueOverdue(Infinity)
+    a.flush()
+    nodes.deliver()
+    expect([results, dissemination.isAllAcknowledged]).toEqual([[], true])
+    nodes.advance(250)
+
+    expect(results).toEqual([{ type: 'Shortfall', reason: 'NotEnoughReplicas' }])
   })
 
   it('confirms an earlier local deletion before it replies DataDeleted', async () => {
