@@ -22,7 +22,7 @@ describe('durableKeys', () => {
 
   it('refuses a star before the end of a pattern, and suggests the pattern up to it', () => {
     expect(() => defineApp({ name: 'shop', durableKeys: ['cart-*-items'] })).toThrow(
-      "'cart-*-items' would store nothing; use 'cart-*'",
+      "'cart-*-items' would match no key; use 'cart-*'",
     )
   })
 

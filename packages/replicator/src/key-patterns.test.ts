@@ -27,3 +27,9 @@ it.each([
 
   expect(() => replicatorSettings({ durable })).toThrow(message)
 })
+
+it('refuses a pattern of expireAfterMs with a * before its end', () => {
+  expect(() => replicatorSettings({ expireAfterMs: { 'cart-*-items': 1_000 } })).toThrow(
+    "expireAfterMs: a * can only end a pattern, so 'cart-*-items' would match no key; use 'cart-*'",
+  )
+})
