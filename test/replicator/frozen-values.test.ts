@@ -279,4 +279,21 @@ describe('the result of an update callback that changes nothing', () => {
 
     expect(replies).toMatchObject(replies.map(() => ({ type: 'UpdateSuccess' })))
   })
+
+  it('is ignored if it is not of the kind that the key holds', async () => {
+    await using cluster = await replicatedCluster({ nodes: 1 })
+    const data = dataOf(cluster.nodes[0])
+    await writeAnnEverywhere(data)
+    await data.update(Motto, (motto) => motto.set('hello'))
+    const replies = await Promise.all([
+      data.update(Views, () => 'full'),
+      data.update(Views, (views) => ({ used: views.value })),
+      data.update(Motto, (motto) => motto.value?.length),
+      data.update(Users, (users) => new Map(users.entries())),
+      data.update(Users, () => new Date(0)),
+      data.update(Tags, () => ['new'].map(() => undefined)),
+    ])
+
+    expect(replies).toMatchObject(replies.map(() => ({ type: 'UpdateSuccess' })))
+  })
 })
