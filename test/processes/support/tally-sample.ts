@@ -12,9 +12,14 @@ const MAJORITY = { consistency: writeMajority({ timeoutMs: 1_000 }) }
 // With `SWITCHBOARD`, each connection goes through that relay, and begins with a line that names its two ends.
 const [relayPort, self] = process.env['SWITCHBOARD']?.split(' ') ?? []
 if (relayPort !== undefined) {
-  const connect = Reflect.get(Socket.prototype, 'connect') as (port: number, host: string) => Socket
-  Socket.prototype.connect = function (this: Socket, target: number | { port: number }[]) {
-    const port = typeof target === 'number' ? target : target[0]!.port
+  const connect = Reflect.get(Socket.prototype, 'connect') as (...args: unknown[]) => Socket
+  Socket.prototype.connect = function (
+    this: Socket,
+    target: number | string | { port?: number }[],
+  ) {
+    const port = Array.isArray(target) ? target[0]?.port : target
+    // The lock of a folder is a socket without a port.
+    if (!Number(port)) return connect.call(this, target)
     connect.call(this, Number(relayPort), '127.0.0.1').write(`${self} ${port}\n`)
     return this
   } as never

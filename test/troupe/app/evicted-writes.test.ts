@@ -1,6 +1,8 @@
 import { pino } from 'pino'
 import { Behaviors, defineApp, EntityType, refOf, request, type ActorRef } from 'troupe'
 import {
+  BoundedCounterKey,
+  decrementOnDemand,
   DistributedData,
   GCounterKey,
   LWWMapKey,
@@ -135,6 +137,22 @@ describe('the writes of an evicted node', () => {
 
     expect(contents()).toEqual(['2 kept kept'])
     expect([a.data.read(Cart), a.data.read(Score)?.value]).toEqual([undefined, 1])
+  })
+
+  it('include the refunds of the sales that it could not confirm', async () => {
+    const { t, a, c, cut, heal } = await cluster()
+    const Stock = BoundedCounterKey.create('stock')
+    await t.run(c.data.update(Stock, (stock) => stock.increment(10), ALL))
+    cut([c], false)
+    const sales = [3, 4].map((amount) =>
+      decrementOnDemand(c.data, Stock, amount, { timeoutMs: 10_000 }),
+    )
+    await t.clock.advance('30s')
+    await heal()
+
+    expect(a.data.read(Stock)?.value).toBe(10)
+    // A call that is still waiting ends with its process.
+    expect(await Promise.race([...sales, false])).toBe(false)
   })
 
   it('wait for the store if the links return first', async () => {

@@ -32,7 +32,6 @@ export class EvictedSender {
   /** The pages that the store does not have yet. */
   #pages: (readonly EvictedChange[])[] = []
   #lastFailure = 'the store did not reply'
-  #handover: Promise<void> | undefined
 
   constructor(parts: Parts, record: Arbiter) {
     this.#parts = parts
@@ -61,14 +60,10 @@ export class EvictedSender {
   }
 
   /**
-   * Encodes the noted changes at once, and starts to hand them over. Later calls join the first, so writes after it are
-   * left out: they come from stopping actors, which already run elsewhere. Never rejects.
+   * Encodes the noted changes at once, and hands them over. Later writes are left out: they come from stopping actors,
+   * which already run elsewhere. Call it once. It never rejects.
    */
-  handOver(): Promise<void> {
-    return (this.#handover ??= this.#run())
-  }
-
-  async #run(): Promise<void> {
+  async handOver(): Promise<void> {
     if (this.#haveChangesSpread(0)) return
     const { log } = this.#parts.env
     this.#pages = this.#encodePages()
