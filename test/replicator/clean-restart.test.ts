@@ -2,6 +2,7 @@ import {
   BoundedCounterKey,
   decrementOnDemand,
   DistributedData,
+  GCounterKey,
   grantOnDemand,
 } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
@@ -16,13 +17,19 @@ const rightsOf = (nodes: readonly SimulatedNode[]) =>
 const stopAll = (nodes: readonly SimulatedNode[]) => Promise.all(nodes.map((node) => node.stop()))
 
 /** Each node has the rights to 10 items. */
-async function shop(options: TestClusterOptions & { isLaunched?: boolean; pruneAfterMs?: number }) {
-  const { isLaunched = false, pruneAfterMs = 300_000, ...rest } = options
+async function shop(
+  options: TestClusterOptions & {
+    isLaunched?: boolean
+    pruneAfterMs?: number
+    expireAfterMs?: Record<string, number>
+  },
+) {
+  const { isLaunched = false, pruneAfterMs = 300_000, expireAfterMs = {}, ...rest } = options
   const cluster = await TestCluster.start({
     ...rest,
     start({ system, disk }) {
       const durable = { keys: ['stock'], store: new MemoryStore(disk) }
-      const data = DistributedData.start(system, { durable, pruneAfterMs })
+      const data = DistributedData.start(system, { durable, pruneAfterMs, expireAfterMs })
       if (isLaunched) replicatorOf(data).startup.markPredecessorGone()
       grantOnDemand(data, Stock)
     },
@@ -171,4 +178,22 @@ it("a node restored from an old backup does not reclaim a bounded counter's spen
   await restart()
 
   expect([dataOf(a).read(Stock)?.value, most]).toEqual([0, 0])
+})
+
+it('the rights are back within seconds of a restart of all nodes that keep reporting uses of keys', async () => {
+  await using cluster = await shop({ expireAfterMs: { 'session-*': 3_600_000 } })
+  await stopAll(cluster.nodes)
+  cluster.network.delay({ minMs: 5, meanExtraMs: 1 })
+  const started = cluster.nodes.map((node) => node.start())
+  await cluster.run(Promise.all(started))
+  let sessions = 0
+  for (let ms = 0; ms < 6_000 && (ms === 0 || rightsOf(cluster.nodes) < 30); ms += 4) {
+    for (const node of cluster.nodes)
+      void dataOf(node).update(GCounterKey.create(`session-${sessions++}`), (count) =>
+        count.increment(),
+      )
+    await cluster.clock.advance(4)
+  }
+
+  expect(rightsOf(cluster.nodes)).toBe(30)
 })

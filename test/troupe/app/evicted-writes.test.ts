@@ -36,14 +36,14 @@ const Listing = EntityType.create<{ type: 'Ping'; replyTo: ActorRef<null> }>('li
   }),
 )
 
-async function cluster() {
+async function cluster(replicator = {}) {
   const lines: { msg: string; [field: string]: unknown }[] = []
   const logger = pino({ level: 'info' }, { write: (line) => lines.push(JSON.parse(line)) })
   const app = defineApp({
     name: 'shop',
     entities: { listing: Listing },
     settings: {
-      replicator: { expireAfterMs: { 'brief/*': 30_000 } },
+      replicator: { expireAfterMs: { 'brief/*': 30_000 }, ...replicator },
       sharding: { rebalanceMs: 3_600_000 },
     },
   })
@@ -205,6 +205,33 @@ describe('the writes of an evicted node', () => {
     expect(
       t.nodes.flatMap(({ data }) => [...data.keys()].filter((name) => /^(del|brief)/.test(name))),
     ).toEqual([])
+  })
+
+  it('bring back no entry that the others have removed, however short tombstoneMs is', async () => {
+    const { t, a, c, add, cut, heal } = await cluster({ tombstoneMs: 20_000 })
+    await t.run(add(c, 'old', ALL))
+    cut([c])
+    await add(c, 'new')
+    await a.data.update(Items, (items) => void items.remove('old'))
+    await t.clock.advance('1m')
+    await heal()
+
+    expect([...a.data.read(Items)!.keys()]).toEqual(['new'])
+  })
+
+  it('are in the store before its waiting majority writes reject, which may end its process', async () => {
+    const { t, c, add, cut, logged } = await cluster()
+    cut([c])
+    const outcome = add(c, 'c', { consistency: writeMajority() }).catch(({ code }) => [
+      code,
+      logged('handed over the last').length,
+    ])
+    await t.clock.advance('15s')
+    t.network.heal()
+    await t.clock.advance('15s')
+    t.store.heal()
+
+    expect(await t.run(outcome)).toEqual(['NOT_CONFIRMED', 1])
   })
 
   it.each(['evicted', 'stopped'])(

@@ -86,6 +86,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 const ENDED_BY_SHUTDOWN: ReadonlySet<unknown> = new Set([
   'ACTOR_STOPPING',
   'CLUSTER_SHUT_DOWN',
+  'NOT_CONFIRMED',
   'NOT_DELIVERED',
   'OUTCOME_UNKNOWN',
   'SYSTEM_TERMINATED',

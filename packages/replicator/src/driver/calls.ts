@@ -107,7 +107,7 @@ export class Calls {
     const failure = this.#replicator.update(key, modify, level, (result) => {
       const error = this.#checkConfirmed(key, level, result)
       if (error === undefined) resolve(this.#replicator.guardReply(updateReply(key, result)))
-      else reject(error)
+      else this.#afterHandover(() => reject(error))
     })
     if (failure === undefined) return promise
     throw failure.type === 'Deleted' ? deletedError(key) : failure.cause
@@ -118,9 +118,16 @@ export class Calls {
       this.#replicator.delete(key, level, (result) => {
         const error = this.#checkConfirmed(key, level, result)
         if (error === undefined) resolve(deleteReply(key, result))
-        else reject(error)
+        else this.#afterHandover(() => reject(error))
       }),
     )
+  }
+
+  /** Delays a rejection on an evicted node. If nothing catches it, it ends the process, and the handover with it. */
+  #afterHandover(reject: () => void): void {
+    const handover = this.#replicator.evictedSender?.whenEnded
+    if (handover === undefined) reject()
+    else void handover.then(reject)
   }
 
   /** Returns the error of an unconfirmed write without a timeout. Logs any other unconfirmed write, which resolves. */

@@ -24,6 +24,8 @@ export const EVICTED_HANDOVER_MS = 30_000
  * by page, to a record in the store, from which `EvictedCollector` takes them.
  */
 export class EvictedSender {
+  /** Resolves when the handover has succeeded or is given up. Undefined unless one has begun. */
+  whenEnded: Promise<void> | undefined
   readonly #parts: Parts
   readonly #record: Arbiter
   readonly #recent = new RecentChanges<Entry>()
@@ -61,9 +63,13 @@ export class EvictedSender {
 
   /**
    * Encodes the noted changes at once, and hands them over. Later writes are left out: they come from stopping actors,
-   * which already run elsewhere. Call it once. It never rejects.
+   * which already run elsewhere. Call it once.
    */
-  async handOver(): Promise<void> {
+  handOver(): void {
+    this.whenEnded = this.#run()
+  }
+
+  async #run(): Promise<void> {
     if (this.#haveChangesSpread(0)) return
     const { log } = this.#parts.env
     this.#pages = this.#encodePages()
