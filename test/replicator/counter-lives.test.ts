@@ -39,7 +39,9 @@ async function createdAgain(end: 'expired' | 'deleted'): Promise<TestCluster> {
     nodes: 3,
     arbiter: true,
     replicator: ({ disk }) => ({
-      ...(end === 'expired' ? { expireAfterMs: { '*': 20_000 } } : { tombstoneMs: 60_000 }),
+      ...(end === 'expired'
+        ? { expireAfterMs: { '*': 20_000 } }
+        : { tombstoneMs: 60_000, pruneAfterMs: 60_000 }),
       durable: { keys: ['*'], store: new ReversedStore(disk) },
     }),
   })

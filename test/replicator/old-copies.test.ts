@@ -13,6 +13,8 @@ import { describe, expect, it } from 'vitest'
 import { dataOf, replicatedCluster } from './fixture.ts'
 
 const TOMBSTONE_MS = 60_000
+/** After a crash, a deleted name stays blocked for `pruneAfterMs` too. */
+const SOON_FREE = { pruneAfterMs: TOMBSTONE_MS }
 const Wishes = ORSetKey.create<string>('wishes')
 const ALL = { consistency: writeAll({ timeoutMs: 5_000 }) }
 
@@ -45,7 +47,7 @@ describe('a restart after all nodes were down', { tags: 'long' }, () => {
   ])(
     "does not let one store's old deletion of a key remove the key's newer value in another store (the newer value $newer)",
     async ({ downMs, settings }) => {
-      await using cluster = await durableCluster(settings)
+      await using cluster = await durableCluster({ ...SOON_FREE, ...settings })
       const [a, b, c] = cluster.nodes
       await cluster.run(dataOf(b).update(Wishes, (wishes) => wishes.add('tea'), ALL))
       await cluster.run(dataOf(b).delete(Wishes, ALL))
@@ -69,7 +71,7 @@ describe('a restart after all nodes were down', { tags: 'long' }, () => {
   )
 
   it("keeps a recreated key even if reads during the initial sync reach a node whose store still has the key's old deletion", async () => {
-    await using cluster = await durableCluster()
+    await using cluster = await durableCluster(SOON_FREE)
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(b).delete(Wishes, ALL))
     a.crash()

@@ -68,7 +68,7 @@ describe('writes and readiness during a partition', () => {
       t.store.heal()
       await t.clock.advance('20s')
       expect(membersOf(t)).toEqual([3, 3, 3])
-      expect([...t.nodes[1].data.read(Orders)!.values()]).toEqual(['0'])
+      expect([...t.nodes[1].data.read(Orders)!.values()].sort()).toEqual(['0', '1'])
     },
   )
 
