@@ -4,6 +4,7 @@ import { memoryStore } from 'troupe/persistence'
 import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
 import { afterEach, expect, it, vi } from 'vitest'
 import { Arbitration } from '../../packages/cluster/src/arbiter/arbitration.ts'
+import { EvictedSender } from '../../packages/replicator/src/driver/evicted-sender.ts'
 import { harness, whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { checkSimulation } from '../kits/simulator.ts'
@@ -73,9 +74,10 @@ it.for(NAMED_FAULTS)(
   ([, fault]) => simulate(fault, { seeds: seeds(4) }),
 )
 
-it('the network simulation detects lost writes, stale reads and duplicate actors if evicted nodes keep running', async () => {
+it('the network simulation detects lost writes, stale reads and duplicate actors if evicted nodes keep running, and hand over nothing', async () => {
   vi.spyOn(Arbitration.prototype, 'isCutOff').mockReturnValue(false)
   vi.spyOn(Arbitration.prototype, 'leaseUntil', 'get').mockReturnValue(Infinity)
+  vi.spyOn(EvictedSender.prototype, 'handOver').mockReturnValue()
   const fault = FAULTS.find(({ name }) => name.endsWith('the smaller side'))!
   useFixedSeeds()
   await expect(simulate(fault, { seeds: 1, shrinkRunsMax: 0 })).rejects.toThrow(

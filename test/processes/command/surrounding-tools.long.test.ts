@@ -80,11 +80,11 @@ it('troupe dev writes no compile cache when it runs with NODE_V8_COVERAGE and an
   const TMPDIR = join(folder, 'tmp')
   mkdirSync(TMPDIR)
   const flags = ['--nodes', '1', '--inspect-port', `${port}`]
-  const dev = troupe(folder, ['dev', '--json', '--port', '0', ...flags], {
+  // It writes its coverage at its exit, so it must end before the folder is removed.
+  await using dev = troupe(folder, ['dev', '--json', '--port', '0', ...flags], {
     NODE_V8_COVERAGE: 'coverage',
     TMPDIR,
   })
-  onTestFinished(async () => void (await dev.stop()))
   await dev.line('"event":"ready"')
   expect(await (await fetch(`http://127.0.0.1:${port}/json`)).json()).toHaveLength(1)
   expect(existsSync(join(TMPDIR, 'node-compile-cache'))).toBe(false)

@@ -216,9 +216,10 @@ it.skipIf(spawnSync('prometheus', ['--version']).error)(
     await expect.poll(() => unanswered('toll', ofActors), PATIENTLY).toEqual([])
 
     toll.system.systemActorOf(Behaviors.stopped, 'mailer').tell('Send')
-    await toll.data.update(GCounterKey.create('votes'), () => {
+    const failing = toll.data.update(GCounterKey.create('votes'), () => {
       throw new Error('as planned')
     })
+    await expect(failing).rejects.toThrow('as planned')
     for (const name of ['dead_letters', 'replicator_refused']) {
       const expr = queries.find((each) => each.includes(name))!
       await expect.poll(async () => (await valuesOf('toll', expr))[0], PATIENTLY).toBeGreaterThan(0)

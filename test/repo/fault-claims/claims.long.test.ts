@@ -1,5 +1,5 @@
 /** Checks what the manual and the examples say about faults, on their own code. */
-import { type NodeContext, refOf, request } from 'troupe'
+import { type NodeContext, refOf, request, writeMajority } from 'troupe'
 import type { Harness } from 'troupe/test'
 import { describe, expect } from 'vitest'
 import agent from '../../../examples/agent/app.ts'
@@ -428,13 +428,14 @@ describe('the code in the guides, under injected faults', async () => {
     },
   )
 
-  const stock = await manualApp('runtime/stock.md', 'async function sell(')
+  const stock = await manualApp('runtime/stock.md', 'const sell = ')
   survives(
     'the counter in stock.md sells no more items than are in stock',
     stock.app,
     {},
     async (t: Untyped, faults) => {
-      const { Stock, consistency, sell } = stock.scope
+      const { Stock, sell } = stock.scope
+      const consistency = writeMajority()
       await t.run(
         t.nodes[0].data.update(Stock, (items: Untyped) => items.increment(10), { consistency }),
       )
@@ -445,7 +446,7 @@ describe('the code in the guides, under injected faults', async () => {
           // A sale is not awaited, because it never settles if its node crashes.
           if (node.isRunning)
             sell(node.data, 4).then(
-              (outcome: string) => (sold += outcome === 'sold' ? 4 : 0),
+              (isSold: boolean) => (sold += isSold ? 4 : 0),
               () => {},
             )
           await t.clock.advance('3s')

@@ -91,7 +91,7 @@ async function cluster(replicator = {}) {
 describe('the writes of an evicted node', () => {
   it.each([
     ['with the store', false, '30s'],
-    ['without the store', true, '4m'],
+    ['without the store', true, '1m'],
   ] as const)('reach the others after a partition %s', async (_, fromStore, length) => {
     const { t, a, c, add, cut, heal, contents, logged } = await cluster()
     const { system } = c
@@ -181,18 +181,22 @@ describe('the writes of an evicted node', () => {
     expect(contents()).toEqual(['1 c c'])
   })
 
-  it('reach nodes that have replaced all the others during the partition', async () => {
-    const { t, a, b, c, add, cut, heal, contents } = await cluster()
-    cut([c])
-    await add(c, 'c')
-    await t.clock.advance('20s')
-    for (const node of [a, b]) await node.leave().then(() => node.restart())
-    await heal()
+  it(
+    'reach nodes that have replaced all the others during the partition',
+    { tags: 'long' },
+    async () => {
+      const { t, a, b, c, add, cut, heal, contents } = await cluster()
+      cut([c])
+      await add(c, 'c')
+      await t.clock.advance('20s')
+      for (const node of [a, b]) await node.leave().then(() => node.restart())
+      await heal()
 
-    expect(contents()).toEqual(['1 c c'])
-  })
+      expect(contents()).toEqual(['1 c c'])
+    },
+  )
 
-  it('bring back no key that the others have deleted or expired', async () => {
+  it('bring back no key that the others have deleted or expired', { tags: 'long' }, async () => {
     const { t, a, c, cut, heal } = await cluster()
     const keys = ['deleted', 'brief/1'].map((name) => GCounterKey.create(name))
     for (const key of keys) await t.run(a.data.update(key, (count) => count.increment(), ALL))
@@ -207,17 +211,21 @@ describe('the writes of an evicted node', () => {
     ).toEqual([])
   })
 
-  it('bring back no entry that the others have removed, however short tombstoneMs is', async () => {
-    const { t, a, c, add, cut, heal } = await cluster({ tombstoneMs: 20_000 })
-    await t.run(add(c, 'old', ALL))
-    cut([c])
-    await add(c, 'new')
-    await a.data.update(Items, (items) => void items.remove('old'))
-    await t.clock.advance('1m')
-    await heal()
+  it(
+    'bring back no entry that the others have removed, however short tombstoneMs is',
+    { tags: 'long' },
+    async () => {
+      const { t, a, c, add, cut, heal } = await cluster({ tombstoneMs: 20_000 })
+      await t.run(add(c, 'old', ALL))
+      cut([c])
+      await add(c, 'new')
+      await a.data.update(Items, (items) => void items.remove('old'))
+      await t.clock.advance('1m')
+      await heal()
 
-    expect([...a.data.read(Items)!.keys()]).toEqual(['new'])
-  })
+      expect([...a.data.read(Items)!.keys()]).toEqual(['new'])
+    },
+  )
 
   it('are in the store before its waiting majority writes reject, which may end its process', async () => {
     const { t, c, add, cut, logged } = await cluster()
@@ -256,17 +264,21 @@ describe('the writes of an evicted node', () => {
     },
   )
 
-  it('are discarded with a warning after pruneAfterMs, and count nothing twice', async () => {
-    const { t, c, add, cut, heal, contents, logged } = await cluster()
-    await t.run(add(c, 'early', ALL))
-    cut([c])
-    await add(c, 'late')
-    await t.clock.advance('8m')
-    await heal()
+  it(
+    'are discarded with a warning after pruneAfterMs, and count nothing twice',
+    { tags: 'long' },
+    async () => {
+      const { t, c, add, cut, heal, contents, logged } = await cluster()
+      await t.run(add(c, 'early', ALL))
+      cut([c])
+      await add(c, 'late')
+      await t.clock.advance('8m')
+      await heal()
 
-    expect(contents()).toEqual(['1 early early'])
-    expect(logged('of an evicted node were discarded')).toHaveLength(1)
-  })
+      expect(contents()).toEqual(['1 early early'])
+      expect(logged('of an evicted node were discarded')).toHaveLength(1)
+    },
+  )
 
   it('are given up with an error if the store stays away, and the node ends', async () => {
     const { t, c, add, cut, logged } = await cluster()
@@ -314,7 +326,7 @@ describe('the writes of an evicted node', () => {
   })
 })
 
-describe('the members that outlast a killed node', () => {
+describe('the members that outlast a killed node', { tags: 'long' }, () => {
   it.each([
     ['once it has restarted', true, 2],
     ['after pruneAfterMs, if it does not return', false, 4],
