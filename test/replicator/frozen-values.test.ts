@@ -291,6 +291,7 @@ describe('the result of an update callback that changes nothing', () => {
       data.update(Motto, (motto) => motto.value?.length),
       data.update(Users, (users) => new Map(users.entries())),
       data.update(Users, () => new Date(0)),
+      data.update(Drafts, (drafts) => drafts.values),
       data.update(Tags, () => ['new'].map(() => undefined)),
     ])
 
