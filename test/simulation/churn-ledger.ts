@@ -26,6 +26,7 @@ export interface Write {
   readonly effect: Effect
   readonly level: Level
   readonly writer: Process
+  readonly begunAt: number
   /** Whether the writer's clock was over a minute ahead, at this write or before it. */
   readonly isFromFuture: boolean
   /** Whether the writer knew of its eviction, or was stopping without a store. It hands over no such write. */
@@ -73,7 +74,16 @@ export class Ledger {
     this.#fleet.noteStoreFaults()
     const { system, stoppingAt = Infinity, lostStoreAt = -Infinity } = writer
     const isAfterLeave = Cluster.get(system!).isShutDown || lostStoreAt >= stoppingAt
-    const write = { effect, level, writer, isFromFuture, isAfterLeave, firstView, affected }
+    const write = {
+      effect,
+      level,
+      writer,
+      begunAt: this.#world.clock.now,
+      isFromFuture,
+      isAfterLeave,
+      firstView,
+      affected,
+    }
     this.writes.push(write)
     return write
   }
@@ -196,12 +206,11 @@ export class Ledger {
   }
 
   /** Whether a process has ended with the write, and a member that must have got it from there has not. */
-  #wasNotHandedOver({ effect, affected, isFromFuture, isAfterLeave, writer }: Write): boolean {
+  #wasNotHandedOver({ effect, affected, isFromFuture, isAfterLeave, begunAt }: Write): boolean {
     if (isFromFuture || isAfterLeave) return false
     const { now } = this.#world.clock
     const holders = (affected ?? this.#fleet.processes).filter(
-      (each) =>
-        each.readyAt !== undefined && (each.endedAt ?? 0) >= writer.startedAt && has(each, effect),
+      (each) => each.readyAt !== undefined && (each.endedAt ?? 0) >= begunAt && has(each, effect),
     )
     return holders.some((holder) =>
       heirsOf(holder, this.#fleet, now).some((heir) => !has(heir, effect)),
