@@ -3,7 +3,7 @@ import { Cluster } from 'troupe/cluster'
 import { DistributedData } from 'troupe/replicator'
 import type { Simulation } from 'troupe/testkit/simulation'
 import { descendsFrom, heirsOf, PRUNE_AFTER_MS } from './churn-custody.ts'
-import { type Fleet, MINUTE, type Process } from './churn-fleet.ts'
+import { type Fleet, MINUTE, type Process, SECOND } from './churn-fleet.ts'
 
 export type Level = 'local' | 'majority' | 'all'
 
@@ -206,11 +206,21 @@ export class Ledger {
   }
 
   /** Whether a process has ended with the write, and a member that must have got it from there has not. */
-  #wasNotHandedOver({ effect, affected, isFromFuture, isAfterLeave, begunAt }: Write): boolean {
+  #wasNotHandedOver({
+    effect,
+    affected,
+    isFromFuture,
+    isAfterLeave,
+    writer,
+    begunAt,
+  }: Write): boolean {
     if (isFromFuture || isAfterLeave) return false
     const { now } = this.#world.clock
+    // A node hands over nothing that it receives after it has learned of its eviction.
+    const hadItInTime = (each: Process): boolean =>
+      each === writer || (each.stoppingAt ?? 0) > begunAt + SECOND
     const holders = (affected ?? this.#fleet.processes).filter(
-      (each) => each.readyAt !== undefined && (each.endedAt ?? 0) >= begunAt && has(each, effect),
+      (each) => each.readyAt !== undefined && hadItInTime(each) && has(each, effect),
     )
     return holders.some((holder) =>
       heirsOf(holder, this.#fleet, now).some((heir) => !has(heir, effect)),
