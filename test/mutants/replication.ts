@@ -59,8 +59,8 @@ export const replicationMutants: readonly Mutant[] = [
   {
     name: 'stock: a sale is not confirmed by a majority',
     file: replicator('bounded-counters'),
-    search: "if (type === 'UpdateSuccess') return true",
-    replacement: 'if (type) return true',
+    search: "if (type !== 'UpdateSuccess') giveUp()",
+    replacement: 'if (!type) giveUp()',
     tests: ['test/replicator/bounded-counters.test'],
   },
   {

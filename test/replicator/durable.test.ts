@@ -323,7 +323,12 @@ it('with writeBehindMs, an update succeeds without waiting for the disk, and a c
 })
 
 describe('a store whose node was down for longer than tombstoneMs', () => {
-  const forgetful = (node: SimulatedNode) => ({ ...durable(node), tombstoneMs: 10_000 })
+  // After a crash, tombstones are also kept for twice `pruneAfterMs`.
+  const forgetful = (node: SimulatedNode) => ({
+    ...durable(node),
+    tombstoneMs: 10_000,
+    pruneAfterMs: 5_000,
+  })
   const Stock = LWWMapKey.create<string, number>('shop-stock')
 
   it('does not restore an entry that was removed meanwhile, and is counted as AwayTooLong', async () => {

@@ -152,7 +152,7 @@ describe('the writes of an evicted node', () => {
 
     expect(a.data.read(Stock)?.value).toBe(10)
     // A call that is still waiting ends with its process.
-    expect(await Promise.race([...sales, false])).toBe(false)
+    expect(await Promise.race([...sales, Promise.resolve(false)])).toBe(false)
   })
 
   it('wait for the store if the links return first', async () => {
