@@ -483,6 +483,33 @@ describe('the decrement rights of a bounded counter', () => {
     },
   )
 
+  it(
+    'reach their heir through the store, once, if a partition cuts off the leaving node',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({
+        replicator: durable({ pruneAfterMs: 10_000 }),
+      })
+      const [a, b, c] = cluster.nodes
+      await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+      await cluster.clock.advance('1s')
+      b.system.coordinatedShutdown.addTask(
+        'cluster-exiting',
+        'cut',
+        () => void cluster.network.partition([a, c], [b]),
+      )
+      await b.stop()
+      await cluster.clock.advance('90s')
+      expect(rightsOf(a, c)).toEqual([0, 100])
+
+      await cluster.run(dataOf(c).update(Stock, (stock) => stock.decrement(60)))
+      cluster.network.heal()
+      await start(cluster, b)
+      await cluster.clock.advance('90s')
+      expect(rightsOf(a, b, c)).toEqual([0, 0, 40])
+    },
+  )
+
   it('are not reclaimed from the stale store of a node that left before the rights were spent', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,

@@ -15,6 +15,18 @@ function spread(...counters: readonly BoundedCounter[]): void {
 }
 
 describe('BoundedCounter', () => {
+  it('does not pass on rights twice that an evicted leader and its successor have both taken over', () => {
+    const [crashed, evicted, leader] = three()
+    crashed.increment(10)
+    spread(crashed, evicted, leader)
+    evicted.prune('a', 'b')
+    leader.prune('a', 'c')
+    mergeState(leader, encodeState(evicted))
+    leader.prune('b', 'c')
+
+    expect([leader.value, leader.rights]).toEqual([10, 10])
+  })
+
   it("lets a replica decrement only by its own share of the value (its rights), not by another replica's share", () => {
     const [a, b] = three()
     a.increment(10)
