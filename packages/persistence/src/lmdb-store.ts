@@ -12,6 +12,7 @@ import {
   checkKnownOptions,
   runOutsideAsyncContext,
   explainLmdbPidClash,
+  flushLmdbFile,
   lmdbCheckSteps,
 } from '@troupe/actor/spi'
 import { type Database, open, type RootDatabase } from 'lmdb'
@@ -151,6 +152,7 @@ class LmdbStore implements PersistenceStore {
       const { file, snapshot } = gate.transactionSync(() => {
         steps.next()
         root = open({ path: this.#path, ...MODE })
+        flushLmdbFile(this.#path)
         return { file: root, snapshot: explainLmdbPidClash(root.useReadTransaction.bind(root)) }
       })
       // The snapshot prevents page reuse, so the check need not block other writers or the event loop.

@@ -1,4 +1,9 @@
-import { checkLmdbFile, checkKnownOptions, explainLmdbPidClash } from '@troupe/actor/spi'
+import {
+  checkLmdbFile,
+  checkKnownOptions,
+  explainLmdbPidClash,
+  flushLmdbFile,
+} from '@troupe/actor/spi'
 import { open, type RootDatabase } from 'lmdb'
 import type { DurableStore } from './durable-store.ts'
 import { ReplicatorError } from './errors.ts'
@@ -26,6 +31,7 @@ class LmdbStore implements DurableStore {
   readonly #options: LmdbStoreOptions
   #database: RootDatabase<Uint8Array, number> | undefined
   #unlock: (() => Promise<void>) | undefined
+  #hasFlushed = false
 
   constructor(options: LmdbStoreOptions) {
     checkKnownOptions(options, { path: true, fsync: true }, ReplicatorError)
@@ -65,6 +71,7 @@ class LmdbStore implements DurableStore {
       // process when the disk is full.
       eventTurnBatching: false,
     })
+    flushLmdbFile(path)
     return new Map(this.#database.getRange({}).map(({ key, value }) => [key, value] as const))
   }
 
@@ -81,7 +88,9 @@ class LmdbStore implements DurableStore {
     try {
       // Await every promise, because an unhandled rejection would crash the process.
       await Promise.all([committed, ...written])
-      if (this.#options.fsync ?? true) await database.flushed
+      // A file without a flushed commit counts as new, even after a mere process crash.
+      if ((this.#options.fsync ?? true) || !this.#hasFlushed) await database.flushed
+      this.#hasFlushed = true
     } catch (error) {
       const cause = await reasonOf(error)
       throw new Error(`${this.#options.path} cannot be written: ${String(cause)}`, { cause })

@@ -57,7 +57,7 @@ async function readKeyFile(
     return records
   } catch (cause) {
     const { code, syscall } = cause as NodeJS.ErrnoException
-    const mayPass = (syscall !== undefined && !LASTING.test(code ?? '')) || code === 'EBUSY'
+    const mayPass = (syscall !== undefined && !NO_FILE.test(code ?? '')) || code === 'EBUSY'
     throw mayPass ? cause : new DamagedCopy(reasonOf(cause), { cause })
   } finally {
     reader?.pages.close()
@@ -111,7 +111,7 @@ export class KeyReader {
   }
 }
 
-/** The errors of the operating system that a retry does not cure. */
-const LASTING = /^(EACCES|EPERM|EISDIR|EIO|ENOENT)$/
+/** The errors of the operating system that mean there is no copy. After any other, such as EIO, it may still be whole. */
+const NO_FILE = /^(EISDIR|ENOENT)$/
 const RECORDS_PER_TURN = 1_000
 const STEP_BYTES = 8_192
