@@ -3,6 +3,8 @@ import { GCounterKey, memoryStorage } from 'troupe/edge'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 
+type Hello = { token: string | undefined }
+
 const Views = GCounterKey.create('views')
 const app = defineApp({
   name: 'ads',
@@ -12,6 +14,56 @@ const app = defineApp({
     write: [Views],
     authorize: ({ request }) => request.headers.cookie !== 'banned',
   },
+})
+
+describe('a connected edge client', () => {
+  it.each([
+    ['refuses its token', () => false],
+    ['allows none of its keys', () => () => false],
+    ['does not reply', () => new Promise<never>(() => {})],
+  ])('can neither read nor write five minutes after authorize first %s', async (_, revoke) => {
+    let isRevoked = false
+    const authorize = ({ token }: Hello) => (isRevoked && token === 'phone' ? revoke() : true)
+    const edge = { read: [Views], write: [Views], authorize }
+    await using t = await testApp(defineApp({ name: 'ads', entities: {}, edge }), { nodes: 1 })
+    const phone = await t.openEdge({ token: 'phone', onError() {} })
+    const tablet = await t.openEdge({ token: 'tablet' })
+    phone.subscribe(Views)
+    await phone.whenSynced()
+    const statuses = new Set<string>()
+    await tablet.whenSynced()
+    tablet.onStatus((status) => statuses.add(status))
+
+    isRevoked = true
+    await t.clock.advance('311s')
+    await phone.update(Views, (views) => views.increment(1))
+    await tablet.update(Views, (views) => views.increment(10))
+    await t.clock.advance('10s')
+
+    expect(t.nodes[0].data.read(Views)?.value).toBe(10)
+    expect(phone.read(Views)?.value).toBe(1)
+    expect(statuses).not.toContain('offline')
+  })
+
+  it('connects again without an error if its token has expired and it has a newer one', async () => {
+    let current = 'first'
+    const edge = {
+      read: [Views],
+      write: [Views],
+      authorize: ({ token }: Hello) => token === current,
+    }
+    await using t = await testApp(defineApp({ name: 'ads', entities: {}, edge }), { nodes: 1 })
+    const errors: unknown[] = []
+    const phone = await t.openEdge({ token: () => current, onError: (error) => errors.push(error) })
+    await phone.whenSynced()
+
+    current = 'second'
+    await t.clock.advance('301s')
+    await phone.update(Views, (views) => views.increment())
+    await phone.whenSynced()
+
+    expect([errors, t.nodes[0].data.read(Views)?.value]).toEqual([[], 1])
+  })
 })
 
 describe('t.openEdge', () => {
