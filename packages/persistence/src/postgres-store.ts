@@ -321,9 +321,13 @@ function rethrowRead(error: unknown): never {
   throw isAboutValues(error) ? invalidQuery(error) : error
 }
 
-/** Detects data exceptions, constraint violations and program limits, which the same values would cause again. */
+/**
+ * Detects data exceptions, constraint violations and program limits, which the same values would cause again. A server
+ * that has run out of transaction ids reports a program limit too, but that is an outage.
+ */
 function isAboutValues(error: unknown): boolean {
-  return /^(22|23|54)/.test(codeOf(error))
+  const { routine = '' } = error as { readonly routine?: string }
+  return /^(22|23|54)/.test(codeOf(error)) && !/^GetNew(Transaction|MultiXact)Id$/.test(routine)
 }
 
 function codeOf(error: unknown): string {

@@ -8,7 +8,7 @@ import { keyStoreOf } from '../../../packages/troupe/src/store/open-store.ts'
 import { root } from '../../repo/repository.ts'
 import { seeds, storeKinds } from '../../simulation/seeds.ts'
 import { postgresPool } from '../support/postgres-pool.ts'
-import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
+import { pgBouncer, postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { launch, replaceAll } from '../support/replace-all.ts'
 import { sampleFolder } from '../support/troupe-command.ts'
 
@@ -76,6 +76,60 @@ describe.skipIf(programs === undefined)('node slots', () => {
     await expect(slots.headers()).rejects.toThrow()
     await server.restart()
   }, 120_000)
+
+  it.skipIf(pgBouncer() === undefined)(
+    'on PostgreSQL count as damaged only if the server reports corrupt data, and not for an error of a pooler',
+    async () => {
+      const server = await startPostgres(programs!)
+      onTestFinished(() => server.stop())
+      const codes = ['08P01', '53300', '57P01', '58030', 'XX000', 'XX001', 'XX002']
+      for (const slot of [...codes, 'good']) {
+        const store = await keyStoreOf(server.url, slot)
+        await store.load()
+        await store.write(new Map([[0, Uint8Array.of(1)]]))
+        await store.close()
+      }
+      const pool = postgresPool(server.url)
+      // A read of a slot that is named after an SQLSTATE fails with it.
+      await pool.query(`
+        create role shop login;
+        grant usage on schema troupe to shop;
+        grant all on all tables in schema troupe to shop;
+        create function fail(code text) returns boolean language plpgsql cost 1e6 as
+          $$ begin raise 'failed' using errcode = code; end $$;
+        alter table troupe.replica_records enable row level security;
+        create policy fail on troupe.replica_records using (length(node) <> 5 or fail(node))`)
+      await pool.end()
+      const slotsAt = async (url: string) => {
+        const store = await keyStoreOf(url, 'own', () => ['good'])
+        onTestFinished(() => store.close())
+        await store.load()
+        return store.troupeSlots!
+      }
+      const isDamaged = (read: Promise<unknown>) =>
+        read.then(
+          () => 'read',
+          (error) => error instanceof DamagedCopy,
+        )
+      const slots = await slotsAt(server.url.replace('postgres@', 'shop@'))
+
+      const judged = await Array.fromAsync(codes, (code) => isDamaged(slots.load(code)))
+      expect(judged).toEqual([false, false, false, false, false, true, true])
+
+      const url = await server.pooled('transaction', 1, 'query_wait_timeout = 0.5')
+      const pooled = await slotsAt(url)
+      const others = postgresPool(url)
+      const other = await others.connect()
+      await other.query('begin')
+      await expect(pooled.headers()).rejects.toThrow('query_wait_timeout')
+      expect(await isDamaged(pooled.load('good'))).toBe(false)
+      await other.query('commit')
+      other.release()
+      await others.end()
+      expect((await pooled.load('good')).size).toBe(1)
+    },
+    120_000,
+  )
 
   it('in a folder cost a warning and not the start if another slot is damaged, and stay unchanged', async () => {
     const [release, folder] = [current(), await newStore('a folder')]

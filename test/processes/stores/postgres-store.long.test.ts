@@ -96,6 +96,31 @@ describe.skipIf(server === undefined)('postgresStore', () => {
     await store.close()
   })
 
+  it('rejects a write as in an outage, and does not refuse its value, if the server has run out of transaction ids', async () => {
+    const own = postgresPool(url)
+    onTestFinished(() => own.end())
+    const store = postgresStore({ pool: own, schema: 'wrapped' })
+    await store.open()
+    const error = Object.assign(new Error('database is not accepting commands'), {
+      code: '54000',
+      routine: 'GetNewTransactionId',
+    })
+    using _ = vi.spyOn(pg.Client.prototype, 'query').mockRejectedValue(error)
+    const state = { bytes: json(1), version: 1 }
+
+    const write = store.write({
+      id: 'a',
+      epoch: 0,
+      after: 0,
+      events: [],
+      state,
+      forgetUpTo: 0,
+      tags: [],
+    })
+
+    await expect(write).rejects.toThrow('not accepting commands')
+  })
+
   it('stores states and events as JSON that SQL can read, with a written_at time', async () => {
     const store = postgresStore({ url, schema: 'read' })
     await store.open()

@@ -153,7 +153,7 @@ export class PostgresDatabase {
   }
 
   /**
-   * Runs one statement. Errors have the SQLSTATE as `code`. Read `bigint` columns with `Number()`.
+   * Runs one statement. Errors have the SQLSTATE as `code`, and the server's function as `routine`. Read `bigint` columns with `Number()`.
    * A statement that writes must evaluate the expression `DURABLE_COMMIT`, for example in `returning`.
    */
   async query<Row>(
@@ -297,6 +297,7 @@ function errorWithAdvice(error: unknown, prefix = ''): Error {
   const action = ACTIONS.find(([pattern]) => pattern.test(`${code}: ${fact}`))?.[1]
   return Object.assign(new Error(prefix + fact + (action === undefined ? '' : `; ${action}`)), {
     code,
+    routine: (error as { readonly routine?: unknown } | undefined)?.routine,
   })
 }
 
