@@ -199,7 +199,7 @@ describe.skipIf(programs === undefined)('a node that starts on PostgreSQL', () =
     )
   })
 
-  it("warns about other tables in Troupe's schema, until they are moved or the role no longer searches it", async () => {
+  it("warns about other tables, views, types, functions and extensions in Troupe's schema, until they are moved or the role no longer searches it", async () => {
     await sql('create role troupe login', 'create database troupe owner troupe')
     const store = urlOf('troupe', 'troupe')
     const own = postgresPool(store)
@@ -215,6 +215,23 @@ describe.skipIf(programs === undefined)('a node that starts on PostgreSQL', () =
 
     await own.query('alter table troupe.orders set schema public')
     expect(await warned()).toEqual([['users']])
+
+    await own.query(`
+      create table carts (id serial primary key, n int generated always as identity);
+      create table sales (day int) partition by range (day);
+      create table sales_1 partition of sales for values from (0) to (9);
+      create view names as select id from users;
+      create materialized view totals as select count(*) from carts;
+      create sequence tickets;
+      create type mood as enum ('ok');
+      create type pair as (a int, b int);
+      create type span as range (subtype = int2);
+      create domain cents as int;
+      create function double(int) returns int return $1 * 2;
+      create extension citext`)
+    const objects =
+      'carts cents citext double mood names pair sales sales_1 span tickets totals users'
+    expect(await warned()).toEqual([objects.split(' ')])
 
     await own.query('alter role troupe set search_path = public')
     expect(await warned()).toEqual([])
