@@ -1,11 +1,10 @@
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { storeKinds } from '../../simulation/seeds.ts'
+import { freePort } from '../support/loopback.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { startSwitchboard } from '../support/switchboard.ts'
 import { TallyClients } from '../support/tally-clients.ts'
@@ -19,14 +18,6 @@ const programs = postgresPrograms()
 function removedLater(folder: string): string {
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   return folder
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  await once(server.close(), 'close')
-  return port
 }
 
 async function newStore(kind: string): Promise<{ url: string; port?: number }> {

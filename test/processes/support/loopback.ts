@@ -1,4 +1,5 @@
-import { Server } from 'node:net'
+import { once } from 'node:events'
+import { type AddressInfo, createServer, Server } from 'node:net'
 import { onTestFinished, vi } from 'vitest'
 
 /** Makes each server of this test bind loopback in place of all interfaces. Returns the hosts that were requested. */
@@ -16,4 +17,12 @@ export function bindOnlyLoopback(): string[] {
   })
   onTestFinished(() => spy.mockRestore())
   return hosts
+}
+
+export async function freePort(): Promise<number> {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const { port } = server.address() as AddressInfo
+  await once(server.close(), 'close')
+  return port
 }

@@ -6,10 +6,12 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { root } from '../../repo/repository.ts'
 import { manualBlock, openWatch, writeApp } from '../support/hosts.ts'
 import { INSTALL } from '../support/installed-project.ts'
+import { freePort } from '../support/loopback.ts'
 import { POLL } from '../support/runtime-process.ts'
 import { program, succeed, troupeStart } from '../support/troupe-command.ts'
 
@@ -57,24 +59,47 @@ it("the manual's NestJS server stops at SIGTERM while a watch is open", async ()
   expect(output).not.toMatch(/HTTP server is closing|"level":50|Error/)
 })
 
-it("the manual's PM2 file runs two workers in one cluster, and lets both stop while a watch is open", async () => {
-  await bundle('ts fastify')
+it("the manual's PM2 files run two workers in one cluster, which reload without a failed request while a watch is open", async () => {
+  await bundle('ts pm2')
   writeFileSync(join(project, 'ecosystem.config.cjs'), manualBlock('operating/hosts.md', 'js pm2'))
-  // `pm2-runtime` stays in the foreground, so no daemon outlives the test.
-  const command = [process.execPath, 'node_modules/pm2/bin/pm2-runtime', 'ecosystem.config.cjs']
-  await using pm2 = program(project, command, {
-    PORT: '0',
+  const port = await freePort()
+  const url = `http://127.0.0.1:${port}`
+  const variables = {
+    PORT: `${port}`,
     TROUPE_STORE: 'workers',
     PM2_HOME: join(project, '.pm2'),
     PM2_DISABLE_VERSION_CHECK: 'true',
     PM2_DISCRETE_MODE: 'true',
+  }
+  // `pm2-runtime` stays in the foreground, so no daemon outlives the test.
+  const command = [process.execPath, 'node_modules/pm2/bin/pm2-runtime', 'ecosystem.config.cjs']
+  await using pm2 = program(project, command, variables)
+  const run = (...args: string[]) =>
+    succeed(project, [process.execPath, 'node_modules/pm2/bin/pm2', ...args], variables)
+  const visit = (headers = {}) =>
+    fetch(url, { method: 'POST', headers }).then(
+      async (response) => (response.ok ? Number(await response.text()) : `${response.status}`),
+      (error: Error) => String(error.cause),
+    )
+  await pm2.line('"members":2')
+  await expect.poll(visit, POLL).toBe(1)
+  expect(await openWatch(url)).toBe(0)
+  const before = (await run('pid', 'server')).split('\n')
+  let isReloading = true
+  const replies: (number | string)[] = []
+  const clients = [{}, {}, {}, { connection: 'close' }].map(async (headers, pauseMs) => {
+    for (; isReloading; await sleep(5 * pauseMs)) replies.push(await visit(headers))
   })
-  await pm2.line('http://127.0.0.1')
-  expect(await openWatch(await pm2.line('http://127.0.0.1'))).toBe(0)
 
+  await run('reload', 'ecosystem.config.cjs').finally(() => (isReloading = false))
+
+  await Promise.all(clients)
+  expect(replies.filter((reply) => typeof reply === 'string')).toEqual([])
+  expect(replies.length).toBeGreaterThan(100)
+  expect(await visit()).toBe(replies.length + 2)
+  const after = (await run('pid', 'server')).split('\n')
+  expect(new Set([...before, ...after]).size).toBe(4)
   const { output } = await pm2.stop('SIGINT')
-
-  expect(output).toContain('"members":2')
   expect(output).not.toMatch(/SIGKILL|HTTP server is closing/)
 })
 
