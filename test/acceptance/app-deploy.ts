@@ -25,7 +25,7 @@ export const appDeploy = played({
       await succeed(folder, ['docker-compose', '-f', 'deploy/compose.yaml', 'config'], {
         POSTGRES_PASSWORD: 'a',
         TROUPE_SECRET: 'b',
-        TROUPE_TOKEN: 'c',
+        TROUPE_TOKEN: 'the-token-of-the-tests',
       })
       const objects = await applyManifests(folder)
       await runDockerfile(folder)

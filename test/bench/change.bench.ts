@@ -140,8 +140,11 @@ function backfill(kind: Kind, count: number, aloneMs: number): BenchCase {
     goals: [ratioAtLeast(0.5)],
     async open() {
       project = await newProject(kind, count)
-      node = await troupeStart(project.folder, { TROUPE_STORE: project.store, TROUPE_TOKEN: 't' })
-      const client = connect<typeof app>(node.url, { token: 't' })
+      node = await troupeStart(project.folder, {
+        TROUPE_STORE: project.store,
+        TROUPE_TOKEN: 'the-token-of-the-tests',
+      })
+      const client = connect<typeof app>(node.url, { token: 'the-token-of-the-tests' })
       writeUntil = writer((id) => client.plain(id).add(), 16)
       await writeUntil(sleep(aloneMs))
     },
@@ -153,7 +156,7 @@ function backfill(kind: Kind, count: number, aloneMs: number): BenchCase {
         '--url',
         node.url,
         '--token',
-        't',
+        'the-token-of-the-tests',
       )
       const value = await writeUntil(command)
       const { output, seconds, mb } = await command

@@ -6,7 +6,7 @@ import type app from './app.ts'
 import { checkoutOf, RELEASE } from './releases.ts'
 import { installApp, type Side } from './sides.ts'
 
-export const TOKEN = 'compat'
+export const TOKEN = 'the-token-of-the-tests'
 
 export type AppNode = Awaited<ReturnType<typeof startAppNode>>
 

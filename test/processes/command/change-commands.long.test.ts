@@ -58,13 +58,22 @@ function project(options = '', entities = 'order, note') {
 }
 
 async function serve(folder: string, store: string, variables = {}) {
-  const node = await troupeStart(folder, { TROUPE_STORE: store, TROUPE_TOKEN: 't', ...variables })
-  const run = (...args: string[]) => troupe(folder, [...args, '--url', node.url, '--token', 't'])
+  const node = await troupeStart(folder, {
+    TROUPE_STORE: store,
+    TROUPE_TOKEN: 'the-token-of-the-tests',
+    ...variables,
+  })
+  const run = (...args: string[]) =>
+    troupe(folder, [...args, '--url', node.url, '--token', 'the-token-of-the-tests'])
   type Types = Record<
     'order' | 'note',
     (id: string) => Record<'add' | 'work' | 'pid', (n?: number) => Promise<number>>
   >
-  return { ...node, run, client: connect(node.url, { token: 't' }) as unknown as Types }
+  return {
+    ...node,
+    run,
+    client: connect(node.url, { token: 'the-token-of-the-tests' }) as unknown as Types,
+  }
 }
 
 async function findings(folder: string, store: string, ...flags: string[]) {

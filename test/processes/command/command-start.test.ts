@@ -94,7 +94,7 @@ it.each(['start', 'export', 'work retry a b c'])(
     const flags = ['--stor=postgres://shop:hunter2@127.0.0.1/shop']
     if (command === 'export') flags.push('--store', 'a', '--out', 'b')
     const { stderr } = await troupe('', ...command.split(' '), ...flags).catch((error) => error)
-    expect(stderr).toContain("unknown option '--stor=postgres://shop:")
+    expect(stderr).toContain("unknown option '--stor=***'")
     expect(stderr).not.toContain('hunter2')
   },
 )

@@ -186,14 +186,20 @@ describe('troupe start', () => {
   })
 
   it('logs an unhandled promise rejection from an entity method, and keeps running', async () => {
-    await using node = await troupeStart(folder, { TROUPE_STORE: 'await', TROUPE_TOKEN: 'right' })
+    await using node = await troupeStart(folder, {
+      TROUPE_STORE: 'await',
+      TROUPE_TOKEN: 'the-token-of-the-tests',
+    })
     expect(await node.client.counter('a').forgetAwait()).toBe(1)
     expect(await node.line('unhandled promise rejection')).toContain('bad address')
     expect((await node.stop()).code).toBe(0)
   })
 
   it('with TROUPE_TOKEN, rejects calls with a wrong token, and hides the details of unexpected errors from clients', async () => {
-    await using node = await troupeStart(folder, { TROUPE_STORE: 'open', TROUPE_TOKEN: 'right' })
+    await using node = await troupeStart(folder, {
+      TROUPE_STORE: 'open',
+      TROUPE_TOKEN: 'the-token-of-the-tests',
+    })
     await expect(
       connect<typeof sample>(node.url, { token: 'wrong' }).counter('a').add(1),
     ).rejects.toMatchObject({ code: 'UNAUTHORIZED' })
@@ -214,7 +220,16 @@ describe('troupe start', () => {
       /troupe_app_call_errors_total\{.*method="crash".*\} 1/,
     )
     expect(
-      (await troupe(folder, ['node', 'kill', '--url', node.url, '--token', 'right']).ended).output,
+      (
+        await troupe(folder, [
+          'node',
+          'kill',
+          '--url',
+          node.url,
+          '--token',
+          'the-token-of-the-tests',
+        ]).ended
+      ).output,
     ).toContain('only under troupe dev')
   })
 })

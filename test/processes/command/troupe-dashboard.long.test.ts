@@ -126,16 +126,16 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
   it('under troupe start, offers neither fault injection buttons nor a timeline', async () => {
     await using node = await troupeStart(folder, {
       TROUPE_STORE: 'production',
-      TROUPE_TOKEN: 'right',
+      TROUPE_TOKEN: 'the-token-of-the-tests',
     })
     await page.goto(`${node.url}/_troupe/`)
-    await page.getByLabel('Token').fill('right')
+    await page.getByLabel('Token').fill('the-token-of-the-tests')
     await page.keyboard.press('Enter')
     await page.getByText(/^\d+ idle$/).click()
     await shows(/up, leader[^]*counter\.add/)
     expect(await page.getByRole('button').count()).toBe(0)
     expect(await page.getByRole('link', { name: 'Timeline' }).count()).toBe(0)
-    const headers = { authorization: 'Bearer right' }
+    const headers = { authorization: 'Bearer the-token-of-the-tests' }
     expect((await fetch(`${node.url}/_troupe/timeline`, { headers })).status).toBe(404)
   })
 
@@ -184,10 +184,10 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
   it('under troupe start, lists the types of an app with only sharded actors, and explains why it has no message form', async () => {
     await using node = await troupeStart(projectOf(appWith('note')), {
       TROUPE_STORE: 'production',
-      TROUPE_TOKEN: 'right',
+      TROUPE_TOKEN: 'the-token-of-the-tests',
     })
     await page.goto(`${node.url}/_troupe/#entities`)
-    await page.getByLabel('Token').fill('right')
+    await page.getByLabel('Token').fill('the-token-of-the-tests')
     await page.keyboard.press('Enter')
     await page.getByLabel('Id', { exact: true }).fill('7')
     await page.keyboard.press('Enter')

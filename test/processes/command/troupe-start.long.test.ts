@@ -135,7 +135,7 @@ it.skipIf(!hasNginx || chromiumPath === undefined)(
     const folder = project()
     const file = join(folder, 'app.ts')
     writeFileSync(file, readFileSync(file, 'utf8').replace(/ {2}http: [^]*/, '})'))
-    await using node = await troupeStart(folder, { TROUPE_TOKEN: 'right' })
+    await using node = await troupeStart(folder, { TROUPE_TOKEN: 'the-token-of-the-tests' })
     await using nginx = await startNginx(`location /shop/ { proxy_pass ${node.url}/; }`)
     await node.client.counter('bob/../alice').add(4_711)
     const browser = await launchChromium()
@@ -143,7 +143,7 @@ it.skipIf(!hasNginx || chromiumPath === undefined)(
     const page = await browser.newPage()
 
     await page.goto(`${nginx.url}/shop/`)
-    await page.getByLabel('Token').fill('right')
+    await page.getByLabel('Token').fill('the-token-of-the-tests')
     await page.keyboard.press('Enter')
     for (const name of ['Entities', 'bob/../alice'])
       await page.getByText(name, { exact: true }).first().click()
@@ -177,7 +177,7 @@ it.skipIf(PrivateNet.obstacle !== undefined)(
     await using net = program(folder, ['unshare', '-Urn', 'sh', '-c', script], {
       TROUPE_HOST: host,
       TROUPE_SECRET: 'a secret that is long enough for a cluster',
-      TROUPE_TOKEN: 'token',
+      TROUPE_TOKEN: 'the-token-of-the-tests',
       TROUPE_DRAIN_MS: '0',
       TROUPE_LOG_LEVEL: 'error',
     })

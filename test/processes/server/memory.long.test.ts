@@ -32,7 +32,7 @@ export default defineApp({
   },
 })
 process.on('SIGUSR2', open)`
-const token = 'a-token'
+const token = 'the-token-of-the-tests'
 
 async function inParallel(count: number, act: (id: string) => Promise<unknown>) {
   const ids = range(count).values()

@@ -20,7 +20,7 @@ import { program, troupe } from '../support/troupe-command.ts'
 
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-overload-'))
 afterAll(() => rmSync(scratch, { recursive: true }))
-const token = 'a-token'
+const token = 'the-token-of-the-tests'
 const PATIENTLY = { timeout: 60_000, interval: 100 }
 
 /** A node on a server of the test's own. `fill` exhausts its budget until the returned function is called. */

@@ -17,7 +17,10 @@ function scratch() {
 it("a node under traffic keeps its store's size through ten interrupted exports", async () => {
   const folder = scratch()
   const store = join(folder, 'store')
-  await using node = await troupeStart(folder, { TROUPE_STORE: store, TROUPE_TOKEN: 'test-token' })
+  await using node = await troupeStart(folder, {
+    TROUPE_STORE: store,
+    TROUPE_TOKEN: 'the-token-of-the-tests',
+  })
   // Large states make an export last long enough to be interrupted.
   for (let id = 0; id < 40; id++) await node.client.counter(`${id}`).note('x'.repeat(500_000))
   let count = 0

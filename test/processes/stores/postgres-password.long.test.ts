@@ -60,7 +60,7 @@ const startNode = () =>
   troupeStart(folder, {
     TROUPE_STORE: store,
     TROUPE_STORE_PASSWORD_FILE: NAME,
-    TROUPE_TOKEN: 'token',
+    TROUPE_TOKEN: 'the-token-of-the-tests',
     TROUPE_LOG_LEVEL: 'debug',
   })
 

@@ -23,7 +23,7 @@ export interface OddRequest {
   readonly ending: 'Close' | 'Reset' | 'ResetAtOnce' | 'Stall'
 }
 
-export const TOKEN = 'jeton'
+export const TOKEN = 'the-token-of-the-tests'
 
 export function oddRequest(seed: string, port: Port, mayStall: boolean): OddRequest {
   const draw = new Draw(seed)

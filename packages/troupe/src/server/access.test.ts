@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { hasToken } from './access.ts'
+import { gatewayToken, hasToken } from './access.ts'
 
 it.each([
   ['Bearer secret', true],
@@ -16,3 +16,9 @@ it.each([
     expect(hasToken(header, 'secret')).toBe(isAccepted)
   },
 )
+
+it('gatewayToken refuses a token of under 16 characters without showing it, and takes an empty one for none', () => {
+  expect(() => gatewayToken('fifteen-letters\n')).toThrow(/^(?!.*fifteen).*at least 16 characters/)
+  expect(gatewayToken('sixteen-letters!\n')).toBe('sixteen-letters!')
+  expect([gatewayToken(' '), gatewayToken(undefined)]).toEqual([undefined, undefined])
+})
