@@ -81,6 +81,15 @@ export class EntityRef<in M> implements Askable<M> {
   }
 
   /**
+   * The system that routes the messages.
+   *
+   * @internal
+   */
+  get system(): ActorSystem {
+    return this.#system
+  }
+
+  /**
    * The entity's node, if remote. An ask fails when that node is removed.
    *
    * @internal

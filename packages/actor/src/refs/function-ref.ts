@@ -21,6 +21,10 @@ export class FunctionRef extends TempRef implements LocalRef {
     owner.dispatcher.tap?.tracer?.onRefCreated(this)
   }
 
+  get system(): ActorCell['system'] {
+    return this.#owner.system
+  }
+
   get restartCount(): number {
     return this.#owner.restartCount
   }

@@ -141,7 +141,8 @@ export class MessageTap {
   }
 
   /** Applies `messageCheck`. If it fails, reports a dead letter and returns undefined. */
-  applyMessageCheck(recipient: ActorRef<never>, message: unknown): unknown {
+  applyMessageCheck(recipient: ActorRef<never>, sent: unknown): unknown {
+    const message = this.withOwnRefs(recipient, sent)
     // System actors are exempt, because they may receive messages that never leave the process.
     if (message === undefined || this.#messageCheck === undefined) return message
     if (recipient.path.startsWith('/system')) return message
@@ -158,6 +159,15 @@ export class MessageTap {
       this.#system.deadLetters.drop(message, recipient, 'NotSerializable')
       return undefined
     }
+  }
+
+  /** Lets a test kit replace the refs that the test has brought from other nodes. */
+  withOwnRefs(recipient: ActorRef<never>, message: unknown): unknown {
+    const listener = this.tracer?.listener
+    if (listener?.withOwnRefs === undefined || this.sender !== undefined) return message
+    const own = listener.withOwnRefs(message, recipient)
+    if (own !== message) this.#system.dispatcher.attempts.trackCopy(message, own)
+    return own
   }
 
   /** Builds the stash entry for `message`, with the observer's context if needed. */

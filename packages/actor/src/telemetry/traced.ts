@@ -63,6 +63,10 @@ export interface TraceListener {
    * nodes.
    */
   routed?(to: string, message: unknown, isSharded: boolean): void
+  /** Replaces the refs that a test has brought from other nodes, in a message that no actor of the app has sent. */
+  withOwnRefs?(message: unknown, recipient: ActorRef<never>): unknown
+  /** Replaces a ref that is about to be serialized, if a test has brought it from another node. */
+  ownRef?(ref: object): object
   /** Called when a message is sent to `recipient`, possibly more than once. */
   sent?(recipient: ActorRef<never>, sender: Sender | undefined): void
   /**

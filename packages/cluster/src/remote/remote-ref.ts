@@ -57,6 +57,11 @@ export class RemoteRef implements InternalRef {
     return `troupe://${this.node.address}${this.localPath}`
   }
 
+  /** The system that sends the messages. */
+  get system(): ActorSystem {
+    return this.#transport.system
+  }
+
   get gate(): Gate | undefined {
     return this.#transport.fence
   }

@@ -97,8 +97,9 @@ export class SingletonBacklog implements Gate, InletOwner {
       cell.enqueueObserved(carried, value, this)
   }
 
-  tell(message: unknown, isLocal: boolean): void {
+  tell(sent: unknown, isLocal: boolean): void {
     const cell = this.#cell as ActorCell
+    const message = cell.dispatcher.tap?.withOwnRefs(cell, sent) ?? sent
     if (this.#stage === 'Ended' || message === undefined) return cell.tell(message)
     if (cell.dispatcher.tap?.tracer?.intercept(cell, message, cell, isLocal) === true) return
     const carried = captureTrace(this.#system, cell, message)

@@ -65,7 +65,8 @@ export class EntityCell extends ActorCell {
     if (this.extras?.suspension === undefined) this.lastDirectMessage = undefined
   }
 
-  override tell(message: unknown): void {
+  override tell(sent: unknown): void {
+    const message = this.dispatcher.tap?.withOwnRefs(this, sent) ?? sent
     if (message === undefined || this.isTerminated) this.enqueue(message)
     else if (this.dispatcher.tap?.tracer?.intercept(this, message) !== true)
       this.enqueueObserved(this.dispatcher.tap?.contextForMessage(this, message), message, DIRECT)
