@@ -42,6 +42,7 @@ function declaredBy(workspace: string): readonly string[] {
 const ENTRY_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'packages/actor/src/opentelemetry.ts': ['@opentelemetry/api'],
   'packages/actor/src/prometheus.ts': [],
+  'packages/actor/src/text.ts': ['@exodus/bytes'],
 }
 
 /** Files named after a database may load its driver. Only files of the same database may import them. */

@@ -169,7 +169,7 @@ describe('troupe dev', () => {
 
   it('if the app loads env files itself, does not set a .env variable that .env.local also sets', async () => {
     const folder = project()
-    const write = (name: string, text: string) => writeFileSync(join(folder, name), text, 'latin1')
+    const write = (name: string, text: string) => writeFileSync(join(folder, name), text)
     write('.env', 'MAIL=live\nPAY=live\nCITY=Köln\n')
     write('.env.local', 'MAIL=sandbox\n')
     for (const name of ['.env.example', '.env.production']) write(name, 'CITY=\n')

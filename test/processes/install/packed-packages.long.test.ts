@@ -21,6 +21,7 @@ const PACKAGES = readdirSync(join(root, 'packages')).filter((name) => name !== '
 const NEEDS_ANOTHER_PACKAGE: ReadonlySet<string> = new Set([
   'actor/opentelemetry',
   'actor/prometheus',
+  'actor/text',
   'persistence/lmdb',
   'persistence/lmdb/spi',
   'persistence/postgres',

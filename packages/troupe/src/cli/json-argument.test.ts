@@ -19,6 +19,12 @@ it.each([
   },
 )
 
+it('jsonArgument refuses standard input in Windows-1252', async () => {
+  await expect(jsonArgument('-', '--as', piped(Buffer.from(JSON_TEXT, 'latin1')))).rejects.toThrow(
+    '--as: standard input is not valid UTF-8 in line 1; save it as UTF-8',
+  )
+})
+
 it.each(['{type:Add}', "'{type:Add}'"])(
   'jsonArgument rejects invalid JSON with an error that shows the received text and suggests a pipe: %s',
   async (text) => {

@@ -1,7 +1,7 @@
-import { readdir } from 'node:fs/promises'
+import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AdServerError } from '../../errors.ts'
-import { readText } from '../../text-file.ts'
+import { textOf } from '../../text-file.ts'
 import type { RecordedFile, Recordings } from './replay.ts'
 
 /** Reads the recordings in a folder. Throws `REPLAY_UNREADABLE` if a file is missing or unreadable. */
@@ -26,11 +26,10 @@ export async function readRecordings(folder: string): Promise<Recordings> {
 }
 
 async function read(folder: string, file: string): Promise<RecordedFile> {
-  try {
-    return { file, text: await readText(join(folder, file)) }
-  } catch (cause) {
+  const bytes = await readFile(join(folder, file)).catch((cause: unknown) => {
     throw unreadable(folder, file, cause)
-  }
+  })
+  return { file, text: textOf(bytes, `--replay ${folder}: ${file}`, 'REPLAY_UNREADABLE') }
 }
 
 async function list(

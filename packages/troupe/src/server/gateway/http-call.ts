@@ -1,3 +1,4 @@
+import { decodeText } from '@troupe/actor/text'
 import { randomUUID } from 'node:crypto'
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import { type Attempt, checkDeadline } from '../../node/attempt.ts'
@@ -109,8 +110,8 @@ function attemptOf(headers: IncomingHttpHeaders): Attempt | undefined {
   return { callId: callId ?? randomUUID(), isRetry, deadline }
 }
 
-/** Reads the request body. Its bytes count toward the node's memory budget while it is being read. */
-export async function bodyOf(request: IncomingMessage, backend: Backend): Promise<Buffer> {
+/** Reads the request body as text. Its bytes count toward the node's memory budget while it is being read. */
+export async function bodyOf(request: IncomingMessage, backend: Backend): Promise<string> {
   const chunks: Buffer[] = []
   let length = 0
   try {
@@ -139,14 +140,19 @@ export async function bodyOf(request: IncomingMessage, backend: Backend): Promis
   } finally {
     backend.count?.(-length)
   }
-  return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
+  const bytes = chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
+  try {
+    return decodeText(bytes, 'the request body')
+  } catch (error) {
+    throw badRequest((error as Error).message)
+  }
 }
 
-function argumentsOf(body: Buffer): unknown[] {
+function argumentsOf(body: string): unknown[] {
   const expected = 'the body must be a JSON array of arguments, such as [500]'
   let args: unknown
   try {
-    args = decodeArguments(UTF_8.decode(body) || '[]')
+    args = decodeArguments(body || '[]')
   } catch (error) {
     throw badRequest(`${expected}: ${(error as Error).message}`)
   }
@@ -172,4 +178,3 @@ function percentDecoded(text: string): string {
 }
 
 const PLAIN_CALL = /^\/_troupe\/entities\/([\w-]+)\/([\w:-][\w.:-]*)\/(\w+)$/
-const UTF_8 = new TextDecoder('utf-8', { fatal: true })
