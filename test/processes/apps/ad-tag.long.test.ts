@@ -1,11 +1,12 @@
 // The publisher's tag in Chromium. The test answers the browser's requests itself.
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Browser } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { pageFile } from '../../../apps/ad-server/src/static-files.ts'
 import { chromiumPath, launchChromium } from '../support/chromium.ts'
 
-const tag = (slot: string, more = 'data-when-shown', src = '/v1/ad.js') =>
-  `<script async src="${src}" data-site="news" data-slot="${slot}" ${more}></script>`
+const tag = (slot: string, src = '/v1/ad.js') =>
+  `<script async src="${src}" data-site="news" data-slot="${slot}"></script>`
 
 describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
   let browser: Browser
@@ -25,7 +26,8 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
       if (pathname === '/') return send('text/html', `<!doctype html>${html}`)
       if (pathname.endsWith('.js')) return route.fulfill({ path: pageFile('ad.js') })
       if (pathname.endsWith('.css')) {
-        await expect.poll(() => served, { timeout: 30_000 }).toContain('plain')
+        await expect.poll(() => paths, { timeout: 30_000 }).toContain('/v1/ad.js')
+        await sleep(500)
         return send('text/css', '.narrow { display: none }')
       }
       if (pathname.startsWith('/files/')) return route.fulfill({ status: 404, json: {} })
@@ -52,7 +54,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
       ${['a', 'b', 'c'].map((slot) => `<div class="${slot}">${tag(slot)}</div>`).join('')}
       <details>${tag('d')}</details>
       <div style="display: contents">${tag('top')}</div>
-      <div style="margin-top: 5000px">${tag('bottom')}</div>`)
+      <div style="margin-top: 1000px">${tag('bottom')}</div>`)
     await filled(2)
     expect(served).toEqual(['top,bottom'])
 
@@ -62,11 +64,81 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     expect(await page.locator('.troupe-ad > *').count()).toBe(6)
   })
 
-  it('with data-when-shown, waits for a slow style sheet before requesting an ad', async () => {
+  it('waits for a slow style sheet before requesting an ad', async () => {
     const { served, filled } = await open(`<link rel="stylesheet" href="/late.css">
-      <div class="narrow">${tag('narrow')}</div><div hidden>${tag('plain', '')}</div>${tag('wide')}`)
+      <div class="narrow">${tag('narrow')}</div>${tag('wide')}`)
+    await filled(1)
+    expect(served).toEqual(['wide'])
+  })
+
+  it.each([
+    'display: none',
+    'visibility: hidden',
+    'visibility: collapse',
+    'opacity: 0',
+    'content-visibility: hidden',
+    'max-height: 0; overflow: hidden',
+    'width: 0; overflow: hidden',
+    'transform: scale(0)',
+    'clip-path: inset(50%)',
+    'position: absolute; width: 1px; height: 1px; overflow: hidden; clip: rect(0 0 0 0)',
+    'position: absolute; left: -9999px',
+    'position: absolute; top: -9999px',
+    'position: fixed; right: 0; width: 300px; transform: translateX(100%)',
+    'position: fixed; bottom: 0; height: 90px; transform: translateY(100%)',
+  ])('requests no ad for a slot while it has the style %s', async (style) => {
+    const { page, served, filled } = await open(
+      `<div id="side" style="${style}">${tag('side')}</div>${tag('top')}`,
+    )
+    await filled(1)
+    expect(served).toEqual(['top'])
+
+    await page.evaluate('side.removeAttribute("style")')
     await filled(2)
-    expect(served).toEqual(['plain', 'wide'])
+    expect(served).toEqual(['top', 'side'])
+  })
+
+  it.each([
+    ['far below the window', `<div style="height: 5000px"></div><p id="side">${tag('side')}</p>`],
+    [
+      'on the next slide of a carousel',
+      `<div style="display: flex; width: 300.5px; overflow: hidden">
+        <p style="flex: 0 0 100%">Tea</p><p id="side" style="flex: 0 0 100%">${tag('side')}</p>
+      </div>`,
+    ],
+  ])('requests the ad for a slot %s once the reader scrolls to it', async (_, html) => {
+    const { page, served, filled } = await open(`<p>${tag('top')}</p>${html}`)
+    await filled(1)
+    expect(served).toEqual(['top'])
+
+    await page.evaluate('side.scrollIntoView()')
+    await filled(2)
+    expect(served).toEqual(['top', 'side'])
+  })
+
+  it.each([
+    'display: flex; justify-content: center',
+    'float: right; overflow: hidden',
+    'margin: 0 -30px; text-align: center',
+    'line-height: 0; font-size: 0; overflow: hidden',
+    'position: fixed; bottom: 0',
+    'position: sticky; top: 0; opacity: 0.5',
+    'content-visibility: auto',
+  ])('requests the ad for a slot that is shown with the style %s', async (style) => {
+    const { served, filled } = await open(`<div style="${style}">${tag('side')}</div>`)
+    await filled(1)
+    expect(served).toEqual(['side'])
+  })
+
+  it('fills a tag that the page adds after all others were filled', async () => {
+    const { page, served, filled } = await open(`<p>${tag('top')}`)
+    await filled(1)
+    await sleep(500)
+    await page.evaluate(
+      `document.body.append(document.createRange().createContextualFragment('${tag('side')}'))`,
+    )
+    await filled(2)
+    expect(served).toEqual(['top', 'side'])
   })
 
   it.each([
@@ -76,7 +148,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
   ])(
     "chooses the API base path from the script's URL (script: %s, ad image: %s, API base: %s)",
     async (src, assetUrl, base, image) => {
-      const { page, paths } = await open(`<p>${tag('side', '', src)}`, assetUrl)
+      const { page, paths } = await open(`<p>${tag('side', src)}`, assetUrl)
 
       await expect
         .poll(() => paths.slice(2), { timeout: 30_000 })
@@ -90,7 +162,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
   it.each(['/files', '/spa', '/no-cors'])(
     'falls back to the API at the root path if the script is served under %s but the API is not',
     async (path) => {
-      const { paths } = await open(`<p>${tag('side', '', `${path}/v1/ad.js`)}`)
+      const { paths } = await open(`<p>${tag('side', `${path}/v1/ad.js`)}`)
 
       await expect
         .poll(() => paths.slice(2), { timeout: 30_000 })

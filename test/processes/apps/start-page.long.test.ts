@@ -158,7 +158,7 @@ it.skipIf(!chromiumPath)(
     await press('Copy tag')
     await page.getByText('Copied.').waitFor()
     tag = await page.evaluate('navigator.clipboard.readText()')
-    expect(tag).toContain('data-when-shown')
+    expect(tag).toContain('data-slot="box"')
     const reader = await browser.newPage()
     const beacon = reader.waitForResponse(/v1\/imp/)
     await reader.goto(origin)
