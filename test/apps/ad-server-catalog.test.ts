@@ -180,6 +180,33 @@ it(
   },
 )
 
+it('an edit copies only its campaign or site, on every node', async () => {
+  const file = validated({ ...fileOf('a b c'), sites: [{ siteId: 'x' }, { siteId: 'y' }] })
+  const { admin, node, wait } = await startAds(file)
+  const itemsOn = (i: number) => {
+    const { campaigns, sites } = node(i).catalog.current
+    return [...campaigns, ...sites]
+  }
+  for (const [route, body, copied] of [
+    ['POST /campaigns/b/pause', undefined, 'b'],
+    ['PATCH /campaigns/c', { maxCpmMicros: 7e6 }, 'c'],
+    ['DELETE /campaigns/a/creatives/a-1', undefined, 'a'],
+    ['POST /sites/y/slots', { slotId: 'box', width: 300, height: 250 }, 'y'],
+  ] as const) {
+    const before = new Set([0, 1, 2].flatMap(itemsOn))
+    expect((await admin(route, body)).status, route).toBeLessThan(300)
+    await wait()
+    const copies = [0, 1, 2].flatMap(itemsOn).filter((each) => !before.has(each))
+    expect(copies.map((each) => ('siteId' in each ? each.siteId : each.campaignId))).toEqual(
+      Array(3).fill(copied),
+    )
+  }
+  expect(await admin('POST /campaigns/a/creatives', creativeOf('c-1'))).toMatchObject({
+    status: 409,
+    body: { error: expect.stringContaining('campaigns[2].creatives[0].creativeId: "c-1" is') },
+  })
+})
+
 it('toParts splits a catalog, and fromParts restores the identical catalog', () => {
   const pages = Array.from({ length: 300 }, (_, i) => ({ url: `/${i}` }))
   const catalog = validated({

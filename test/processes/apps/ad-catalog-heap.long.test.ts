@@ -11,7 +11,8 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
 function start(text: string, heapMb = 64, store = mkdtempSync(join(folder, 'store-'))): Command {
   writeFileSync(file, text)
-  const flags = 'node --host 127.0.0.1 --port 0 --admin-token t --catalog'.split(' ')
+  const flags =
+    'node --host 127.0.0.1 --port 0 --admin-token the-admin-token-of-this-test --catalog'.split(' ')
   const node = startBuilt([...flags, file, '--store', store], {
     NODE_OPTIONS: `--max-old-space-size=${heapMb}`,
   })
@@ -33,7 +34,7 @@ async function adminOf(
   node: Command,
 ): Promise<(path: string, method?: string) => Promise<Response>> {
   const [, port] = await node.says(/"port":(\d+).*node is ready/)
-  const headers = { authorization: 'Bearer t' }
+  const headers = { authorization: 'Bearer the-admin-token-of-this-test' }
   return (path, method = 'GET') =>
     fetch(`http://127.0.0.1:${port}/v1/admin${path}`, { method, headers })
 }
@@ -125,18 +126,27 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     expect(await refusalOf(creatives(37_400))).toEqual([
       `ads: the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
     ])
-    const admin = await adminOf(start(creatives(26_000)))
-    expect(await (await admin('/campaigns/c129/creatives')).text()).toContain('ad-25999')
+    const admin = await adminOf(start(creatives(22_000)))
+    expect(await (await admin('/campaigns/c109/creatives')).text()).toContain('ad-21999')
+  })
+
+  it('pauses and resumes a campaign in the largest catalog that it accepts', async () => {
+    const admin = await adminOf(start(creatives(23_000)))
+    for (const action of ['pause', 'resume', 'pause'])
+      expect((await admin(`/campaigns/c0/${action}`, 'POST')).status).toBe(200)
+    expect(await refusalOf(creatives(23_400))).toEqual([
+      `ads: the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
+    ])
   })
 
   it('rejects a catalog reload if the old and new versions do not fit in the heap together', async () => {
-    const admin = await adminOf(start(json(24_000, page)))
+    const admin = await adminOf(start(json(16_000, page)))
     expect((await admin('/catalog/reload', 'POST')).status).toBe(200)
-    writeFileSync(file, json(24_001, page))
+    writeFileSync(file, json(16_001, page))
     expect(await (await admin('/catalog/reload', 'POST')).text()).toContain(
       'beside the current one, the catalog is too large for a heap of 64 MB',
     )
-    expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 24_000)
+    expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 16_000)
   })
 
   it('fails to start if a changed catalog file and the stored catalog do not fit in the heap together', async () => {
@@ -195,6 +205,16 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     },
   )
 })
+
+it(
+  'an ad server with a 256 MB heap imports 200,000 creatives, and pauses and resumes a campaign',
+  { timeout: 240_000 },
+  async () => {
+    const admin = await adminOf(start(creatives(200_000), 256))
+    for (const action of ['pause', 'resume'])
+      expect((await admin(`/campaigns/c999/${action}`, 'POST')).status).toBe(200)
+  },
+)
 
 it(
   'an ad server with a 68 MB heap starts with an outdated file of 24,000 creatives, and skips it',

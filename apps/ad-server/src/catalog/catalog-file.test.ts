@@ -1,5 +1,8 @@
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { parseCatalog } from './catalog-file.ts'
+import { parseCatalog, readCatalog } from './catalog-file.ts'
 
 const YAML = `# Prices are micro-dollars.
 campaigns:
@@ -105,3 +108,25 @@ it('parseCatalog resolves YAML aliases of a scalar, a list and a merged map', ()
     categories: ['food'],
   })
 })
+
+it.each([
+  ['on the main thread', '# café'],
+  ['in a worker', '# café *'],
+])(
+  'readCatalog reads UTF-16, and refuses a stray byte in UTF-8 (parsed %s)',
+  async (_, comment) => {
+    using folder = mkdtempDisposableSync(join(tmpdir(), 'troupe-catalog-'))
+    const file = join(folder.path, 'ads.yaml')
+    writeFileSync(file, `\uFEFFname: grün\n${comment}\n`, 'utf16le')
+    expect((await readCatalog(file)).name).toBe('grün')
+
+    writeFileSync(
+      file,
+      Buffer.concat([Buffer.from('name: grün\n'), Buffer.from(comment, 'latin1')]),
+    )
+    await expect(readCatalog(file)).rejects.toMatchObject({
+      code: 'INVALID_SCENARIO',
+      message: `${file} is not valid UTF-8 in line 2; save it as UTF-8`,
+    })
+  },
+)

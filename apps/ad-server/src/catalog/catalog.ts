@@ -21,6 +21,13 @@ export interface CatalogHashes {
   readonly campaigns: number
 }
 
+interface CatalogCreative {
+  /** The campaign's entity id, `advertiser|campaign`. */
+  readonly entityId: string
+  readonly campaign: CampaignData
+  readonly creative: CreativeData
+}
+
 interface SiteEntry {
   readonly site: SiteData
   readonly hash: number
@@ -31,10 +38,7 @@ export class Catalog {
   data: CatalogData | undefined
   readonly #listeners = new Set<() => void>()
   readonly #campaigns = new Map<string, CatalogCampaign>()
-  readonly #creatives = new Map<
-    string,
-    { entityId: string; campaign: CampaignData; creative: CreativeData }
-  >()
+  readonly #creatives = new Map<string, CatalogCreative>()
   readonly #sites = new Map<string, SiteEntry>()
   readonly #retired = new Map<string, Retired[]>()
   #campaignsHash = 0
@@ -45,6 +49,10 @@ export class Catalog {
 
   get campaignIds(): Iterable<string> {
     return this.#campaigns.keys()
+  }
+
+  get creativeIds(): Iterable<string> {
+    return this.#creatives.keys()
   }
 
   get siteIds(): Iterable<string> {
@@ -60,7 +68,7 @@ export class Catalog {
     return this.#retired.get(campaignId) ?? []
   }
 
-  creative(creativeId: string): { campaign: CampaignData; creative: CreativeData } | undefined {
+  creative(creativeId: string): CatalogCreative | undefined {
     return this.#creatives.get(creativeId)
   }
 

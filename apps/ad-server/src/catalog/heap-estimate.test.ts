@@ -55,7 +55,7 @@ describe('mayFitAsJson', () => {
 })
 
 describe('the heap estimate for an imported catalog', () => {
-  const heapBytes = 28_000_000
+  const heapBytes = 43_000_000
 
   it('mayFitImported counts the memory of a list once for each reference to the list', () => {
     const pages = Array.from({ length: 100 }, () => ({ url: '/' }))

@@ -5,6 +5,7 @@ import type { Edit, Version } from './catalog-store.ts'
 import {
   applyTakedown,
   type Change,
+  draftOf,
   type Item,
   nameOf,
   removedItems,
@@ -122,7 +123,7 @@ function keepingTakedowns(
     if (wasPaused.has(item) && isPaused.has(item))
       kept.push({ op: 'update', ...target, value: { status: 'Paused' } })
   }
-  const next = kept.length > 0 ? structuredClone(file) : file
+  const next = draftOf(file, kept)
   for (const takedown of kept) applyTakedown(next, takedown)
   return next
 }

@@ -54,14 +54,30 @@ export function toParts(catalog: CatalogData): [key: string, part: PackedPart][]
   return parts
 }
 
-export function fromParts(parts: Iterable<PackedPart>): CatalogData {
+/** Builds a catalog from its parts. It shares with `known` each campaign and site that is the same in both. */
+export function fromParts(parts: Iterable<PackedPart>, known?: CatalogData): CatalogData {
+  const campaigns = new Map<unknown, unknown>(
+    known?.campaigns.map((each) => [each.campaignId, each]),
+  )
+  const sites = new Map<unknown, unknown>(known?.sites.map((each) => [each.siteId, each]))
   const latest: Partial<Record<Entry[0], Item>> = {}
+  // Replace each item as soon as it is complete, so that no second catalog builds up in the heap.
+  let share = (): void => {}
   for (const part of parts) {
     for (const [list, item] of unpack(part)) {
       latest[list] = item
-      if (list !== 'catalog') ((latest[PARENTS[list]] as Item)[list] as Item[]).push(item)
+      if (list === 'catalog') continue
+      const siblings = (latest[PARENTS[list]] as Item)[list] as unknown[]
+      const index = siblings.push(item) - 1
+      if (PARENTS[list] !== 'catalog') continue
+      share()
+      const same = list === 'sites' ? sites.get(item['siteId']) : campaigns.get(item['campaignId'])
+      share = () => {
+        if (same && JSON.stringify(same) === JSON.stringify(item)) siblings[index] = same
+      }
     }
   }
+  share()
   return (latest.catalog ?? {
     name: 'catalog',
     source: 'your catalog',

@@ -159,43 +159,55 @@ export type Kind = keyof typeof KINDS
 
 const ISSUES_MAX = 10
 
-export const catalogSchema = z
-  .strictObject({
-    name: z.string().default('catalog'),
-    source: z.string().default('your catalog'),
-    campaigns: z.array(campaign).max(1_000).default([]),
-    sites: z.array(KINDS.site.create).default([]),
-    trafficByHour: z.array(z.number().positive().max(1e15)).length(24).optional(),
+/** The schema of a catalog, without the check of `duplicatesIn`. */
+export const catalogShape = z.strictObject({
+  name: z.string().default('catalog'),
+  source: z.string().default('your catalog'),
+  campaigns: z.array(campaign).max(1_000).default([]),
+  sites: z.array(KINDS.site.create).default([]),
+  trafficByHour: z.array(z.number().positive().max(1e15)).length(24).optional(),
+})
+
+export const catalogSchema = catalogShape.transform((catalog, context) => {
+  for (const issue of duplicatesIn(catalog as CatalogData)) context.addIssue({ ...issue })
+  return catalog as CatalogData
+})
+
+/** Returns an issue for each of the first ids that are used twice. */
+export function duplicatesIn({ campaigns, sites }: CatalogData): z.core.$ZodIssueCustom[] {
+  const issues: z.core.$ZodIssueCustom[] = []
+  const unique = (seen: Set<string>, value: string, ...path: PropertyKey[]): void => {
+    if (seen.has(value) && issues.length < ISSUES_MAX)
+      issues.push({
+        code: 'custom',
+        path,
+        message: `"${value}" is already in use; expected a unique value`,
+      })
+    seen.add(value)
+  }
+  const [campaignIds, creativeIds, siteIds] = [
+    new Set<string>(),
+    new Set<string>(),
+    new Set<string>(),
+  ]
+  campaigns.forEach(({ campaignId, creatives }, i) => {
+    unique(campaignIds, campaignId, 'campaigns', i, 'campaignId')
+    creatives.forEach((each, j) =>
+      unique(creativeIds, each.creativeId, 'campaigns', i, 'creatives', j, 'creativeId'),
+    )
   })
-  .transform((catalog, context) => {
-    const seen = new Set<string>()
-    const unique = (scope: string, value: string, ...path: PropertyKey[]): void => {
-      const key = `${scope}|${String(path.at(-1))}|${value}`
-      if (seen.has(key) && context.issues.length < ISSUES_MAX)
-        context.addIssue({
-          code: 'custom',
-          path,
-          message: `"${value}" is already in use; expected a unique value`,
-        })
-      seen.add(key)
-    }
-    catalog.campaigns.forEach(({ campaignId, creatives }, i) => {
-      unique('', campaignId, 'campaigns', i, 'campaignId')
-      creatives.forEach((each, j) =>
-        unique('', each.creativeId, 'campaigns', i, 'creatives', j, 'creativeId'),
+  sites.forEach(({ siteId, pages }, i) => {
+    const [urls, slotIds] = [new Set<string>(), new Set<string>()]
+    unique(siteIds, siteId, 'sites', i, 'siteId')
+    pages.forEach((each, j) => {
+      unique(urls, each.url, 'sites', i, 'pages', j, 'url')
+      each.slots.forEach(({ slotId }, k) =>
+        unique(slotIds, slotId, 'sites', i, 'pages', j, 'slots', k, 'slotId'),
       )
     })
-    catalog.sites.forEach(({ siteId, pages }, i) => {
-      unique('', siteId, 'sites', i, 'siteId')
-      pages.forEach((each, j) => {
-        unique(siteId, each.url, 'sites', i, 'pages', j, 'url')
-        each.slots.forEach(({ slotId }, k) =>
-          unique(siteId, slotId, 'sites', i, 'pages', j, 'slots', k, 'slotId'),
-        )
-      })
-    })
-    return catalog as CatalogData
   })
+  return issues
+}
 
 /** The schema of a catalog file. A `siteAllowlist` may name only sites in the same file. */
 const importSchema = catalogSchema.transform((catalog, context) => {

@@ -1,5 +1,5 @@
 import type { Catalog, CatalogCampaign } from '../../catalog/catalog.ts'
-import type { CreativeData, SiteData } from '../../catalog/catalog-data.ts'
+import type { SiteData } from '../../catalog/catalog-data.ts'
 import type { ServeView } from '../../shared/serve-view.ts'
 import { type Candidates, type CatalogUpdate, Row, type ServeTable } from './serve-table.ts'
 import { CAMPAIGNS_MAX, CREATIVES_MAX } from './shared-memory.ts'
@@ -28,13 +28,9 @@ export class TableWriter {
     }))
     const siteIds = [...catalog.siteIds]
     const frees = [
-      this.campaigns.replace(campaigns.map(({ campaignId }) => [campaignId, campaignId])),
-      this.sites.replace(siteIds.map((siteId) => [siteId, siteId])),
-      this.creatives.replace(
-        campaigns.flatMap(({ campaignId, campaign }) =>
-          campaign.creatives.map((each) => [keyOf(campaignId, each), each.creativeId] as const),
-        ),
-      ),
+      this.campaigns.replace(catalog.campaignIds),
+      this.sites.replace(siteIds),
+      this.creatives.replace(catalog.creativeIds, (id) => this.#hasChanged(id)),
     ]
     const update: CatalogUpdate = {
       type: 'Catalog',
@@ -45,7 +41,7 @@ export class TableWriter {
           index: this.campaigns.of(campaignId) % CAMPAIGNS_MAX,
           hash,
           data,
-          creatives: data.creatives.map((each) => this.creatives.of(keyOf(campaignId, each))),
+          creatives: data.creatives.map((each) => this.creatives.of(each.creativeId)),
         })),
       sites: siteIds
         .map((siteId) => ({
@@ -82,16 +78,16 @@ export class TableWriter {
     }
     return { rows, categories }
   }
+
+  /** Returns whether a creative has another campaign, URL or size than in the table, and so needs a new numeric id. */
+  #hasChanged(creativeId: string): boolean {
+    const [was, now] = [this.#table.creative(creativeId), this.#catalog.creative(creativeId)]
+    if (was === undefined || now?.entityId !== was.campaignId) return true
+    return IDENTIFYING.some((field) => was.creative[field] !== now.creative[field])
+  }
 }
 
-/**
- * Builds a creative's key from its ids, URLs and size, so that changing any of these gives the creative a new numeric
- * id.
- */
-function keyOf(campaignId: string, creative: CreativeData): string {
-  const { creativeId, assetUrl, landingUrl, width, height } = creative
-  return JSON.stringify([campaignId, creativeId, assetUrl, landingUrl, width, height])
-}
+const IDENTIFYING = ['assetUrl', 'landingUrl', 'width', 'height'] as const
 
 /**
  * Assigns numeric ids to items of one kind. An id is never reused. No two ids in use are equal modulo the capacity, so
@@ -99,7 +95,7 @@ function keyOf(campaignId: string, creative: CreativeData): string {
  */
 export class Numbers {
   readonly #capacity: number
-  #byKey = new Map<string, number>()
+  #byId = new Map<string, number>()
   /**
    * Maps `number % capacity` to the item's string id. A removed item stays until the function that `replace` returned
    * is called.
@@ -111,8 +107,8 @@ export class Numbers {
     this.#capacity = capacity
   }
 
-  of(key: string): number {
-    return this.#byKey.get(key) as number
+  of(id: string): number {
+    return this.#byId.get(id) as number
   }
 
   idOf(number: number): string {
@@ -120,13 +116,17 @@ export class Numbers {
   }
 
   /**
-   * Replaces the items. An item whose key is already known keeps its numeric id. Returns a function that frees the
-   * capacity held by removed items.
+   * Replaces the items. A known item keeps its numeric id, unless it has changed. Returns a function that frees the
+   * capacity held by removed and changed items.
    */
-  replace(items: readonly (readonly [key: string, id: string])[]): () => void {
-    const absent = this.#byKey
-    this.#byKey = new Map(items.map(([key, id]) => [key, absent.get(key) ?? this.#add(id)]))
-    for (const [key] of items) absent.delete(key)
+  replace(ids: Iterable<string>, hasChanged?: (id: string) => boolean): () => void {
+    const absent = this.#byId
+    this.#byId = new Map()
+    for (const id of ids) {
+      const kept = hasChanged?.(id) ? undefined : absent.get(id)
+      this.#byId.set(id, kept ?? this.#add(id))
+      if (kept !== undefined) absent.delete(id)
+    }
     return () => absent.forEach((number) => this.#ids.delete(number % this.#capacity))
   }
 
