@@ -53,7 +53,10 @@ export class AdProcess {
   get(path: string, method = 'GET', body?: object): Promise<Response> {
     return fetch(`http://127.0.0.1:${this.port}${path}`, {
       method,
-      headers: { authorization: 'Bearer bench', 'content-type': 'application/json' },
+      headers: {
+        authorization: 'Bearer the-token-of-the-benchmark',
+        'content-type': 'application/json',
+      },
       ...(body && { body: JSON.stringify(body) }),
       signal: AbortSignal.timeout(60_000),
     })
@@ -117,7 +120,7 @@ export async function openStore(catalog: CatalogData, logFile?: string) {
   cleanUps.push(() => server?.stop())
   writeFileSync(join(folder, 'catalog.json'), JSON.stringify(catalog))
   const flags = '--host 127.0.0.1 --cluster-host 127.0.0.1 --port 0 --cluster-port 0'.split(' ')
-  flags.push('--admin-token', 'bench', '--store', server?.url ?? folder)
+  flags.push('--admin-token', 'the-token-of-the-benchmark', '--store', server?.url ?? folder)
   flags.push('--catalog', join(folder, 'catalog.json'))
 
   async function start(name: string, checkout = root, env = {}): Promise<AdProcess> {

@@ -52,17 +52,24 @@ export async function startAdServer(
         `--store=${folder}`,
       ]
     : [...`--nodes 1 --rate 0 --speed 1 --page-port ${port} --data`.split(' '), folder]
-  const child = spawn(process.execPath, [COMMAND, ...flags, '--admin-token', 'compat'], {
-    cwd: checkout,
-    stdio: 'ignore',
-    timeout: 200_000,
-  })
+  const child = spawn(
+    process.execPath,
+    [COMMAND, ...flags, '--admin-token', 'the-admin-token-of-this-test'],
+    {
+      cwd: checkout,
+      stdio: 'ignore',
+      timeout: 200_000,
+    },
+  )
   const exited = once(child, 'exit')
   const request = (path: string, init: RequestInit = {}) =>
     fetch(`http://127.0.0.1:${port}${path}`, { redirect: 'manual', ...init })
   // oxlint-disable-next-line typescript/no-explicit-any -- JSON of several routes
   async function admin(path: string, method = 'GET', body?: object): Promise<any> {
-    const headers = { authorization: 'Bearer compat', 'content-type': 'application/json' }
+    const headers = {
+      authorization: 'Bearer the-admin-token-of-this-test',
+      'content-type': 'application/json',
+    }
     const response = await request(`/v1/admin/${path}`, {
       method,
       headers,

@@ -18,7 +18,7 @@ export function httpService(
   node: AdNode,
   reports: ReportClient,
   signingSecret: string,
-  adminToken: string,
+  adminToken: string | undefined,
 ): HttpListener {
   addMetrics(node)
   const routes = publicRoutes(node)

@@ -25,3 +25,10 @@ it('readSettings ignores the AD_SERVE_PORT that Kubernetes sets for a service na
   vi.stubEnv('AD_SERVE_PORT', 'tcp://127.0.0.1:80')
   expect((await readSettings()).serve).toBeUndefined()
 })
+
+it('readSettings refuses an admin token of fewer than 16 characters', async () => {
+  vi.stubEnv('AD_ADMIN_TOKEN', ` ${'x'.repeat(15)}\n`)
+  await expect(readSettings()).rejects.toThrow('must have at least 16 characters')
+  vi.stubEnv('AD_ADMIN_TOKEN', 'x'.repeat(16))
+  expect((await readSettings()).adminToken).toBe('x'.repeat(16))
+})

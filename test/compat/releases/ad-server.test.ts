@@ -19,7 +19,10 @@ type AdServer = Awaited<ReturnType<typeof startAdServer>>
 
 const SERVE = '/v1/serve?site=compat&slot=side'
 const REPORT = 'reports?campaignId=compat-tea&from=2000-01-01'
-const AUTHORIZED = { authorization: 'Bearer compat', 'content-type': 'application/json' }
+const AUTHORIZED = {
+  authorization: 'Bearer the-admin-token-of-this-test',
+  'content-type': 'application/json',
+}
 
 /** Requests that change nothing, with the status and error code of both sides. */
 const REQUESTS: readonly [request: string, reply: string, body?: string][] = [

@@ -36,13 +36,12 @@ it.for(['LMDB', 'PostgreSQL'])(
       const flags = 'node --host 127.0.0.1 --port 0 --name one --drain-ms 0 --catalog'.split(' ')
       const { command, stop } = start([...flags, catalog], {
         TROUPE_STORE: postgres?.url ?? folder,
+        AD_ADMIN_TOKEN: 'the-admin-token-of-this-test',
       })
-      const [, token, port] = await command.says(
-        /"adminToken":"(\w+)"[^]*"port":(\d+).*node is ready/,
-      )
+      const [, port] = await command.says(/"port":(\d+).*node is ready/)
       return {
         url: `http://127.0.0.1:${port}`,
-        headers: { authorization: `Bearer ${token}` },
+        headers: { authorization: 'Bearer the-admin-token-of-this-test' },
         stop,
       }
     }

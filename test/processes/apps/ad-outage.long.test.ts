@@ -18,7 +18,7 @@ it(
     writeFileSync(catalog, JSON.stringify(scenarioOf(campaignOf('shoes'), campaignOf('hats'))))
     const urls: string[] = []
     for (const name of ['one', 'two']) {
-      const flags = `node --host 127.0.0.1 --port 0 --cluster-port 0 --name ${name} --admin-token t --catalog`
+      const flags = `node --host 127.0.0.1 --port 0 --cluster-port 0 --name ${name} --admin-token the-admin-token-of-this-test --catalog`
       const command = startBuilt([...flags.split(' '), catalog], { TROUPE_STORE: postgres.url })
       onTestFinished(async () => void (command.process.kill('SIGKILL'), await command.ended))
       urls.push(`http://127.0.0.1:${(await command.says(/"port":(\d+).*node is ready/))[1]}`)
@@ -28,7 +28,7 @@ it(
         await (
           await fetch(`${urls[0]}/v1/admin${path}`, {
             method,
-            headers: { authorization: 'Bearer t' },
+            headers: { authorization: 'Bearer the-admin-token-of-this-test' },
           })
         ).text(),
       )

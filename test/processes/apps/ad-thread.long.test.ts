@@ -18,7 +18,8 @@ const WAIT = { timeout: 30_000, interval: 100 }
 function start(store: string, ...flags: string[]) {
   const program = ['--import', `${root}test/processes/support/thread-faults.mjs`]
   program.push(`${root}apps/ad-server/bin/troupe-ad-server.js`)
-  const common = 'node --host 127.0.0.1 --port 0 --name one --admin-token t --drain-ms 300 --store'
+  const common =
+    'node --host 127.0.0.1 --port 0 --name one --admin-token the-admin-token-of-this-test --drain-ms 300 --store'
   return new Command([...program, ...common.split(' '), join(folder, store), ...flags], {})
 }
 
@@ -37,7 +38,7 @@ async function get(port: keyof typeof ports, path: string, method = 'GET') {
   const response = await fetch(`http://127.0.0.1:${ports[port]}${path}`, {
     method,
     redirect: 'manual',
-    headers: { authorization: 'Bearer t' },
+    headers: { authorization: 'Bearer the-admin-token-of-this-test' },
   })
   const { date: _, ...headers } = Object.fromEntries(response.headers)
   const body = await response.text()
@@ -248,7 +249,10 @@ describe("the ad server's serving thread", () => {
       const server = createServer().unref().listen(Number(process.env.AGENT_PORT ?? 0), '127.0.0.1')
       server.on('listening', () => (process.env.AGENT_PORT = server.address().port))`,
     )
-    const flags = 'node --host 127.0.0.1 --port 0 --serve-port 0 --admin-token t --store'.split(' ')
+    const flags =
+      'node --host 127.0.0.1 --port 0 --serve-port 0 --admin-token the-admin-token-of-this-test --store'.split(
+        ' ',
+      )
     const other = startBuilt([...flags, join(folder, 'agent')], {
       NODE_OPTIONS: `--import ${agent}`,
     })

@@ -35,7 +35,7 @@ function tourOfMutant(file: string, from: string, to: string) {
 
 /** Starts the demo without `--tour`, and waits for its traffic. */
 async function startDemo(...flags: string[]) {
-  const command = startBuilt([...FLAGS, '--admin-token', 'token', ...flags])
+  const command = startBuilt([...FLAGS, '--admin-token', 'the-admin-token-of-this-test', ...flags])
   onTestFinished(async () => {
     command.process.kill()
     await command.ended
@@ -44,7 +44,7 @@ async function startDemo(...flags: string[]) {
   const press = (step: number, headers = {}) =>
     fetch(`${url}tour/${step}`, { method: 'POST', headers })
   const status = async () => {
-    const headers = { authorization: 'Bearer token' }
+    const headers = { authorization: 'Bearer the-admin-token-of-this-test' }
     const response = await fetch(`${url}v1/admin/campaigns/coffee-club`, { headers })
     return ((await response.json()) as { status: string }).status
   }

@@ -118,7 +118,7 @@ export const HELP: string = `Starts an ad server on a cluster of real processes,
   --kill          kill a random node every few seconds and start it again
   --replay DIR    traffic, bids and click rates from recordings in DIR, instead of the built-in scenario
   --catalog FILE  campaigns and sites from JSON or YAML, instead of the built-in scenario
-  --admin-token T the bearer token of /v1/admin (default: generated and printed)
+  --admin-token T the token of /v1/admin, 16+ characters (default: generated and printed)
   --data DIR      keep the nodes' data in DIR (default: a temporary folder, removed at the end)
   --nodes N       how many nodes, 1 to ${NODES_MAX} (default ${DEFAULTS.nodes})
   --port BASE     use the ports from BASE on, two for each node (default: any free ones)
@@ -154,7 +154,10 @@ function optionsOf(args: readonly string[]): Map<string, string> | string {
   const { tokens } = parseArgs({ args: [...args], options: FLAGS, strict: false, tokens: true })
   const options = new Map<string, string>()
   for (const token of tokens) {
-    if (token.kind === 'positional') return `"${token.value}" is not a flag`
+    if (token.kind === 'positional')
+      return [...options.keys()].at(-1) === 'admin-token'
+        ? 'the word after the admin token is not a flag; put a token with spaces in quotes'
+        : `"${token.value}" is not a flag`
     if (token.kind === 'option-terminator') continue
     const { name, rawName, value } = token
     if (!Object.hasOwn(FLAGS, name)) return `${rawName} is not a flag`
@@ -176,6 +179,8 @@ function folderOf(
 ): string | undefined {
   const folder = options.get(name)
   if (folder === '') faults.push(`--${name} must name a folder, got ""`)
+  // The message omits the URL, which may hold a password.
+  if (folder?.includes('://')) faults.push(`--${name} must name a folder, not a URL`)
   return folder
 }
 

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { readAdminToken } from '../../admin-token.ts'
 import { AdServerError } from '../../errors.ts'
 import { DAY_MS, ScenarioClock, type ScenarioOrigin } from '../../scenario-clock.ts'
 import { SeededRandom } from '../../serving/sampling/random.ts'
@@ -48,10 +49,11 @@ export interface Display {
  * Resolves with false if a step of `--tour` has not passed. Throws `AdServerError`.
  */
 export async function runAdServer(
-  config: Config,
+  flags: Config,
   display: Display,
   stop: AbortSignal,
 ): Promise<boolean> {
+  const config = { ...flags, adminToken: readAdminToken(flags.adminToken) }
   const drive = await driveOf(config)
   if (config.tour && drive.scenario.name !== 'built-in')
     throw new AdServerError('INVALID_SCENARIO', OWN_CATALOG)
@@ -116,9 +118,7 @@ class Run {
     this.#time = new ScenarioTime(folder, settings.drive.scenario.name)
     const drive = this.#time.resume(settings.drive)
     this.#settings = { ...settings, drive }
-    this.#adminToken =
-      config.adminToken ??
-      (process.env['AD_ADMIN_TOKEN']?.trim() || randomBytes(16).toString('hex'))
+    this.#adminToken = config.adminToken ?? randomBytes(16).toString('hex')
     this.#origin = {
       speed: config.speed,
       realStartMs: Date.now(),
@@ -154,7 +154,7 @@ class Run {
     const page = this.#page
     await page.listen(pagePort, pagePort + (config.isPagePortAsked ? 0 : 100))
     try {
-      const isTokenGiven = Boolean(config.adminToken || process.env['AD_ADMIN_TOKEN'])
+      const isTokenGiven = config.adminToken !== undefined
       const signIn = `${page.url}#token=${this.#adminToken}`
       const access = isTokenGiven
         ? `Admin API: ${page.url}v1/admin/openapi.json`
