@@ -36,6 +36,14 @@ const without = (file: string) => {
 }
 
 describe('a folder of recorded traffic to replay', () => {
+  it('is refused if a file is in Windows-1252, with the file, the line and the cure', async () => {
+    const folder = folderWith(GOOD)
+    writeFileSync(join(folder, 'weblog/requests.tsv'), 'time\tpath\n1\t/grün\n', 'latin1')
+    await expect(readRecordings(folder)).rejects.toThrow(
+      'weblog/requests.tsv is not valid UTF-8 in line 2; save it as UTF-8',
+    )
+  })
+
   it('is read with each row either used or refused for a stated reason', async () => {
     const folder = folderWith(GOOD)
     const drive = replayDrive(folder, await readRecordings(folder), { slotsPerDay: 1_000 })

@@ -17,7 +17,7 @@ export interface SourceFile {
  */
 export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'packages/crdt': [],
-  'packages/actor': ['pino', 'nanoid'],
+  'packages/actor': ['pino', 'nanoid', '@exodus/bytes'],
   'packages/cluster': ['@troupe/actor', '@troupe/crdt', 'ws'],
   'packages/replicator': ['@troupe/actor', '@troupe/cluster', '@troupe/crdt'],
   'packages/sharding': ['@troupe/actor', '@troupe/cluster', '@troupe/crdt', '@troupe/replicator'],
@@ -42,7 +42,6 @@ function declaredBy(workspace: string): readonly string[] {
 const ENTRY_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'packages/actor/src/opentelemetry.ts': ['@opentelemetry/api'],
   'packages/actor/src/prometheus.ts': [],
-  'packages/actor/src/text.ts': ['@exodus/bytes'],
 }
 
 /** Files named after a database may load its driver. Only files of the same database may import them. */
