@@ -16,6 +16,13 @@ const TABLE = [
     SIMULATION,
   ],
   [
+    'a deleted field is filled again',
+    'record/absent-fields',
+    '!Object.hasOwn(absent, field)',
+    'field',
+    { tests: ['test/troupe/app/added-fields.test'] },
+  ],
+  [
     'a default replaces a stored value',
     'api/defaults',
     'if (Object.hasOwn(value, name)) continue',

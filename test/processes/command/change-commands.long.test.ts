@@ -173,7 +173,7 @@ it(
     await using node = await serve(project(), store)
     await node.client.order('a').add(1)
     const next = project(
-      'state: { cents: 0, notes: [] }, indexes: { byNotes: (state) => [state.notes.length], all: () => [0] }',
+      'state: { cents: 0, notes: [] }, version: 2, indexVersion: 1, migrate: (old) => old, indexes: { byNotes: (state) => [state.notes.length], all: () => [0] }',
     )
     const { output } = await troupe(next, ['check', '--store', store]).ended
     expect.soft(output).toMatch(/INDEX_CHANGED order.byNotes.*\n.*FIELD_MISSING/)

@@ -176,10 +176,11 @@ it('after a rollback, find() still returns an entity whose state has a newer ver
   expect(() => a?.state).toThrow('board|a is stored in version 2')
 })
 
-it('a node warns once per undeclared entity type that it finds in the store, and once per field that stored states lack', async () => {
+it('a node warns once per undeclared entity type that it finds in the store, and once per field that it cannot fill', async () => {
   const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
-  const typeOf = (name: string, state: object = {}) =>
+  const typeOf = (name: string, state: object = {}, options: object = {}) =>
     entity(name, {
+      ...options,
       state,
       methods: {
         save: (self) => void (self.state = { ...self.state }),
@@ -190,7 +191,7 @@ it('a node warns once per undeclared entity type that it finds in the store, and
   await using t = await testApp(defineApp({ name: 'app', entities }), { nodes: 1, strict: false })
   for (const type of Object.values(t.client)) for (const id of ['1', '2']) await type(id).save()
   for (const id of ['1', '2']) await t.client.gone(id).erase()
-  const a = typeOf('a', { count: 0, optional: undefined })
+  const a = typeOf('a', { count: 0, optional: undefined }, { version: 2, migrate: () => ({}) })
   await t.deploy(defineApp({ name: 'app', entities: { a, z: typeOf('renamed') } }))
   for (const id of ['1', '2', 'new']) await t.client.a(id).save()
   expect(printed.mock.calls.map(([line]) => JSON.parse(/\{.*/.exec(line)![0]))).toEqual([

@@ -1,9 +1,9 @@
 import type { Logger } from '@troupe/actor'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { Definition } from '../api/entity.ts'
+import { unexplainedFields } from '../record/absent-fields.ts'
 import type { Upgraded } from '../record/loaded-record.ts'
 import { isEntityRecord, unqualified } from '../record/record.ts'
-import { missingFields } from './upgrade.ts'
 
 /**
  * Warns about mismatches between the stored data and the app, once per field or type. `troupe check` finds further
@@ -17,13 +17,13 @@ export class Mismatches {
     this.#log = log
   }
 
-  checkState(definition: Definition, id: string, { decoded, lost = [] }: Upgraded): void {
+  checkState(definition: Definition, id: string, { absent, lost = [] }: Upgraded): void {
     const entity = definition.name
-    for (const field of missingFields(definition, decoded)) {
+    for (const field of unexplainedFields(definition, absent)) {
       if (!this.#isNew(entity, field)) continue
       this.#log.warn(
         { entity, id, field },
-        'a stored state lacks a field of the initial state, so methods read undefined. If the field is new, list it under defaults',
+        'a stored state lacks a field of the initial state, and its record does not say whether a method deleted it, so methods read undefined. If the field is new, list it under defaults',
       )
     }
     for (const field of lost) {

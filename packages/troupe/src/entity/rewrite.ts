@@ -21,16 +21,17 @@ export async function writeEntries(
 export async function writeUpgraded(entity: StoredEntity, shape: string): Promise<Reply> {
   const { definition, environment } = entity.owner
   if (shape !== shapeOf(definition)) {
-    const message = `nothing was changed, because ${entity.storeId} runs on node ${environment.name}, whose release has another version or other defaults; finish the deploy first`
+    const message = `nothing was changed, because ${entity.storeId} runs on node ${environment.name}, whose release has another version, other fields or other defaults; finish the deploy first`
     return toFailure(new TroupeError('REPAIR_REFUSED', message))
   }
   if (entity.record.state === undefined) return (await entity.durable()) ?? NOTHING
   return await write(entity, true)
 }
 
-/** Hashes a type's version and the field names of its `defaults`, to tell releases apart. */
-export function shapeOf({ version, defaults }: Definition): string {
-  return digest(JSON.stringify([version, defaults.fields.map(([name]) => name).sort()]))
+/** Hashes a type's version and the field names of its `state` and `defaults`, to tell releases apart. */
+export function shapeOf({ version, fields, defaults }: Definition): string {
+  const listed = defaults.fields.map(([name]) => name)
+  return digest(JSON.stringify([version, listed.sort(), fields.toSorted()]))
 }
 
 /**

@@ -70,7 +70,6 @@ type Waiter = (failure?: Reply) => void
  */
 export class StoredEntity {
   readonly owner: Owner
-  readonly storeId: string
   readonly record: LoadedRecord
   readonly stateCache: StateCache
   isErasing = false
@@ -122,10 +121,13 @@ export class StoredEntity {
 
   private constructor(owner: Owner, record: LoadedRecord, generation: number | undefined) {
     this.owner = owner
-    this.storeId = record.storeId
     this.record = record
     this.stateCache = new StateCache(owner.environment.memory)
     this.#generation = generation
+  }
+
+  get storeId(): string {
+    return this.record.storeId
   }
 
   /** The durable state, or undefined while an unconfirmed write from an earlier load may still be applied. */
