@@ -52,13 +52,19 @@ async function start(options: { keepsFailures?: boolean } = {}) {
         .look()
         .then(() => self.call(wallet, 'w').cents())
         .then(soldOut),
+    async throwAfterAdds(self, ids: string[] = []) {
+      runs++
+      for (const id of ids) await self.call(wallet, id).add(1)
+      await self.call(wallet, 'w').look()
+      throw new Error('the provider is down')
+    },
     failAlone: () => (runs++, soldOut()),
   } satisfies Record<string, (self: import('troupe').Self<number>) => unknown>
   const stuck = entity('stuck', { state: 0, methods: { hang: () => new Promise<void>(() => {}) } })
   const access = Object.fromEntries(Object.keys(methods).map((name) => [name, everyone]))
   const cart = entity('cart', { state: 0, methodTimeout: '2s', methods, access, ...options })
   let node!: RunningNode
-  const { logger, phrases } = complaints()
+  const { logger } = complaints()
   const entities = { wallet, relay, cart, stuck }
   const t = await testApp(
     defineApp({ name: 'shop', entities, setup: (each) => void (node = each as never) }),
@@ -76,8 +82,7 @@ async function start(options: { keepsFailures?: boolean } = {}) {
     await t.clock.advance('5s')
     return await outcome
   }
-  const warnings = () => phrases.filter((phrase) => phrase.includes('keepsFailures')).length
-  return { t, keys, callAsUser, warnings, runs: () => runs, [Symbol.asyncDispose]: () => t.stop() }
+  return { t, keys, callAsUser, runs: () => runs, [Symbol.asyncDispose]: () => t.stop() }
 }
 
 describe("an end user's repeated call", () => {
@@ -149,14 +154,37 @@ describe("an end user's repeated call", () => {
   )
 })
 
+describe('a call with an idempotency key that changes nothing', () => {
+  it('gets its first result when repeated after a change and a restart', async () => {
+    await using s = await start()
+    const look = (idempotencyKey: string) => s.t.client.wallet('w', { idempotencyKey }).look()
+    await look('k')
+    await s.t.client.wallet('w').add(5)
+    await s.t.restart()
+
+    expect([await look('k'), await look('other')]).toEqual([0, 5])
+  })
+
+  it(
+    'runs again a day after its first use, however often a user repeats it',
+    { tags: 'long' },
+    async () => {
+      await using s = await start()
+      for (let i = 0; i < 3; i++, await s.t.clock.advance('13h')) await s.callAsUser('look', 'k')
+
+      expect(s.runs()).toBe(2)
+    },
+  )
+})
+
 describe('a call with an idempotency key that fails after its nested call has changed another entity', () => {
   it.each([
-    [true, 1, 0],
-    [false, 2, 0],
-    [undefined, 2, 1],
+    [true, 1],
+    [false, 2],
+    [undefined, 1],
   ])(
-    'runs again when repeated, unless keepsFailures is true (keepsFailures: %s, runs of the method: %i, logs a warning about the option: %i)',
-    async (keepsFailures, runs, warnings) => {
+    'gets the same UserError when repeated, unless keepsFailures is false (keepsFailures: %s, runs of the method: %i)',
+    async (keepsFailures, runs) => {
       await using s = await start(keepsFailures === undefined ? {} : { keepsFailures })
       const call = () =>
         s.t.client
@@ -170,20 +198,25 @@ describe('a call with an idempotency key that fails after its nested call has ch
       expect([first, await call(), s.runs()]).toEqual(['SOLD_OUT', 'SOLD_OUT', runs])
       await s.callAsUser('failAfterLook', 'other')
       expect(await s.t.client.wallet('w').cents()).toBe(1)
-      expect(Math.min(s.warnings(), 1)).toBe(warnings)
     },
   )
 
-  it('causes only one warning that suggests keepsFailures, even if the method fails again with another key', async () => {
-    await using s = await start()
-    await s.callAsUser('failAfterLook', 'a')
-    await s.callAsUser('failAfterAdd')
-    expect(s.warnings()).toBe(0)
+  it.each([
+    [['w'], 2],
+    [['w', 'v'], 2],
+    [['w', 'w'], 1],
+  ])(
+    'gets the same unexpected error only if one entity was changed twice (changed: %j, runs of the method: %i)',
+    async (ids, runs) => {
+      await using s = await start()
+      const cart = s.t.client.cart('c', { idempotencyKey: 'k' })
 
-    for (const key of 'bc') await s.callAsUser('failAfterAdd', key)
+      for (const _ of [1, 2]) await expect(cart.throwAfterAdds(ids)).rejects.toThrow('is down')
 
-    expect(s.warnings()).toBe(1)
-  })
+      expect(s.runs()).toBe(runs)
+      s.t.errors.length = 0
+    },
+  )
 
   it('returns its stored failure when an end user repeats it, if keepsFailures is true', async () => {
     await using s = await start({ keepsFailures: true })

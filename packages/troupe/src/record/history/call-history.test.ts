@@ -186,7 +186,13 @@ describe('CallHistory', () => {
     {
       reply: result('4'),
       hasChanged: false,
-      reach: { hasCalled: true, hasReadCallId: false, hasNestedChange: true, keepsFailures: false },
+      reach: {
+        hasCalled: true,
+        hasReadCallId: false,
+        hasNestedChange: true,
+        hasChangedTwice: false,
+        keepsFailures: false,
+      },
     },
   ]
 
@@ -196,8 +202,8 @@ describe('CallHistory', () => {
   it.each<[Kind, string, string]>([
     ['plain', 'Svvvv', 'SSS-S'],
     ['client', 'Kvvvv', 'KKK-K'],
-    ['idempotent', 'KvvvK', 'KSS-K'],
-    ['idempotentClient', 'KvvvK', 'KKK-K'],
+    ['idempotent', 'KKvKK', 'KKSKK'],
+    ['idempotentClient', 'KKvKK', 'KKKKK'],
     ['nested', 'Kvvvv', 'KSS-S'],
     ['heldNested', 'Kvvvv', 'KSS-S'],
     ['send', 'KK-KK', 'KK-KK'],

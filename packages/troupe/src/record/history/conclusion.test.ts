@@ -25,10 +25,21 @@ const none = {
   hasReadCallId: false,
   hasCalled: false,
   hasNestedChange: false,
+  hasChangedTwice: false,
   keepsFailures: false,
 }
 const nested = { ...none, hasCalled: true, hasNestedChange: true }
+const once = { ...nested, keepsFailures: undefined }
+const twice = { ...once, hasChangedTwice: true }
+const error = { ...failure, kind: 'Other' } as const
+const timeout = { ...failure, kind: 'Troupe', code: 'CALL_TIMED_OUT' } as const
 const RUNS = {
+  'refuses after a read': [failure, false, { ...once, hasNestedChange: false }],
+  'refuses after a change': [failure, false, once],
+  'throws after a change': [error, false, once],
+  'throws after two changes': [error, false, twice],
+  'times out after two changes': [timeout, false, twice],
+  'times out with keepsFailures': [timeout, false, { ...twice, keepsFailures: true }],
   reads: [result, false, undefined],
   'reads much': [{ ...result, value: 'x'.repeat(5_000) }, false, undefined],
   writes: [result, true, undefined],
@@ -57,9 +68,13 @@ it.each([
   ['client', 'changes another', 'Volatile', ''],
   ['client', 'writes with its id', 'CoveredByReceipt', 'client:1 2'],
   ['client retry', 'fails', 'CoveredByReceipt', 'client:1 2'],
-  ['keyed', 'reads', 'Volatile', ''],
+  ['keyed', 'refuses after a read', 'Volatile', ''],
+  ['keyed', 'refuses after a change', 'CoveredByReceipt', 'key:k 1455'],
+  ['keyed', 'throws after a change', 'Volatile', ''],
+  ['keyed', 'throws after two changes', 'CoveredByReceipt', 'key:k 1455'],
+  ['keyed', 'times out after two changes', 'Volatile', ''],
+  ['keyed', 'times out with keepsFailures', 'Volatile', ''],
   ['keyed', 'writes', 'CoveredByReceipt', 'key:k 1440'],
-  ['keyed', 'changes another', 'CoveredByReceipt', 'key:k 1440'],
   ['keyed', 'changes another and fails', 'Volatile', ''],
   ['keyed', 'keeps a failure after a read', 'CoveredByReceipt', 'key:k 1440'],
   ['keyed', 'keeps a failure after a change', 'CoveredByReceipt', 'key:k 1455'],
