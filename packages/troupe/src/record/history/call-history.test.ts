@@ -574,8 +574,12 @@ class Scenario {
       const text = String(++this.#count)
       if (dice.oneIn(8)) return { reply: { type: 'Retry', reason: text }, hasChanged: false }
       if (dice.oneIn(4)) return { reply: failure(text), hasChanged: false }
-      if (!isSend && dice.oneIn(4))
-        return { reply: result(dice.pick([text, LARGE_READ])), hasChanged: false }
+      if (!isSend && dice.oneIn(4)) {
+        const reply = result(dice.pick([text, LARGE_READ]))
+        // An idempotency key keeps its first result, like a change.
+        if (intent.kind.startsWith('idempotent')) entity.applied.set(name, reply)
+        return { reply, hasChanged: false }
+      }
       const reply = isSend ? NOTHING : result(text.padEnd(dice.pick([1, 300, 130_000])))
       entity.applied.set(name, reply)
       return { reply, hasChanged: true }
