@@ -22,10 +22,10 @@ const account = entity('account', {
     sum: (_self, ...all) => (expectTypeOf(all).toEqualTypeOf<number[]>(), all.length),
     loose: (_self, value, extra) => (
       expectTypeOf(value).toBeAny(),
-      expectTypeOf(extra).toBeAny(),
+      expectTypeOf(extra).toBeNever(),
       0
     ),
-    plain: (_self, value) => (expectTypeOf(value).toBeAny(), 0),
+    plain: (_self, value) => (expectTypeOf(value).toBeNever(), 0),
     audit: (self, id) => self.call(auditor, id).count(id.length),
   },
   queries: { has: (self, cents) => self.state.cents >= cents },
@@ -248,7 +248,7 @@ it('generic functions can define entities with schemas, and the parameter types 
     entity('table', {
       state: 0,
       schemas,
-      methods: { set: (_self, value) => value.length as number },
+      methods: { set: (_self, value: string) => value.length },
     })
   const entities = {
     cell: cell({ n: 0 }, z.object({ n: z.number() })),
