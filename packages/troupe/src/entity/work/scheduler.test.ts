@@ -20,7 +20,10 @@ async function scan(count: number, onYield: (shutdown: { reason?: string }) => v
     const environment = {
       hasDueIndex: true,
       persistence: { due },
-      system: { coordinatedShutdown: shutdown, platform: {} },
+      system: { platform: {} },
+      get hasStoppedServing() {
+        return shutdown.reason !== undefined
+      },
       cluster: { self: { uid: 'a' }, state: { leader: { uid: 'a' }, members: [] } },
       caller: { types: new Map(), ref: (_: string, id: string) => ({ ask: () => ask(id) }) },
       timers: {
@@ -43,7 +46,7 @@ describe('Scheduler', () => {
     expect(woken).toEqual(Array.from({ length: 5_200 }, (_, i) => i))
   })
 
-  it('reads no further page if the node has begun to stop while the scan yielded', async () => {
+  it('reads no further page if the node has stopped serving while the scan yielded', async () => {
     const { turns } = await scan(5_200, (shutdown) => (shutdown.reason = 'Stop'))
 
     expect(turns).toEqual([2_000, 0])
