@@ -5,6 +5,10 @@ const SIMULATION = {
   simulation: 'each request runs as the user that started it, and no two',
 }
 const CLIENT = { tests: ['test/troupe/app/socket-client.test'] }
+const BANK = {
+  tests: ['test/simulation/app-bank.test'],
+  simulation: 'a bank app conserves money',
+}
 const IDS = { tests: ['test/troupe/app/call-ids.test'] }
 
 function mutant(
@@ -124,5 +128,26 @@ export const userMutants: readonly Mutant[] = [
     '? NESTED_MARGIN_MS : 0',
     '? 0 : 0',
     IDS,
+  ),
+  mutant(
+    'a key forgets a result that changed nothing',
+    'record/history/call-history',
+    'hasChanged || this.#isFirstResult(call, reply, now)',
+    'hasChanged',
+    BANK,
+  ),
+  mutant(
+    'a key forgets the refusal of a refunded call',
+    'record/history/conclusion',
+    'reach.keepsFailures ?? (',
+    'reach.keepsFailures === true && (',
+    BANK,
+  ),
+  mutant(
+    'a retry gets other UUIDs',
+    'entity/transaction',
+    '${this.#uuidCount++}',
+    '${this.#newId()}',
+    BANK,
   ),
 ]

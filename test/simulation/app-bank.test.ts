@@ -6,8 +6,9 @@ import { simulateBank } from './app-bank.ts'
 import { mutants, seeds } from './seeds.ts'
 
 it('a bank app conserves money, applies no call twice and loses no reminder under faults', async () => {
-  const { confirmed, refused, unknown } = await simulateBank({ seeds: seeds(20, 8) })
+  const { confirmed, refused, unknown, rerun } = await simulateBank({ seeds: seeds(20, 8) })
   expect(confirmed).toBeGreaterThan(refused + unknown)
+  expect(rerun).toBeGreaterThan(0)
 })
 
 it.each(
@@ -21,7 +22,9 @@ it.each(
     const find = vi.spyOn(prototype, 'find').mockReturnValue(undefined)
     try {
       useFixedSeeds()
-      await expect(simulateBank({ seeds: 50, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
+      await expect(simulateBank({ seeds: 50, shrinkRunsMax: 0 })).rejects.toThrow(
+        /applied twice|the repeats of/,
+      )
     } finally {
       find.mockRestore()
     }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { defineApp, entity, UserError } from 'troupe'
 import type { SimulateAppOptions } from 'troupe/test'
+import { checkUuids, noteUuid, repeatCall, shopEntities, uuids } from './app-bank-repeats.ts'
 import { simulateBoth } from './simulate-both.ts'
 
 const account = entity('account', {
@@ -12,6 +13,7 @@ const account = entity('account', {
   },
   methods: {
     transfer(self, id: number, to: string, amount: number, remindMs: number) {
+      noteUuid(self, `transfer ${id}`)
       if (amount > self.state.balance) throw new UserError('INSUFFICIENT_FUNDS')
       self.state.balance -= amount
       self.state.sent.push(id)
@@ -19,20 +21,29 @@ const account = entity('account', {
       self.remind('statement', remindMs, { key: `${id}` })
     },
     deposit(self, id: number, amount: number) {
+      noteUuid(self, `deposit ${id}`)
       self.state.balance += amount
       self.state.received.push(id)
     },
   },
-  reminders: { statement: (self, key) => self.state.reminded.push(Number(key)) },
+  reminders: {
+    statement(self, key) {
+      noteUuid(self, `statement ${key}`)
+      self.state.reminded.push(Number(key))
+    },
+  },
 })
 
 const ACCOUNTS = ['0', '1', '2', '3', '4', '5']
 const sorted = (ids: number[]) => ids.toSorted((a, b) => a - b)
 
-/** Transfers through the outbox under crashes, partitions, pauses and store faults. Counts the outcomes. */
+/** Transfers through the outbox, and repeats keyed calls, under crashes, partitions, pauses and store faults. Counts the outcomes. */
 export async function simulateBank(options: SimulateAppOptions) {
   const counts = { confirmed: 0, refused: 0, unknown: 0 }
-  await simulateBoth(defineApp({ name: 'bank', entities: { account } }), options, async (bank) => {
+  let rerun = 0
+  const app = defineApp({ name: 'bank', entities: { account, ...shopEntities } })
+  await simulateBoth(app, options, async (bank) => {
+    uuids.clear()
     const { random } = bank
     const drawn = Array.from({ length: 60 }, (_, id) => ({
       id,
@@ -44,11 +55,23 @@ export async function simulateBank(options: SimulateAppOptions) {
       // 3 stands for the client that moves between nodes.
       node: random.below(4),
     }))
+    const repeats = Array.from({ length: 12 }, (_, id) => ({
+      key: `key ${id}`,
+      method: id % 2 === 0 ? ('quote' as const) : ('buy' as const),
+      atMs: random.below(40_000),
+      pauseMs: 500 + random.below(10_000),
+      nodes: [random.below(4), random.below(4), random.below(4)],
+    }))
     const outcomes = new Map<number, keyof typeof counts>()
     await Promise.all([
       bank.faults({
         duration: '60s',
         kinds: ['Partition', 'OneWayCut', 'Slow', 'BreakLinks', 'Crash', 'Pause'],
+      }),
+      ...bank.workload('repeats', repeats).map(async ({ key, method, atMs, pauseMs, nodes }) => {
+        await new Promise((resolve) => setTimeout(resolve, atMs))
+        const clients = nodes.map((node) => () => (bank.nodes[node] ?? bank).client)
+        await repeatCall(clients, method, key, pauseMs)
       }),
       ...bank
         .workload('transfers', drawn)
@@ -93,6 +116,7 @@ export async function simulateBank(options: SimulateAppOptions) {
         )
       }
     }
+    rerun += checkUuids()
     for (const [id, outcome] of outcomes) {
       counts[outcome]++
       const isApplied = states.some(({ sent }) => sent.includes(id))
@@ -100,5 +124,5 @@ export async function simulateBank(options: SimulateAppOptions) {
         assert.equal(isApplied, outcome === 'confirmed', `transfer ${id} was ${outcome}`)
     }
   })
-  return counts
+  return { ...counts, rerun }
 }

@@ -1,5 +1,6 @@
 /** What one entity of `app-data.ts` should hold, and what each read should return. Written from the manual alone. */
-import type { EntriesOptions, FindOptions, StreamOptions } from 'troupe'
+import type { EntriesOptions, FindOptions } from 'troupe'
+import type { Position } from '../../packages/troupe/src/client/stream-client.ts'
 
 /** One name is a prefix of the other, so that their rows are neighbors in the store. */
 export const COLLECTIONS = ['item', 'items'] as const
@@ -102,7 +103,7 @@ export type Numbered = readonly [seq: number, entry: string]
 
 export function expectedStream(
   { entries, trimmed }: StreamModel,
-  { after, before = Infinity, last = Infinity }: StreamOptions,
+  { after, before = Infinity, last = Infinity }: Position,
 ): readonly Numbered[] | 'STREAM_TRIMMED' {
   const to = Math.min(entries.length, before - 1)
   const from = Math.max(after ?? trimmed, to - last)

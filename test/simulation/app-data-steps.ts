@@ -64,9 +64,9 @@ type Wait =
 export type Step = Change | Wait
 
 /** `after` and `before` are shares of the stream's length. */
-export type Position = StreamOptions
+export type Position = StreamOptions & { readonly after?: number | undefined }
 
-export function optionsAt({ after, before, last }: Position, length: number): StreamOptions {
+export function optionsAt({ after, before, last }: Position, length: number): Position {
   return {
     ...(after !== undefined && { after: Math.round(after * length) }),
     ...(before !== undefined && { before: Math.round(before * length) + 1 }),
@@ -266,7 +266,7 @@ class Interpreter {
     this.#read(`entries of ${name} ${inspect(options)}`, found, expected)
   }
 
-  async #stream(name: StreamName, options: StreamOptions): Promise<void> {
+  async #stream(name: StreamName, options: Position): Promise<void> {
     const expected = expectedStream(this.#execution.contents.streams[name], options)
     let found: Numbered[] | 'STREAM_TRIMMED' = []
     try {

@@ -44,7 +44,7 @@ export interface Client {
 export interface Reading {
   readonly room: string
   readonly kind: Query | 'online' | 'follow' | 'read'
-  readonly position: StreamOptions
+  readonly position: StreamOptions & { readonly after?: number | undefined }
   /** After each of the first values. */
   readonly pauseMs: number
 }

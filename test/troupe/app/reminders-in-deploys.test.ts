@@ -69,8 +69,8 @@ it.each([1_000, 15_000])(
       entities: { job },
       setup({ system: { coordinatedShutdown: shutdown } }) {
         shutdown.phaseTimeoutMin('service-unbind', 30_000)
-        shutdown.addTask('service-unbind', 'drain', () => sleep(20_000))
-        shutdown.addTask('service-stop', 'close', () => sleep(4_000))
+        shutdown.addTask('service-unbind', 'drain', async () => void (await sleep(20_000)))
+        shutdown.addTask('service-stop', 'close', async () => void (await sleep(4_000)))
       },
     })
     await using t = await testApp(app, { nodes: 1 })

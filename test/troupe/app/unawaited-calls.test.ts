@@ -15,7 +15,7 @@ const wallet = entity('wallet', {
     hang: () => sleep(20_000),
   },
   queries: {
-    refuse() {
+    refuse(_self) {
       throw new UserError('NO')
     },
   },

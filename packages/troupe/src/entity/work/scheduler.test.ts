@@ -5,7 +5,7 @@ import { Scheduler } from './scheduler.ts'
 
 /** Runs one scan of `count` due entities, on a store that needs no I/O. Calls `onYield` when the scan sleeps. */
 async function scan(count: number, onYield: (shutdown: { reason?: string }) => void = () => {}) {
-  const shutdown = {}
+  const shutdown: { reason?: string } = {}
   const woken: number[] = []
   /** The number of entries that the scan has read in each turn of the event loop. */
   const turns = [0]
