@@ -50,11 +50,9 @@ describe('a repeating reminder that is set again', () => {
     await t.deploy(app)
     await t.client.job('handler').set(HOUR, HOUR)
 
-    const hours = {
-      ...{ same: 1, rows: 1, nested: 1, actor: 1, earlier: 0.75 },
-      ...{ interval: 1.5, time: 1.5, once: 1.5, cancelled: 1.5, handler: 1.5 },
-    }
-    for (const [id, expected] of Object.entries(hours)) {
+    const kept = { same: 1, rows: 1, nested: 1, actor: 1, earlier: 0.75 }
+    const postponed = { interval: 1.5, time: 1.5, once: 1.5, cancelled: 1.5, handler: 1.5 }
+    for (const [id, expected] of Object.entries({ ...kept, ...postponed })) {
       const [first] = (await t.inspect('job', id)).reminders
       expect.soft((first!.dueAt - began) / HOUR, id).toBeCloseTo(expected, 1)
     }

@@ -1,7 +1,7 @@
 import { defineApp, entity, type Self } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
-import { describe, expect, it } from 'vitest'
+import { assert, describe, expect, it } from 'vitest'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import { complaints, sleep } from './watched-store.ts'
 
@@ -56,16 +56,20 @@ const WAYS: Record<string, (t: Started) => Promise<unknown>> = {
 }
 
 describe('self.uuid()', () => {
-  it.each(Object.keys(WAYS))('is the same when a %s is retried after a crash', async (way) => {
-    await using t = await start({ nodes: 3 })
-    const owner = (await t.inspect('list', 'a')).node
-    t.hooks.afterFirstRun = () => void t.nodes.find(({ name }) => name === owner)?.crash()
+  it.each(Object.keys(WAYS))(
+    'is the same when a %s is retried after a crash',
+    { tags: 'long' },
+    async (way) => {
+      await using t = await start({ nodes: 3 })
+      const owner = (await t.inspect('list', 'a')).node
+      t.hooks.afterFirstRun = () => void t.nodes.find(({ name }) => name === owner)?.crash()
 
-    await WAYS[way]!(t)
-    await t.clock.advance('1m')
+      await WAYS[way]!(t)
+      await t.clock.advance('1m')
 
-    expect(t.runs).toEqual([t.runs[0], t.runs[0]])
-  })
+      expect(t.runs).toEqual([t.runs[0], t.runs[0]])
+    },
+  )
 
   it(
     'is new in each run that commits, also when a key or the call id of a user is used again a day later',
@@ -88,6 +92,16 @@ describe('self.uuid()', () => {
         expect(id).toMatch(/^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-/)
     },
   )
+
+  it('is the same when a keyed call runs again after a failure', async () => {
+    await using t = await start({ nodes: 1 })
+    t.hooks.afterFirstRun = () => assert.fail('the provider is down')
+    const draw = WAYS['keyed call']!
+
+    await draw(t).catch(() => draw(t))
+
+    expect(t.runs).toEqual([t.runs[0], t.runs[0]])
+  })
 
   it('does not follow from what the caller has sent', async () => {
     const drawn = []
