@@ -114,9 +114,9 @@ export const callMutants: readonly Mutant[] = [
   ),
   mutant(
     'an idempotency key forgets a run that only made nested calls',
-    'record/history/conclusion',
-    "isResult ? kindOf(call) === 'Idempotent'",
-    'isResult ? false',
+    'record/history/call-history',
+    'this.#isFirstResult(call, reply, now)',
+    'reach === undefined && this.#isFirstResult(call, reply, now)',
   ),
   mutant(
     'a reply that is not stored passes for final',

@@ -51,7 +51,7 @@ export const dataMutants: readonly Mutant[] = [
   mutant(
     'a recreated entity has the same era',
     'record/data/entity-data',
-    'this.era ??= newEra()',
+    'this.era ??= era ?? newEra()',
     "this.era ??= 'same'",
   ),
   mutant(

@@ -108,7 +108,8 @@ export const liveMutants: readonly Mutant[] = [
   mutant(
     'a follower goes on in a recreated stream',
     'entity/subscriptions/subscriptions',
-    'if (this.#era !== undefined && this.#era !== end.era) throw streamReset(this.#label)',
+    'const era = this.#era ?? end.era',
+    'const { era } = end',
   ),
   mutant(
     'a follower resumes without its era',

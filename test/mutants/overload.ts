@@ -98,7 +98,7 @@ export const overloadMutants: readonly Mutant[] = [
   mutant(
     'a run is refused after it has changed another entity',
     'entity/transaction',
-    'this.#changingCalls === (isQuery ? 0 : 1)',
+    'this.#changedTargets?.length === (isQuery ? 0 : 1)',
     'true',
     NESTED,
   ),

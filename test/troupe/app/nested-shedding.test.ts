@@ -38,7 +38,10 @@ async function flood(method: Method, options: { shedsNestedCalls?: boolean }) {
         (self.state = [self.callId, await self.call(stock, 'tea').reserve()]),
       async doesNotWait(self) {
         unawaited++
-        void self.call(stock, 'tea').reserve()
+        self
+          .call(stock, 'tea')
+          .reserve()
+          .catch(() => {})
         await sleep(5)
         self.state = 1
       },

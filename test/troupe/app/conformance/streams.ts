@@ -83,7 +83,8 @@ export function streams(backend: Backend) {
       [{ after: 0, before: 3 }, 'STREAM_TRIMMED'],
       [{ after: 9 }, 'STREAM_RESET'],
       [{ last: 1.5 }, 'INVALID_SETTING'],
-      [{ after: '3' as never }, 'INVALID_SETTING'],
+      [{ before: '3' as never }, 'INVALID_SETTING'],
+      [{ after: 'three' }, 'INVALID_CURSOR'],
       [{ limit: 3 } as never, 'INVALID_SETTING'],
     ]
     for (const [options, expected] of table) {
