@@ -259,16 +259,14 @@ describe('TestProbe in real time', () => {
     )
   })
 
-  it('lets a within() block exceed its time limit only if the block ends with expectNoMessage', async () => {
+  it('lets a within() block exceed its time limit only by a silence', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
     const probe = kit.createProbe<string>()
     const late = () => new Promise<void>((resolve) => void setTimeout(resolve, 5))
 
-    await probe.within(1, async () => {
-      await late()
-      await probe.expectNoMessage()
-    })
-    expect(await failureOf(probe.within(1, late))).toMatch(/takes at most 1 ms, but it took/)
+    await probe.within(100, () => probe.expectNoMessage('1s'))
+    for (const block of [late, () => late().then(() => probe.expectNoMessage())])
+      expect(await failureOf(probe.within(1, block))).toMatch(/takes at most 1 ms, but it took/)
   })
 
   it('retries awaitAssert until the assertion passes', async () => {
