@@ -9,7 +9,7 @@ import type * as RealTime from '../../packages/testkit/src/real-time.ts'
 vi.mock('../../packages/testkit/src/real-time.ts', async (original) => {
   const real = await original<typeof RealTime>()
   const isDoneWithin = (work: Promise<unknown>) => real.isDoneWithin(work, 50)
-  return { ...real, pause: real.settled, isDoneWithin }
+  return { ...real, pause: real.settled, isDoneWithin, elapsed: () => real.elapsed() * 100 }
 })
 
 it.each([

@@ -12,6 +12,7 @@ import { testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { certificateAuthority } from '../processes/support/test-certificates.ts'
 
+const realTimeout = setTimeout
 const host = '127.0.0.1'
 const certificates = certificateAuthority().issue([host])
 
@@ -87,30 +88,32 @@ const CLIENTS: Record<string, () => Promise<() => Promise<string>>> = {
 }
 
 describe.each([false, true])('real I/O in a simulation (virtualGlobals: %s)', (virtualGlobals) => {
-  // With virtualGlobals, the pause of a mock behind a captured fetch takes virtual time.
-  it.each(
-    Object.entries(CLIENTS).filter(([name]) => !(virtualGlobals && name.includes('captured'))),
-  )('requests through %s take no virtual time', { tags: 'long' }, async (name, connect) => {
-    using warning = vi.spyOn(process, 'emitWarning')
-    const request = await connect()
-    await checkSimulation(
-      name,
-      { nodes: 1, seeds: 1, virtualGlobals },
-      async ({ nodes: [{ system }], clock }) => {
-        const now = () => (virtualGlobals ? Date.now() : clock.now)
-        const replies: unknown[] = []
-        const client = Behaviors.receive(async () => {
-          const start = now()
-          replies.push(await request(), await request(), now() - start)
-          return Behaviors.same
-        })
-        system.systemActorOf(client, 'client').tell('start')
-        await clock.advance(1)
-        expect(replies).toEqual(['pong', 'pong', 0])
-      },
-    )
-    expect(warning).not.toHaveBeenCalled()
-  })
+  // With virtualGlobals, the pause of a mock behind a fetch takes virtual time.
+  it.each(Object.entries(CLIENTS).filter(([name]) => !(virtualGlobals && name.includes('fetch'))))(
+    'requests through %s take no virtual time',
+    { tags: 'long' },
+    async (name, connect) => {
+      using warning = vi.spyOn(process, 'emitWarning')
+      const request = await connect()
+      await checkSimulation(
+        name,
+        { nodes: 1, seeds: 1, virtualGlobals },
+        async ({ nodes: [{ system }], clock }) => {
+          const now = () => (virtualGlobals ? Date.now() : clock.now)
+          const replies: unknown[] = []
+          const client = Behaviors.receive(async () => {
+            const start = now()
+            replies.push(await request(), await request(), now() - start)
+            return Behaviors.same
+          })
+          system.systemActorOf(client, 'client').tell('start')
+          await clock.advance(1)
+          expect(replies).toEqual(['pong', 'pong', 0])
+        },
+      )
+      expect(warning).not.toHaveBeenCalled()
+    },
+  )
 })
 
 it('a simulation reports a real connection reset at the virtual time of the request', async () => {
@@ -164,7 +167,7 @@ it(
   { tags: 'long' },
   async () => {
     const { port } = await listen(
-      http.createServer((_, response) => void setTimeout(() => response.end('late'), 7_000)),
+      http.createServer((_, response) => void realTimeout(() => response.end('late'), 7_000)),
     )
     const note = entity('note', {
       state: {},
