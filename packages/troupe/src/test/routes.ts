@@ -11,6 +11,7 @@ import type { RunningNode } from '../node/running-node.ts'
 import { unlessAborted } from '../node/start.ts'
 import { type Backend, type Machine, nodeStopped } from './backend.ts'
 import { MemorySocket } from './memory-socket.ts'
+import { TestPort } from './test-port.ts'
 
 interface Outgoing {
   readonly url: URL
@@ -24,9 +25,14 @@ export class Routes {
   readonly #backend: Backend
   /** One server for each incarnation of a node, which runs the app's `http` at its first request. */
   readonly #servers = new WeakMap<RunningNode, Promise<Server>>()
+  readonly #ports = new WeakMap<RunningNode, TestPort>()
 
   constructor(backend: Backend) {
     this.#backend = backend
+  }
+
+  portOf(node: RunningNode): TestPort {
+    return this.#ports.getOrInsertComputed(node, () => new TestPort())
   }
 
   async fetch(
@@ -75,8 +81,9 @@ export class Routes {
     signal?.throwIfAborted()
     const machine = choose()
     const { node } = machine
-    if (node === undefined) throw nodeStopped(machine)
+    if (node === undefined || !this.portOf(node).listening) throw nodeStopped(machine)
     const [client, accepted] = MemorySocket.pair()
+    this.portOf(node).accept(accepted)
     const abort = (): void => void client.destroy()
     signal?.addEventListener('abort', abort)
     const closed = new Promise((resolve) => client.once('close', resolve))

@@ -257,8 +257,8 @@ export interface Harness<E = unknown, Deps = unknown> extends AsyncDisposable, M
    */
   settled(): Promise<void>
   /**
-   * Replaces the nodes with another release of the app, one at a time and gracefully. Resolves with a client that has
-   * the types of that release. To roll back, deploy the earlier app.
+   * Replaces the nodes with another release of the app, one at a time and gracefully. Each first drains for 5 s, as
+   * after SIGTERM. Resolves with a client that has the types of that release. To roll back, deploy the earlier app.
    *
    * @typeParam Next - The entity types of the release.
    * @typeParam NextDeps - Its dependencies.
