@@ -140,8 +140,8 @@ export const exploringMutants: readonly Mutant[] = [
   {
     name: 'exploring: a condition must hold in the last run',
     file: invariants,
-    search: ' && !this.#coverage.has(name)',
-    replacement: '',
+    search: 'conditions.getOrInsert(name, false)',
+    replacement: 'conditions.set(name, false)',
     tests: checks,
   },
 ]

@@ -42,12 +42,6 @@ const LISTED: Record<string, Misuse> = {
   },
 }
 const AT_THE_END: Record<string, Misuse> = {
-  async "no message matched intercept({ type: 'a' })"(t, isWrong) {
-    // The second interceptor of a filter that has matched is no mistake.
-    for (const type of ['A', isWrong ? 'a' : 'A']) void t.intercept({ type })
-    t.createProbe().ref.tell({ type: 'A' })
-    await t.clock.advance(1)
-  },
   'was skipped until the end'(t, isWrong) {
     t.always('safe', () => t.nodes[isWrong ? 1 : 0].data !== undefined)
     t.nodes[1].crash()

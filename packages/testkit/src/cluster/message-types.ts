@@ -61,7 +61,7 @@ export interface MessageTools {
   /**
    * Holds the next matching message before it enters its mailbox; later ones overtake it. Call it before that
    * message is sent. Awaiting the result runs virtual time, and fails after a minute with the messages that came
-   * instead.
+   * instead. If nothing awaits it, a filter that matches in no run fails the test at its end.
    *
    * @example
    * ```ts

@@ -1,5 +1,5 @@
 import type { Random } from '@troupe/actor'
-import { checkKnownOptions } from '@troupe/actor/spi'
+import { checkKnownOptions, reasonOf } from '@troupe/actor/spi'
 import { types } from 'node:util'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
@@ -10,6 +10,7 @@ import { setupOf, type SimulatedNetwork } from './simulated-network.ts'
 import { addressOf, SimulatedNode, type SimulatedNodeOptions } from './simulated-node.ts'
 import { internalsOf, World } from './world.ts'
 import { FastForward } from './fast-forward.ts'
+import { FilterCoverage } from './filter-coverage.ts'
 
 /** The options of a `TestCluster`. */
 export interface TestClusterOptions extends SimulatedNodeOptions {
@@ -252,16 +253,23 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     }
   }
 
-  /** Crashes all nodes immediately. */
+  /** Crashes all nodes immediately. Then throws if an `intercept` has matched no message. */
   stop(): void {
-    this.world.messages.endTest()
+    const filters = this.world.messages.endTest()
     for (const node of this.nodes) node.crash()
+    const failure = new FilterCoverage().add(filters).failure('this test')
+    if (failure !== undefined) throw failure
   }
 
   /** `await using cluster = …` stops the cluster at the end of the block. */
-  [Symbol.asyncDispose](): Promise<void> {
-    this.stop()
-    return Promise.resolve()
+  async [Symbol.asyncDispose](): Promise<void> {
+    try {
+      this.stop()
+    } catch (error) {
+      // If the block has failed too, a SuppressedError hides this message.
+      globalThis.console.error(`The test cluster failed when it stopped: ${reasonOf(error)}`)
+      throw error
+    }
   }
 }
 

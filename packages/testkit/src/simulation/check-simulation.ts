@@ -1,4 +1,5 @@
 import { checkKnownOptions } from '@troupe/actor/spi'
+import { FilterCoverage } from '../cluster/filter-coverage.ts'
 import { CLUSTER_OPTIONS } from '../cluster/test-cluster.ts'
 import { showShort } from '../matching.ts'
 import { laneTrace } from './lanes.ts'
@@ -80,12 +81,14 @@ export function checksOf(
     const replay: Replay = { simulation: name, seed: first.seed, failure, story: shrunk.story }
     return failureReport(command, again, again, { shrunk, file: kept(replay) })
   }
+  const coverage = new FilterCoverage()
   const play = async (seed: number, script?: Story): Promise<void> => {
     const result = await runSimulation(seed, world, body, isTraced, script)
     if (isTraced) globalThis.console.log(laneTrace(result.nodes, result.lines).join('\n'))
     if (result.error !== undefined) {
       throw isBrief ? failureReport(command, result) : await report(result, script)
     }
+    coverage.add(result.filters)
     if (!isTwice) return
     const { traceHash } = await runSimulation(seed, world, body, false, script)
     if (traceHash !== result.traceHash) {
@@ -105,6 +108,10 @@ export function checksOf(
   }))
   const run = async (): Promise<void> => {
     for (const seed of seeds) await play(seed)
+    // A seed that was picked to be looked at need not send every message.
+    const isPicked = Boolean(globalThis.process.env['TROUPE_SEED']) || seeds.length === 0
+    const failure = isPicked ? undefined : coverage.failure('any seed')
+    if (failure !== undefined) throw failure
   }
   return [...replayed, { title: name, run }]
 }

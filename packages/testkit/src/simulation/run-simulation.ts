@@ -1,4 +1,5 @@
 import type { Random } from '@troupe/actor'
+import type { FilterUse } from '../cluster/filter-coverage.ts'
 import { isFailedAsk } from '../cluster/message-log.ts'
 import type { MessageTools } from '../cluster/message-types.ts'
 import type { SimulatedNetwork } from '../cluster/simulated-network.ts'
@@ -67,6 +68,8 @@ export interface RunResult {
   readonly operations: Readonly<Record<string, readonly unknown[]>>
   /** The names of the nodes. */
   readonly nodes: readonly string[]
+  /** The filters of `intercept`, which may match in another run. @internal */
+  readonly filters: readonly FilterUse[]
 }
 
 /**
@@ -114,6 +117,7 @@ export async function runSimulation(
     world.trace.note(`at the end: ${cluster.describe()}`)
   }
   const [lines, events] = [world.trace.lines(), world.trace.events()]
+  const filters = world.messages.endTest()
   cluster.stop()
   // A failed scenario may have left endless background work.
   await world.end()
@@ -128,6 +132,7 @@ export async function runSimulation(
     story: book.story,
     operations: book.operations,
     nodes: cluster.nodes.map(({ name }) => name),
+    filters,
   }
 }
 

@@ -11,7 +11,7 @@ import {
   invalid,
 } from './explore-options.ts'
 import { type RunResult, runScenario } from './explored-run.ts'
-import { type Coverage, neverHeld } from './invariants.ts'
+import { Coverage } from './invariants.ts'
 import { PairSample } from './pair-sample.ts'
 import {
   faultsAt,
@@ -63,7 +63,7 @@ class Search {
   readonly #faults: readonly ExploredFault[]
   readonly #isSpread: boolean
   readonly #runsMax: number
-  readonly #coverage: Coverage = new Map()
+  readonly #coverage = new Coverage()
   readonly #blindSpots = new BlindSpots()
   readonly #showProgress = searchProgress()
   readonly #received: string[] = []
@@ -141,7 +141,7 @@ class Search {
     this.#blindSpots.warn(this.#app.name)
     const pairs = sample?.take() ?? []
     const untried = (sample?.count ?? 0) - pairs.length + (await this.#tryEach(pairs))
-    const unreached = neverHeld(this.#coverage, 'any run')
+    const unreached = this.#coverage.failure('any run')
     if (unreached !== undefined) throw unreached
     return untried
   }
