@@ -3,6 +3,7 @@ import { type Protocol } from '@troupe/cluster/spi'
 import { record, uint } from '@troupe/crdt/wire'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { sized } from '../repo/sized.ts'
 import { counterOn, replacementInProgress } from './counter.ts'
 import { speakerOn } from './watcher.ts'
 
@@ -24,6 +25,22 @@ describe('messages to an actor on another node', () => {
     const gaps = numbers.filter((number, i) => i > 0 && number !== (numbers[i - 1] ?? 0) + 1)
     expect(gaps.length).toBeLessThanOrEqual(10)
     expect(numbers.length).toBeGreaterThan(1_000)
+  })
+
+  it('all arrive in order after a burst, whatever their sizes', async () => {
+    await using cluster = await TestCluster.start({ nodes: 2 })
+    const [a, b] = cluster.nodes
+    const { ref, numbers } = counterOn(b, a)
+    const count = sized(200_000, 20_000)
+
+    for (let number = 0; number < count; number++)
+      ref.tell({ number, padding: 'x'.repeat(number % 100 === 0 ? number % 4_700 : 10) } as {
+        number: number
+      })
+    await cluster.clock.advance('30s')
+
+    expect(numbers.length).toBe(count)
+    expect(numbers.every((number, i) => number === i)).toBe(true)
   })
 
   it('are queued during a partition up to the linkQueueMax limit, and the excess become dead letters', async () => {

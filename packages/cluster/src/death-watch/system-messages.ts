@@ -135,7 +135,7 @@ export const acknowledgeLargeProtocol: Protocol<{ readonly upTo: number }> = {
   name: 'watch-large-ack',
 }
 
-/** Watch messages in flight to one node. Below half of the default `linkQueueMax`. */
+/** Watch messages in flight to one node. Fewer than fill the queue for a sender that waits for room. */
 export const WINDOW = 4_000
 /** Watch messages that a node may leave unacknowledged before it is quarantined. */
 export const UNACKNOWLEDGED_MAX = 20_000

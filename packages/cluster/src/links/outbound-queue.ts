@@ -5,21 +5,8 @@ import { MessageEncoder } from './link-encoder.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
 import { dropServiceMessage, type ServiceMessage } from './service-message.ts'
 import type { Protocol } from './protocol.ts'
+import { type QueuedMessage, QueuedPost, QueuedTell, Slabs } from './queued-message.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
-
-/**
- * A queued message. It is already encoded, independently of any link, so its size is known and later mutations by the
- * sender have no effect.
- */
-type QueuedMessage =
-  | {
-      readonly kind: 'Tell'
-      readonly ref: RemoteRef
-      readonly bytes: Uint8Array
-      readonly context: MessageContext | undefined
-    }
-  /** `bytes` is undefined for a watch message, which `WatchOutbox` keeps until it is acknowledged. */
-  | { readonly kind: 'Post'; readonly post: ServiceMessage; readonly bytes: Uint8Array | undefined }
 
 /**
  * The send queue of one stream, limited by message count and by bytes, including the link's send buffer. A message that
@@ -32,6 +19,8 @@ export class OutboundQueue {
   #urgentMessages: QueuedMessage[] = []
   #normalMessages: QueuedMessage[] = []
   #queuedBytes = 0
+  readonly #slabs = new Slabs()
+  #lastHeader: ServiceMessage | undefined
   /** Encodes messages independently of any link's state. */
   #cachedEncoder: MessageEncoder | undefined
   #isClosed = false
@@ -69,7 +58,7 @@ export class OutboundQueue {
     if (bytes === undefined) return
     if (this.#userDropReason(message, bytes.length) !== undefined)
       this.#refuse(ref, message, 'LinkQueueFull')
-    else this.#push({ kind: 'Tell', ref, bytes: new Uint8Array(bytes), context })
+    else this.#push(new QueuedTell(ref, context, bytes, this.#slabs))
   }
 
   #refuse(ref: RemoteRef, message: unknown, reason: string): void {
@@ -80,7 +69,7 @@ export class OutboundQueue {
 
   addServiceMessage(post: ServiceMessage): void {
     if (post.isReliable) {
-      if (!this.#isClosed) this.#push({ kind: 'Post', post, bytes: undefined })
+      if (!this.#isClosed) this.#push({ kind: 'Post', post, bytes: undefined, size: 0 })
       return
     }
     const refusal = this.#serviceDropReason(post, 0)
@@ -92,11 +81,20 @@ export class OutboundQueue {
     if (bytes === undefined) return
     if (this.#serviceDropReason(post, bytes.length) !== undefined) {
       this.dropServiceMessage(post, post.message, 'LinkQueueFull')
-    } else this.#push({ kind: 'Post', post: { ...post, message: undefined }, bytes: bytes.slice() })
+    } else this.#push(new QueuedPost(this.#headerOf(post), bytes, this.#slabs))
+  }
+
+  /** Returns `post` without its message. A run of messages that do not expire shares one header, to save memory. */
+  #headerOf(post: ServiceMessage): ServiceMessage {
+    const { protocol, uid, context } = post
+    const last = this.#lastHeader
+    const isSame = last?.protocol === protocol && last.uid === uid && last.context === context
+    if (isSame && protocol.expiresAfterMs === undefined) return last
+    return (this.#lastHeader = { ...post, message: undefined })
   }
 
   #push(waiting: QueuedMessage): void {
-    this.#queuedBytes += sizeOf(waiting)
+    this.#queuedBytes += waiting.size
     if (waiting.kind === 'Post' && waiting.post.protocol.isUrgent === true) {
       this.#urgentMessages.push(waiting)
     } else this.#normalMessages.push(waiting)
@@ -106,6 +104,7 @@ export class OutboundQueue {
   takeWhile(canGo: () => boolean, take: (waiting: QueuedMessage) => void): void {
     this.#urgentMessages = this.#drain(this.#urgentMessages, canGo, take)
     this.#normalMessages = this.#drain(this.#normalMessages, canGo, take)
+    if (this.count === 0) this.#slabs.release()
   }
 
   #drain(
@@ -117,7 +116,7 @@ export class OutboundQueue {
     for (const each of from) {
       if (!canGo()) break
       done++
-      this.#queuedBytes -= sizeOf(each)
+      this.#queuedBytes -= each.size
       take(each)
     }
     return done === 0 ? from : from.slice(done)
@@ -129,7 +128,7 @@ export class OutboundQueue {
     const stays = (each: QueuedMessage): boolean => {
       if (!isMeant(each)) return true
       taken.push(each)
-      this.#queuedBytes -= sizeOf(each)
+      this.#queuedBytes -= each.size
       return false
     }
     this.#urgentMessages = this.#urgentMessages.filter(stays)
@@ -215,10 +214,6 @@ function undefinedOnError(read: () => unknown): unknown {
   } catch {
     return undefined
   }
-}
-
-function sizeOf({ bytes }: QueuedMessage): number {
-  return bytes?.length ?? 0
 }
 
 const URGENT_MAX = 100
