@@ -160,7 +160,7 @@ describe('ClusterSingleton.init', () => {
       })
     const office = start()
 
-    expect(start({ bufferSize: 1_000, stopMessage: { type: 'Stop' } })).toBe(office)
+    expect(start({ bufferSize: 50_000, stopMessage: { type: 'Stop' } })).toBe(office)
     const refused = [
       [{ role: 'clerk', bufferSize: 10 }, 'role, bufferSize'],
       [{ stopMessage: { type: 'End' } }, 'stopMessage'],

@@ -250,19 +250,13 @@ interface Started {
 }
 
 function checkSameOptions(name: string, first: object, second: object): void {
-  const others = differingOptions(normalizeOptions(first), normalizeOptions(second), OPTIONS)
+  const others = differingOptions({ ...DEFAULTS, ...first }, { ...DEFAULTS, ...second }, OPTIONS)
   if (others.length === 0) return
   throw clusterError(
     'SINGLETON_STARTED_OTHERWISE',
     `the singleton ${name} was started on this node with other options (${others.join(', ')}); ` +
       'give it the same ones, or another name',
   )
-}
-
-/** A program may name the former default of `bufferSize` in one call, and leave it out in another. */
-function normalizeOptions(options: object): object {
-  const all = { ...DEFAULTS, ...options }
-  return all.bufferSize === OUTAGE_BUFFER_SIZE ? { ...all, bufferSize: DEFAULTS.bufferSize } : all
 }
 
 function checkRange(name: string, value: number, max: number): void {
