@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process'
-import { copyFileSync, mkdtempSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -103,6 +103,9 @@ export async function troupeStart(
   variables: Record<string, string> = {},
   checkout = root,
 ) {
+  // `start` takes the default store only if it exists.
+  if (variables['TROUPE_STORE'] === undefined)
+    mkdirSync(join(folder, '.troupe'), { recursive: true })
   const command = troupe(
     folder,
     ['start', '--port', '0', '--host', '127.0.0.1', '--drain-ms', '0'],

@@ -31,6 +31,8 @@ export interface HttpOptions extends Pick<NodeOptions, 'allocation'> {
   readonly drainMs: number
   readonly keepAliveMs?: number
   readonly timeline?: TimelineSink
+  /** The error with which each load of a stored actor fails. */
+  readonly loadRefusal?: Error | undefined
 }
 
 export interface ServedNode extends Required<Served> {
@@ -68,6 +70,7 @@ export async function serveNode(
       timeline: http.timeline,
       drainMs: http.drainMs,
       allocation: http.allocation,
+      loadRefusal: http.loadRefusal,
       onCreated: (created) => void (starting = created),
     })
     const sockets = new AppSockets(node)
