@@ -1,5 +1,6 @@
 import { actor, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, type Behavior, Behaviors, request } from 'troupe/actor'
+import { jsonCodec } from 'troupe/actor/delivery'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
@@ -44,6 +45,33 @@ it('a reply can contain the same remote actor ref twice, and both copies equal t
     const list = await request(t.refs[i]!, { type: 'Join', member })
     expect(list.filter((each) => each.equals(member))).toHaveLength(2)
   }
+})
+
+it('refuses to send an instance whose class has a getter, unless it has toJSON', async () => {
+  class Money {
+    readonly #cents = 500
+    currency = 'EUR'
+    get cents() {
+      return this.#cents
+    }
+  }
+  class Price extends Money {}
+  class Shown extends Money {
+    toJSON() {
+      return { cents: this.cents }
+    }
+  }
+  await using t = await testApp(app, { nodes: 2, strict: false })
+  const send = (value: object) =>
+    Promise.all(t.nodes.map((node) => request(refOf(node, echo, '1'), { type: 'Echo', value })))
+
+  for (const value of [new Money(), new Price()]) {
+    await expect(send(value)).rejects.toMatchObject({
+      code: 'NOT_SERIALIZABLE',
+    })
+    expect(() => jsonCodec().encode(value)).toThrow(value.constructor.name)
+  }
+  expect(await send(new Shown())).toMatchObject([{ cents: 500 }, { cents: 500 }])
 })
 
 it('sends and stores an empty Proxy that has a default for every key', async () => {
