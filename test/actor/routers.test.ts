@@ -47,10 +47,25 @@ describe('a pool router', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('does not replace a routee that failed', async () => {
+  it('restarts a routee that throws, which keeps its mailbox', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
-    const pool = kit.spawn(Routers.pool(2, worker(heard.ref)))
+    const pool = kit.spawn(Routers.pool(1, worker(heard.ref)))
+
+    for (const job of [{ type: 'Fail' } as const, work('1'), work('2')]) pool.tell(job)
+
+    expect(await received(heard, 2)).toBe('$a1 $a2')
+  })
+
+  it.each([
+    ['stops it', SupervisorStrategy.stop],
+    ['gives up', SupervisorStrategy.restart({ limit: 0 })],
+  ])('does not replace a routee whose own supervisor %s', async (_, strategy) => {
+    await using kit = ActorTestKit.create()
+    const heard = kit.createProbe<string>()
+    const pool = kit.spawn(
+      Routers.pool(2, Behaviors.supervise(worker(heard.ref)).onFailure(strategy)),
+    )
 
     pool.tell({ type: 'Fail' })
     await kit.settle()
@@ -83,7 +98,7 @@ describe('a pool router', () => {
     await kit.settle()
     pool.tell(work())
     expect(await heard.expectMessage()).toBe('$b')
-    pool.tell({ type: 'Fail' })
+    pool.tell({ type: 'Stop' })
 
     await heard.expectTerminated(pool)
   })

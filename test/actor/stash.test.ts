@@ -223,4 +223,25 @@ describe('the stash of an actor that fails', () => {
 
     expect(seen).toEqual([1, 2, 3])
   })
+
+  it('cannot be given two capacities by one setup, but can by a later one', async () => {
+    await using kit = ActorTestKit.create()
+    const seen: number[] = []
+    const later = Behaviors.setup<string>((context) => {
+      seen.push(context.stash(7).capacity)
+      return Behaviors.ignore
+    })
+
+    kit.spawn(
+      Behaviors.setup<string>((context) => {
+        expect(context.stash(100)).toBe(context.stash(100))
+        expect(() => context.stash(2)).toThrow('an actor has one stash')
+        seen.push(context.stash(100).capacity)
+        return later
+      }),
+    )
+    await kit.settle()
+
+    expect(seen).toEqual([100, 7])
+  })
 })

@@ -77,9 +77,9 @@ const TABLE = `
   child     restart                     fresh              fresh              ASK_TIMED_OUT      ASK_TIMED_OUT
   child     limit                       fresh              ASK_TIMED_OUT      ASK_TIMED_OUT      ASK_TIMED_OUT
   child     backoff                     fresh              fresh              ASK_TIMED_OUT      served
-  routee    none,limit,stop             kept               ASK_TIMED_OUT      ASK_TIMED_OUT      served
+  routee    limit,stop                  kept               ASK_TIMED_OUT      ASK_TIMED_OUT      served
   routee    resume                      kept               kept               ASK_TIMED_OUT      served
-  routee    restart,backoff             kept               fresh              ASK_TIMED_OUT      served`
+  routee    none,restart,backoff        kept               fresh              ASK_TIMED_OUT      served`
   .trim()
   .split('\n')
   .map((line) => line.trim().split(/ +/) as [string, string, string, string, string, string])

@@ -266,8 +266,10 @@ describe('the restart of an actor()', () => {
       return picky
     },
   )
-  const unsupervisedRoutees = (strategy: SupervisorStrategy) =>
-    Behaviors.supervise(Routers.pool(2, child(fail))).onFailure(strategy)
+  const stoppingRoutees = (strategy: SupervisorStrategy) =>
+    Behaviors.supervise(
+      Routers.pool(2, Behaviors.supervise(child(fail)).onFailure(SupervisorStrategy.stop)),
+    ).onFailure(strategy)
 
   it.each<[string, Setup, Behavior<Command>?]>([
     [
@@ -296,12 +298,12 @@ describe('the restart of an actor()', () => {
     [
       'no routee can start in a pool that is supervised with restart',
       () => {},
-      unsupervisedRoutees(SupervisorStrategy.restart()),
+      stoppingRoutees(SupervisorStrategy.restart()),
     ],
     [
       'no routee can start in a pool that is supervised with resume',
       () => {},
-      unsupervisedRoutees(SupervisorStrategy.resume),
+      stoppingRoutees(SupervisorStrategy.resume),
     ],
   ])('reaches the maximum backoff of 5 seconds if %s', async (_, setup, behavior) => {
     await using t = await startWith(setup, behavior)
@@ -364,7 +366,11 @@ describe('an actor() that has stopped permanently', () => {
       Behaviors.supervise(picky).onFailure(SupervisorStrategy.stop),
       1,
     ],
-    ['whose last routee has stopped itself', Routers.pool(2, firstFails()), 0],
+    [
+      'whose last routee has stopped itself',
+      Routers.pool(2, Behaviors.supervise(firstFails()).onFailure(SupervisorStrategy.stop)),
+      0,
+    ],
     ['that has stopped itself', stopping, 0],
     ['whose routees have stopped themselves', Routers.pool(2, stopping), 0],
   ])(

@@ -1,7 +1,8 @@
-import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import {
   type ActorCell,
   addShutdownStep,
+  DEFAULT_RESTART,
   delayShutdown,
   descendantBacklog,
   hasWorkingDescendant,
@@ -18,14 +19,6 @@ import type { ActorDefinition } from '../api/actor.ts'
 import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
-/**
- * The supervision strategy of app actors. `isDefault` marks it as not chosen by the user, so tests report each failure.
- * The flag also makes `RestartPace` control the backoff.
- */
-const RESTART = {
-  ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
-  isDefault: true,
-}
 /**
  * How long a stopping node waits for its per-node actors to finish their messages and pending promises. Waiting for
  * their descendants can double this.
@@ -60,7 +53,7 @@ export function startActors(
       if (mailboxCapacity !== undefined) limitMailbox(context, mailboxCapacity)
       return create(node)
     })
-    const behavior = (): Behavior<never> => Behaviors.supervise(start).onFailure(RESTART)
+    const behavior = (): Behavior<never> => Behaviors.supervise(start).onFailure(DEFAULT_RESTART)
     const ref = isSingleton
       ? ClusterSingleton.get(system).init({
           name,
