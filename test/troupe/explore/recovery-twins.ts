@@ -22,7 +22,7 @@ const effectBeforeWrite: Twins = {
       methods: {
         book(self) {
           if (self.state.reference !== '') return
-          self.state.reference = isFixed ? `parcel-${self.id}` : self.uuid()
+          self.state.reference = isFixed ? `parcel-${self.id}` : crypto.randomUUID()
           couriers.add(self.state.reference)
         },
       },

@@ -106,7 +106,7 @@ const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string
     'Keep the handler until the work has run, or discard the work with troupe work drop.',
   ],
   FIELD_MISSING: ({ type, name }) => [
-    'These states lack a field of the initial state. Methods would read undefined, and arithmetic would store NaN.',
+    'These states lack a field of the initial state. Methods would read undefined, and a call that makes it NaN would fail.',
     `List it under defaults. If it may be absent, pass --ignore ${type}.${name}.`,
   ],
   FIELD_LOST: ({ type, name }) => [
@@ -136,7 +136,7 @@ const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string
     'Deploy a new index before the code that uses it. If only version has changed, set indexVersion.',
   ],
   STATE_OUTDATED: ({ type }) => [
-    `They still need migrate or defaults. To store the result, run troupe backfill ${type} after the deploy.`,
+    `They still need migrate, or a new field filled in. To store the result, run troupe backfill ${type} after the deploy.`,
   ],
   BEHAVIOR_UNCHECKED: () => [
     'Not checked: DurableState or EventSourced actors have stored them, and only a running actor knows its id and codecs.',
