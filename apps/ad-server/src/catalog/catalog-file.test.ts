@@ -85,6 +85,7 @@ it.each([
   ['[596]', '[*later, &later a]', /^c.yaml:6: expected an anchor &later/],
   ['[596]', '&all [*all]', /^c.yaml:6: the alias \*all is inside its own anchor/],
   ['[596]', '[596', /^c.yaml:\d: .*expected JSON or YAML/],
+  [YAML, Buffer.from(YAML, 'utf16le').toString(), /^c.yaml:1: .*save the file as UTF-8/],
   [YAML, 'id,bid\na,1', /^c.yaml:1: expected a JSON or YAML object/],
 ])(
   'parseCatalog rejects an invalid catalog with an error that describes the mistake (case %#)',

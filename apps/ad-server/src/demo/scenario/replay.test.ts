@@ -51,6 +51,13 @@ const recordings = (changes: Partial<Recordings> = {}): Recordings => ({
 const drive = replayDrive('folder', recordings(), { slotsPerDay: 1_000 })
 
 describe('replayDrive', () => {
+  it('reports the line of a row whose method is malformed', () => {
+    const weblog = { file: 'log', text: LOG.replace('GET', 'GET.') }
+    expect(replayDrive('folder', recordings({ weblog }), { slotsPerDay: 1 }).remarks).toContain(
+      'log:2: no method: got "GET.", expected an HTTP method such as GET',
+    )
+  })
+
   it('reports for each file how many rows were used, and why the other rows were refused', () => {
     expect(drive.rows).toEqual([
       {

@@ -54,6 +54,8 @@ function pageOf({ line, cells }: Row, tally: RowTally): string | undefined {
     return tally.malformed(line, 'no path', got(url, 'a path such as /news/'))
   if (!(status >= 100 && status < 1_000))
     return tally.malformed(line, 'no status', got(code, 'an HTTP status such as 200'))
+  if (!/^[a-z-]+$/i.test(method))
+    return tally.malformed(line, 'no method', got(method, 'an HTTP method such as GET'))
   if (method.toUpperCase() !== 'GET') return tally.refuse('not a GET')
   if (status !== 200 && status !== 304) return tally.refuse('no page was shown (status)')
   if (OTHER_FILE.test(path)) return tally.refuse('not a page (image, style, download)')
