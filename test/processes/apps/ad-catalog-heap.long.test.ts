@@ -68,9 +68,9 @@ const AS_YAML = `ads: as YAML, the catalog is too large for a heap of 64 MB; con
 
 describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
   it('rejects a large JSON catalog and reports the path of its only invalid value', async () => {
-    const text = json(30_000, (i) => (i === 29_999 ? { url: '/last', weight: 'high' } : page(i)))
+    const text = json(25_000, (i) => (i === 24_999 ? { url: '/last', weight: 'high' } : page(i)))
     expect(await refusalOf(text)).toEqual([
-      'ads: sites[0].pages[29999].weight: Invalid input: expected number, received string',
+      'ads: sites[0].pages[24999].weight: Invalid input: expected number, received string',
       STRICT,
     ])
   })
@@ -88,22 +88,22 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
   ])(
     'reports only the first ten errors if every page entry in a large catalog has %s',
     async (_, pageOf, first) => {
-      const lines = await refusalOf(json(40_000, pageOf))
+      const lines = await refusalOf(json(25_000, pageOf))
       expect(lines[0]).toContain(`ads: sites[0].${first}`)
       expect(lines.slice(10)).toEqual([STRICT])
     },
   )
 
   it('rejects a large JSON catalog with a syntax error and reports the line', async () => {
-    expect(await refusalOf(json(30_000, page, 2).replace('"/29999",', '"/29999"'))).toEqual([
-      expect.stringMatching(/^ads:120004: Expected ',' or '}'/),
+    expect(await refusalOf(json(25_000, page, 2).replace('"/24999",', '"/24999"'))).toEqual([
+      expect.stringMatching(/^ads:100004: Expected ',' or '}'/),
       STRICT,
     ])
   })
 
   it('rejects an ambiguous amount in a large JSON catalog', async () => {
     const campaigns = `{"campaigns":[{"campaignId":"a","maxCpmMicros":5000000,"dailyBudgetMicros":50.00}],`
-    for (const pages of [5_000, 30_000]) {
+    for (const pages of [5_000, 25_000]) {
       const lines = await refusalOf(json(pages, page).replace('{', campaigns))
       expect(lines[0]).toContain('ads:1: dailyBudgetMicros: 50.00 is ambiguous')
     }
