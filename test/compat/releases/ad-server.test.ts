@@ -81,7 +81,10 @@ async function surfaceOf(server: AdServer): Promise<string[]> {
     ...fieldsOf(await server.admin(REPORT), 'report'),
     ...columns.map((name, index) => `column ${index}: ${name}`),
   )
-  const metrics = metricsOf(await (await server.request('/_troupe/metrics')).text())
+  const pages = ['/_troupe/metrics', '/v1/admin/metrics'].map(async (path) =>
+    (await server.request(path, { headers: AUTHORIZED })).text(),
+  )
+  const metrics = (await Promise.all(pages)).flatMap(metricsOf)
   expect(metrics).not.toEqual([])
   // Which labels occur depends on the calls that the server has made.
   return [...surface, ...metrics.filter((line) => line.startsWith('# TYPE'))]
