@@ -3,7 +3,7 @@ import { hasFields } from '../api/defaults.ts'
 import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
 import { decode } from '../values.ts'
-import type { Absence, AbsentFields } from './record.ts'
+import { type Absence, type AbsentFields, NONE_ABSENT } from './record.ts'
 
 type Initial = Pick<Definition, 'name' | 'fields' | 'initialState'>
 
@@ -39,13 +39,12 @@ export function absentFieldsOf(
   reason: Absence,
 ): AbsentFields | undefined {
   if (!hasFields(state)) return undefined
-  const missing = missingFields(definition, state)
-  if (missing.length === 0 && (known ?? NONE) === NONE) return NONE
+  if ((known ?? NONE_ABSENT) === NONE_ABSENT && hasAll(state, definition.fields)) return NONE_ABSENT
   const entries = [
-    ...missing.map((field) => [field, reason] as const),
-    ...Object.entries(known ?? NONE).filter(([field]) => !Object.hasOwn(state, field)),
+    ...missingFields(definition, state).map((field) => [field, reason] as const),
+    ...Object.entries(known ?? NONE_ABSENT).filter(([field]) => !Object.hasOwn(state, field)),
   ]
-  return entries.length === 0 ? NONE : Object.fromEntries(entries)
+  return entries.length === 0 ? NONE_ABSENT : Object.fromEntries(entries)
 }
 
 /** Lists the fields of the initial state that are neither filled nor known to be deleted. */
@@ -66,7 +65,8 @@ export function refuseNaNOfAbsentField(
   after: string,
   absent: AbsentFields | undefined,
 ): void {
-  if (!after.includes('"value":"NaN"')) return
+  // Each write gets here. A search that starts with a quote is slow, because JSON is full of them.
+  if (!after.includes('NaN"}')) return
   const paths = pathsOfNewNaN(decode(definition.initialState), decode(before), decode(after))
   const path = paths.find((each) => absent?.[each] !== 'deleted')
   if (path === undefined) return
@@ -85,5 +85,8 @@ function pathsOfNewNaN(initial: unknown, before: unknown, after: unknown): strin
   })
 }
 
-/** Shared by all complete states, so that they take no memory for it. */
-const NONE: AbsentFields = {}
+/** Allocates nothing, because each write checks its state. */
+function hasAll(state: object, fields: readonly string[]): boolean {
+  for (const field of fields) if (!Object.hasOwn(state, field)) return false
+  return true
+}
