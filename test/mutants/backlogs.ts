@@ -51,8 +51,8 @@ export const backlogMutants: readonly Mutant[] = [
   {
     name: 'backlog: an ask waits for the pause',
     file: at('entity-host'),
-    search: ' && !isAsk(message)',
-    replacement: '',
+    search: '!isPaused || isAsk(message)',
+    replacement: '!isPaused',
     ...failing,
   },
   {

@@ -10,8 +10,8 @@ export const brokenLinkMutants: readonly Mutant[] = [
   {
     name: 'what waits is sent again with the next link',
     file: at('links/outbound-queue'),
-    search: '      this.#queuedBytes -= sizeOf(each)\n      take(each)',
-    replacement: '      this.#queuedBytes -= sizeOf(each)\n      take(each)\n      take(each)',
+    search: '      this.#queuedBytes -= each.size\n      take(each)',
+    replacement: '      this.#queuedBytes -= each.size\n      take(each)\n      take(each)',
     tests,
     simulation: order,
   },

@@ -146,8 +146,8 @@ export const entityMutants: readonly Mutant[] = [
   {
     name: 'pending work: a carried timer replaces a newer one',
     file: at('region/carried-timer'),
-    search: 'cell.timers.isTimerActive(key)',
-    replacement: 'false',
+    search: 'else if (!cell.timers.isTimerActive(moved.key))',
+    replacement: 'if (heir === undefined || heir.key === moved.key)',
     tests: acceptedWork,
   },
   {
@@ -160,8 +160,8 @@ export const entityMutants: readonly Mutant[] = [
   {
     name: 'pending work: a restarted timer prevents passivation',
     file: at('region/entity-host'),
-    search: 'first.get(timer.key) === timer',
-    replacement: 'first.has(timer.key)',
+    search: 'first.get(key) === timer',
+    replacement: 'first.has(key)',
     tests: acceptedWork,
   },
   {

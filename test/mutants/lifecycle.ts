@@ -82,8 +82,8 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: a subscription of a handler is replaced',
     file: 'packages/actor/src/cell/actor-cell.ts',
-    search: 'this.system.cellInSetup === this',
-    replacement: 'true',
+    search: 'this.system.cellInSetup === this ?',
+    replacement: 'true ?',
     tests: ['test/replicator/restarted-subscribers'],
   },
   {

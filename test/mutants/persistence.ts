@@ -105,7 +105,7 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'events that were forgotten while they were read are not missed',
     file: at('event-sourced'),
-    search: '        if (now.revision !== revision) return this.recover(persistence)\n',
+    search: '        if (now.revision !== revision) return this.recover(persistence, load)\n',
     replacement: '',
     tests: events,
   },

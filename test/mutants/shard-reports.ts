@@ -117,8 +117,8 @@ export const shardReportMutants: readonly Mutant[] = [
     name: 'a region keeps any number of messages',
     report: 'actor-ts #849',
     file: at('region/envelope-router'),
-    search: 'this.bufferedCount >= this.#env.settings.bufferMax',
-    replacement: 'this.bufferedCount >= this.#env.settings.bufferMax + 1e9',
+    search: 'this.bufferedCount >= countMax',
+    replacement: 'this.bufferedCount >= countMax + 1e9',
     tests: handOff,
   },
   {

@@ -62,7 +62,7 @@ function applySpawnOptions(child: ActorCell, options: SpawnOptions<never>): void
   child.queue =
     mailboxCapacity === undefined
       ? queue
-      : new BoundedQueue(queue, mailboxCapacity, overflow, (entry) => dropOnOverflow(child, entry))
+      : new BoundedQueue(queue, mailboxCapacity, overflow, child, dropOnOverflow)
 }
 
 /**

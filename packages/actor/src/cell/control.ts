@@ -1,6 +1,7 @@
 import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import { setMailboxCapacity } from '../mailbox/operations.ts'
+import { WeighedQueue } from '../mailbox/weighed-queue.ts'
 import { type Gate, RuntimeEntry } from '../mailbox/runtime-entry.ts'
 import { internal, type SystemMessage } from '../refs/internal-ref.ts'
 import type { ActorCell } from './actor-cell.ts'
@@ -13,6 +14,11 @@ import { startHandlerTimeout } from './lifecycle.ts'
 /** Lets a behavior bound its own mailbox. A capacity given at spawn takes precedence. */
 export function limitMailbox(context: ActorContext<never>, capacity: number): void {
   setMailboxCapacity(context as unknown as ActorCell, capacity)
+}
+
+/** Like `limitMailbox`, but also drops messages while those of all such actors together fill the heap. */
+export function limitWaitingMessages(context: ActorContext<never>, capacity: number): void {
+  setMailboxCapacity(context as unknown as ActorCell, capacity, WeighedQueue)
 }
 
 /**

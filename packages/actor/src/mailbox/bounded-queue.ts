@@ -1,5 +1,6 @@
 import { isUserMessage, PipedResult } from './runtime-entry.ts'
 import type { SpawnOptions } from '../behavior.ts'
+import type { ActorCell } from '../cell/actor-cell.ts'
 import type { MailboxQueue } from './ring.ts'
 
 /**
@@ -12,17 +13,20 @@ export class BoundedQueue implements MailboxQueue {
   readonly #queue: MailboxQueue
   #capacity: number
   readonly #overflowStrategy: SpawnOptions['overflow']
-  readonly #drop: (entry: unknown) => void
+  protected readonly owner: ActorCell
+  readonly #drop: (owner: ActorCell, entry: unknown) => void
 
   constructor(
     queue: MailboxQueue,
     capacity: number,
     overflow: SpawnOptions['overflow'],
-    drop: (entry: unknown) => void,
+    owner: ActorCell,
+    drop: (owner: ActorCell, entry: unknown) => void,
   ) {
     this.#queue = queue
     this.#capacity = capacity
     this.#overflowStrategy = overflow
+    this.owner = owner
     this.#drop = drop
   }
 
@@ -34,15 +38,25 @@ export class BoundedQueue implements MailboxQueue {
     return this.#queue.slotCount
   }
 
+  /** False during `runUnbounded`. */
+  protected get isBounded(): boolean {
+    return this.#capacity !== Infinity
+  }
+
+  /** Returns whether the entry fits. If so, it is added next. */
+  protected hasRoom(_entry: unknown): boolean {
+    return this.size < this.#capacity
+  }
+
   push(entry: unknown): void {
     if (
-      this.size < this.#capacity ||
+      this.hasRoom(entry) ||
       entry instanceof PipedResult ||
       !isUserMessage(entry) ||
       this.#makeRoom()
     )
       this.#queue.push(entry)
-    else this.#drop(entry)
+    else this.#drop(this.owner, entry)
   }
 
   /** Runs `add` without the bound, for messages that another bounded queue has accepted. */
@@ -65,7 +79,7 @@ export class BoundedQueue implements MailboxQueue {
     if (!isUserMessage(oldest)) kept.push(oldest)
     while (kept.length > 0) this.#queue.pushFront(kept.pop())
     // If only `PipedResult` entries are queued, the new message is accepted, and is the next to be dropped.
-    if (oldest !== undefined && isUserMessage(oldest)) this.#drop(oldest)
+    if (oldest !== undefined && isUserMessage(oldest)) this.#drop(this.owner, oldest)
     return isUserMessage(oldest)
   }
 

@@ -28,17 +28,21 @@ export function nextEntry({ firstMessage, queue }: ActorCell): unknown {
 /**
  * Limits the mailbox to `capacity` messages, unless it already has a bound. If it holds more, the newest are dropped.
  */
-export function setMailboxCapacity(cell: ActorCell, capacity: number): void {
+export function setMailboxCapacity(
+  cell: ActorCell,
+  capacity: number,
+  Queue: typeof BoundedQueue = BoundedQueue,
+): void {
   if (cell.queue instanceof BoundedQueue) return
   const queue = cell.queue ?? new Ring()
   if (cell.firstMessage !== undefined) queue.pushFront(cell.firstMessage)
   cell.firstMessage = undefined
   const entries = Array.from({ length: queue.size }, () => queue.take())
-  cell.queue = new BoundedQueue(queue, capacity, 'DropNew', (entry) => dropOnOverflow(cell, entry))
+  const bounded = (cell.queue = new Queue(queue, capacity, 'DropNew', cell, dropOnOverflow))
   let inherited = cell.extras?.inheritedCount ?? 0
   for (const entry of entries) {
-    if (isUserMessage(entry) && inherited-- > 0) queue.push(entry)
-    else cell.queue.push(entry)
+    if (isUserMessage(entry) && inherited-- > 0) bounded.runUnbounded(() => bounded.push(entry))
+    else bounded.push(entry)
   }
 }
 

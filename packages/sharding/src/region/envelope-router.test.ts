@@ -1,3 +1,5 @@
+import type { Extension } from '@troupe/actor'
+import { WaitingBytes } from '@troupe/actor/spi'
 import { describe, expect, it } from 'vitest'
 import { AskTracker } from './ask-tracker.ts'
 import type { Entity } from './entities.ts'
@@ -13,6 +15,8 @@ const X = shardOf('x', SHARDS)
 
 /** Entities that write down what they get. */
 class Entities implements Recipients {
+  readonly parkedCount = 0
+  readonly awaitsRestart = (): boolean => false
   readonly got: unknown[] = []
   readonly runningIds = new Set<string>()
   readonly ending = new Set<string>()
@@ -70,7 +74,15 @@ function fixture(bufferMax = 10): {
       links,
       type: { shardOf },
       settings: { shards: SHARDS, bufferMax },
-      cluster: { system: { tap: null, extension: () => new AskTracker() } },
+      cluster: {
+        system: {
+          tap: null,
+          extension: (wanted: Extension<unknown>) =>
+            wanted === WaitingBytes.extension
+              ? new WaitingBytes(Infinity, () => 0)
+              : new AskTracker(),
+        },
+      },
     } as never,
     region,
     (route) => mailbox.push(route),

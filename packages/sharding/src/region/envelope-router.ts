@@ -1,4 +1,4 @@
-import { bindToAsyncContext, type SystemCore } from '@troupe/actor/spi'
+import { bindToAsyncContext, estimateBytes, WaitingBytes, type SystemCore } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import { DeadRef } from '@troupe/cluster/spi'
 import { entityPath, type EntityRoutes } from '../entity-ref.ts'
@@ -26,6 +26,8 @@ export type Recipients = Pick<
   | 'getRunning'
   | 'tell'
   | 'mustBuffer'
+  | 'awaitsRestart'
+  | 'parkedCount'
   | 'stopAll'
   | 'entityCounts'
   | 'routes'
@@ -51,6 +53,10 @@ export class EnvelopeRouter implements EntityRoutes {
   /** Room beyond `bufferMax` for messages that a mailbox or the buffer of another node has already accepted. */
   extraCapacity = 0
   #closeReason: string | undefined
+  readonly #waitingBytes: WaitingBytes
+  /** A moving average of the estimated sizes of the messages that had to wait. */
+  #meanBytes = 0
+  readonly #bufferedBytes = (): number => this.#meanBytes * this.#waitingCount
 
   constructor(env: Environment, region: Region, tellRegion: (route: Route) => void) {
     this.#env = env
@@ -58,6 +64,8 @@ export class EnvelopeRouter implements EntityRoutes {
     this.#askTracker = AskTracker.get(env.cluster.system)
     this.#sendToRegion = tellRegion
     this.#queuedByShard = new Int32Array(env.settings.shards)
+    this.#waitingBytes = env.cluster.system.extension(WaitingBytes.extension)
+    this.#waitingBytes.buffers.add(this.#bufferedBytes)
   }
 
   /** Enables local delivery, once the region actor has started. */
@@ -191,13 +199,15 @@ export class EnvelopeRouter implements EntityRoutes {
     const { shard, entityId } = envelope
     const where = this.#region.destination(shard)
     if (where === 'Here') {
-      const isFull = this.#entities?.mustBuffer(entityId) === true && this.#isBufferFull
+      const isFull = this.#entities?.mustBuffer(entityId)
+        ? this.#isBufferFull(envelope)
+        : this.#entities?.awaitsRestart(envelope) === true && !this.#fitsHeap(envelope)
       if (isFull) links.drop(envelope, BUFFER_FULL)
       else this.deliver(envelope)
       return []
     }
     const mayForward = where !== 'Keep' && from === undefined
-    if (mayForward && !(links.hasQueueFor(where) && this.#isBufferFull))
+    if (mayForward && !(links.hasQueueFor(where) && this.#isBufferFull(envelope)))
       return [{ type: 'Forward', to: where, envelope }]
     if (from !== undefined && this.#region.awaitsBacklog(shard)) {
       this.extraCapacity++
@@ -205,13 +215,26 @@ export class EnvelopeRouter implements EntityRoutes {
     }
     // Buffer the message until the coordinator names the owner. Forwarding another node's message by this node's cached
     // owner could create a loop.
-    if (!this.#isBufferFull) return this.#region.buffer(envelope, from)
+    if (!this.#isBufferFull(envelope)) return this.#region.buffer(envelope, from)
     links.drop(envelope, BUFFER_FULL)
     return []
   }
 
-  get #isBufferFull(): boolean {
-    return this.bufferedCount >= this.#env.settings.bufferMax + this.extraCapacity
+  #isBufferFull(envelope: Envelope): boolean {
+    const countMax = this.#env.settings.bufferMax + this.extraCapacity
+    return this.bufferedCount >= countMax || !this.#fitsHeap(envelope)
+  }
+
+  #fitsHeap({ message }: Envelope): boolean {
+    // The callers of a type with an intake keep their calls, and count them in a budget of their own.
+    if (this.#waitingCount < UNWEIGHED || this.#env.type.intake !== undefined) return true
+    const bytes = estimateBytes(message)
+    this.#meanBytes += (bytes - this.#meanBytes) / 16
+    return this.#waitingBytes.admits(bytes)
+  }
+
+  get #waitingCount(): number {
+    return this.bufferedCount + (this.#entities?.parkedCount ?? 0)
   }
 
   deliver(envelope: Envelope): void {
@@ -222,6 +245,7 @@ export class EnvelopeRouter implements EntityRoutes {
   close(reason: string): void {
     if (this.#closeReason !== undefined) return
     this.#closeReason = reason
+    this.#waitingBytes.buffers.delete(this.#bufferedBytes)
     this.#env.links.dropQueued(reason)
     const waiting = this.#entities?.stopAll() ?? []
     for (const envelope of [...waiting, ...this.#region.takeAllBuffered()]) {
@@ -231,3 +255,5 @@ export class EnvelopeRouter implements EntityRoutes {
 }
 
 const BUFFER_FULL = 'ShardBufferFull'
+/** A type with fewer waiting messages is never refused for those of others. */
+const UNWEIGHED = 32

@@ -1,0 +1,172 @@
+import { FEATURES } from '@troupe/cluster/spi'
+import { defineApp, EntityType, request } from 'troupe'
+import type { ActorRef } from 'troupe/actor'
+import {
+  DurableState,
+  Effect,
+  EventSourced,
+  memoryStore,
+  type PersistenceStore,
+} from 'troupe/persistence'
+import { testApp } from 'troupe/test'
+import { describe, expect, it, vi } from 'vitest'
+import { withMethods } from '../../packages/troupe/src/store/open-store.ts'
+import { changeOfferedFeatures } from '../cluster/offered-features.ts'
+
+vi.mock('../../packages/cluster/src/security/identity.ts', { spy: true })
+
+type Command = { type: 'Add'; n: number } | { type: 'Get'; replyTo: ActorRef<number> }
+
+/** Counts the numbers that arrive in order. */
+const counter = EntityType.create<Command>('counter', ({ id, epoch }) =>
+  DurableState.behavior<Command, number>({
+    id: `counter|${id}`,
+    epoch,
+    empty: 0,
+    pipelining: true,
+    onCommand: (count, command) =>
+      command.type === 'Add'
+        ? Effect.persist(count + Number(command.n === count))
+        : Effect.reply(command.replyTo, count),
+  }),
+)
+
+async function start(store: PersistenceStore, nodes = 1, settings = {}) {
+  const app = defineApp({ name: 'shop', entities: { counter: { type: counter, settings } } })
+  const t = await testApp(app, { store, nodes, strict: false })
+  return Object.assign(t, {
+    add: (n: number) => t.client.counter('a').tell({ type: 'Add', n }),
+    get: (id = 'a') => request(t.client.counter(id), { type: 'Get' }, { attempts: 10 }),
+  })
+}
+
+describe('tells to a stored sharded actor', () => {
+  it('are all applied in order after a burst', async () => {
+    await using t = await start(memoryStore())
+    await t.get()
+
+    for (let n = 0; n < 6_000; n++) t.add(n)
+
+    expect(await t.get()).toBe(6_000)
+  })
+
+  it.each([
+    [{}, 40],
+    [{ bufferMax: 25 }, 25],
+  ])('wait while its loads fail, up to bufferMax (%j)', async (settings, kept) => {
+    let isDown = false
+    const store = memoryStore({
+      fault: ({ type }) => (isDown && type === 'Load' ? 'FailsBefore' : undefined),
+    })
+    await using t = await start(store, 1, settings)
+
+    isDown = true
+    for (let n = 0; n < 40; n++) {
+      t.add(n)
+      await t.clock.advance('1s')
+    }
+    await expect(request(t.client.counter('a'), { type: 'Get' })).rejects.toMatchObject({
+      code: 'NOT_DELIVERED',
+    })
+    isDown = false
+    await t.clock.advance('1m')
+
+    expect((await store.peek!('counter|a')).revision).toBeGreaterThan(0)
+    expect(await t.get()).toBe(kept)
+  })
+})
+
+describe('a stored sharded actor that is only read', () => {
+  const hasRecord = async (store: PersistenceStore, id: string) =>
+    (await store.load(`counter|${id}`, 0)).type === 'Fenced'
+
+  it('leaves a record only while a member lacks the feature ShardFences', async () => {
+    changeOfferedFeatures((name, features) =>
+      name === 'c' ? features - FEATURES.ShardFences : features,
+    )
+    const store = memoryStore()
+    await using t = await start(store, 3)
+    await t.get('first')
+    await t.clock.advance('5s')
+
+    await t.get('mixed')
+    await t.nodes.at(-1)!.leave()
+    await t.clock.advance('5s')
+    await t.get('upgraded')
+
+    expect([await hasRecord(store, 'mixed'), await hasRecord(store, 'upgraded')]).toEqual([
+      true,
+      false,
+    ])
+  })
+
+  it('fences the late first write of its crashed owner', async () => {
+    const inner = memoryStore()
+    let late: Parameters<PersistenceStore['write']>[0] | undefined
+    const store = withMethods(inner, {
+      write: (write) =>
+        write.id === 'counter|a' ? new Promise(() => (late = write)) : inner.write(write),
+    })
+    await using t = await start(store, 3)
+    await t.get('first')
+    await t.clock.advance('5s')
+    await t.get()
+    const owner = (await t.inspect('counter', 'a')).node
+    t.add(0)
+    await t.clock.until(() => late !== undefined)
+    t.nodes.find(({ name }) => name === owner)!.crash()
+    await t.clock.advance('30s')
+
+    expect(await t.get()).toBe(0)
+
+    expect(await hasRecord(inner, 'a')).toBe(false)
+    expect(await inner.write(late!)).toMatchObject({ type: 'Fenced' })
+  })
+})
+
+describe('an onEvent that changes its state in place', () => {
+  type State = { items: string[] }
+  type Event =
+    | { type: 'Added'; item: string }
+    | { type: 'Cleared' }
+    | { type: 'Replaced'; items: string[] }
+  type Basket = { type: 'Apply'; events: Event[]; replyTo: ActorRef<string> }
+  const shared = ['gift']
+
+  it.each<[string, (empty: State) => State, Event]>([
+    ['returns empty', (empty) => empty, { type: 'Cleared' }],
+    ['returns a shallow copy of empty', (empty) => ({ ...empty }), { type: 'Cleared' }],
+    ["keeps an event's array", (empty) => empty, { type: 'Replaced', items: shared }],
+  ])('changes no other actor if it %s', async (_, reset, first) => {
+    const empty: State = { items: ['gift'] }
+    const basket = EntityType.create<Basket>('basket', ({ id, epoch }) =>
+      EventSourced.behavior<Basket, Event, State>({
+        id: `basket|${id}`,
+        epoch,
+        empty,
+        onCommand: (_state, { events, replyTo }) =>
+          Effect.persistAll(events, ({ items }) => replyTo.tell(items.join())),
+        onEvent(state, event) {
+          if (event.type === 'Cleared') return reset(empty)
+          if (event.type === 'Replaced') return { items: event.items }
+          state.items.push(event.item)
+          return state
+        },
+      }),
+    )
+    await using t = await testApp(defineApp({ name: 'shop', entities: { basket } }), { nodes: 1 })
+    const apply = (id: string, ...events: Event[]) =>
+      request(t.client.basket(id), { type: 'Apply', events })
+
+    expect(await apply('ann', first, { type: 'Added', item: 'tea' })).toBe('gift,tea')
+    expect(await apply('bob', first)).toBe('gift')
+    await t.restart()
+
+    expect([await apply('ann'), await apply('bob'), await apply('eve')]).toEqual([
+      'gift,tea',
+      'gift',
+      'gift',
+    ])
+    expect([empty.items, shared]).toEqual([['gift'], ['gift']])
+  })
+})
