@@ -22,3 +22,9 @@ it.each([
     `ads.yaml is not valid ${place}; save it as UTF-8`,
   )
 })
+
+it.each(['fffe000074000000', '0000feff00000074'])('decodeText names UTF-32 in %s', (hex) => {
+  expect(() => decodeText(Buffer.from(hex, 'hex'), 'a.csv')).toThrow(
+    'a.csv is in UTF-32; save it as UTF-8',
+  )
+})

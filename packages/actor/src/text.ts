@@ -10,6 +10,9 @@ import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
  * message starts with `source`, such as the name of a file.
  */
 export function decodeText(bytes: Uint8Array, source: string): string {
+  // The mark of UTF-32LE begins with that of UTF-16LE.
+  if (['fffe0000', '0000feff'].includes(bytes.subarray(0, 4).toHex()))
+    throw new TypeError(`${source} is in UTF-32; save it as UTF-8`)
   const encoding = getBOMEncoding(bytes) ?? 'utf-8'
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)

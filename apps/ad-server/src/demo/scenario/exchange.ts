@@ -20,15 +20,19 @@ export function readExchange(
   cpm: { readonly text: string; readonly tally: RowTally },
   cpc: { readonly text: string; readonly tally: RowTally },
 ): Exchange | undefined {
-  const prices = readValueRows(cpm.text, HOUR_MS, cpm.tally, ({ value }) => {
-    if (microsOfDollars(value) < CPM_MICROS_MIN) return 'CPM below $0.001'
-    return microsOfDollars(value) > CPM_MICROS_MAX ? 'CPM above $1000' : undefined
+  const prices = readValueRows(cpm.text, HOUR_MS, cpm.tally, {
+    check: ({ value }) => {
+      if (microsOfDollars(value) < CPM_MICROS_MIN) return 'CPM below $0.001'
+      return microsOfDollars(value) > CPM_MICROS_MAX ? 'CPM above $1000' : undefined
+    },
   })
   const cpmOfHour = new Map(prices.map(({ at, value }) => [hourOf(at), value]))
   const rateOf = (at: number, cpc: number) => (cpmOfHour.get(hourOf(at)) ?? NaN) / (1_000 * cpc)
-  const perClick = readValueRows(cpc.text, HOUR_MS, cpc.tally, ({ at, value }) => {
-    if (!cpmOfHour.has(hourOf(at))) return 'no CPM for this hour'
-    return rateOf(at, value) <= 1 ? undefined : 'more clicks than impressions'
+  const perClick = readValueRows(cpc.text, HOUR_MS, cpc.tally, {
+    check: ({ at, value }) => {
+      if (!cpmOfHour.has(hourOf(at))) return 'no CPM for this hour'
+      return rateOf(at, value) <= 1 ? undefined : 'more clicks than impressions'
+    },
   })
   if (prices.length === 0 || perClick.length === 0) return undefined
   const bids = prices.map(({ at, value }) => ({ at, value: microsOfDollars(value) }))

@@ -47,6 +47,33 @@ it('readValueRows throws on an ambiguous number such as 1,234, or an ambiguous v
   )
 })
 
+const volumeOf = (...figures: string[]) => {
+  const rows = figures.map((figure, i) => `2024-01-01 00:${10 + 5 * i};${figure}`)
+  return readVolume([{ text: `time;views\n${rows.join('\n')}`, tally: new RowTally('v.csv') }])
+}
+
+it.each(['7', '95', '950', '4100'])(
+  'readVolume throws on 3.200 beside %s, and names the line, the value and the fix',
+  (plain) => {
+    expect(() => volumeOf(plain, '3.200')).toThrow(
+      'v.csv:3: the number 3.200 is ambiguous; remove the thousands separators, or give a fraction four decimals',
+    )
+  },
+)
+
+it('readVolume accepts a column of numbers such as 3.200, because both readings give the same series', () => {
+  const [asWritten, inFull] = [volumeOf('3.200', '0', '1.600'), volumeOf('3200', '0', '1600')]
+  for (const minutes of [10, 15, 20]) {
+    const at = hour(0) + minutes * 60_000
+    expect(asWritten!.volume.at(at)).toBeCloseTo(inFull!.volume.at(at))
+  }
+})
+
+it('readValueRows reads a price of 3.125 beside one of 3', () => {
+  const prices = read(`time,cpm\n${T},3.125\n2024-01-01 02:00,3`)
+  expect(prices.map(({ value }) => value)).toEqual([3.125, 3])
+})
+
 it('readWeblog counts page views, ignoring query strings, style sheets and bots', () => {
   const firefox = 'Mozilla/5.0 (X11; Linux x86_64) Firefox/120.0'
   const rows = [

@@ -140,19 +140,23 @@ export function timeOf(text: string): number | undefined {
 
 /**
  * Returns a parser for a column's numbers, inferring the decimal mark from all rows. The parser returns NaN for
- * anything but a number >= 0.
+ * anything but a number >= 0. With `isCount`, values of any size may stand side by side, which is not so for prices.
  */
 export function numberReader(
   rows: readonly Row[],
   column: number,
   file: string,
+  isCount: boolean,
 ): (text: string) => number {
   const texts = rows.map(({ cells }) => cells[column] ?? '')
   const readable = (read: typeof withPoint): number =>
     texts.filter((text) => read(text) >= 0).length
   const lead = readable(withPoint) - readable(withComma)
-  // If the column has plain three-digit values such as 950, then the point in 1.050 may be a thousands separator.
-  const isGrouped = texts.some((text) => /^\d{3}$/.test(text))
+  // Beside a price of 950, or any plain count but 0, the point in 1.050 may be a thousands separator. Without such a
+  // count, the two readings differ by one factor, which `readVolume` divides out.
+  const isGrouped = texts.some((text) =>
+    isCount ? withPoint(text) > 0 && withPoint(text) === withComma(text) : /^\d{3}$/.test(text),
+  )
   const unclear = texts.findIndex(
     (text) => (isGrouped || text.includes(',')) && Math.abs(withPoint(text) - withComma(text)) > 0,
   )
@@ -160,7 +164,7 @@ export function numberReader(
     throw unreadable(
       file,
       rows[unclear]?.line ?? 1,
-      `the number ${texts[unclear]} is ambiguous; expected a decimal point and no thousands separators`,
+      `the number ${texts[unclear]} is ambiguous; remove the thousands separators, or give a fraction four decimals`,
     )
   return lead >= 0 ? withPoint : withComma
 }

@@ -2,19 +2,24 @@ import type { RowTally } from './row-tally.ts'
 import { got, numberReader, readTable, TIME_FORM, TIME_NAMES, timeOf } from './table.ts'
 import type { Sample } from './time-series.ts'
 
-/**
- * Reads `timestamp,value` rows with values >= 0, at most one per `stepMs`. `check` may return a reason to refuse a row.
- */
+interface ValueOptions {
+  /** Whether the values are counts, and not prices. */
+  readonly isCount?: boolean
+  /** Returns a reason to refuse a row, or undefined. */
+  readonly check?: (sample: Sample) => string | undefined
+}
+
+/** Reads `timestamp,value` rows with values >= 0, at most one per `stepMs`. */
 export function readValueRows(
   text: string,
   stepMs: number,
   tally: RowTally,
-  check: (sample: Sample) => string | undefined = () => undefined,
+  { isCount = false, check }: ValueOptions = {},
 ): Sample[] {
   const samples: Sample[] = []
   const steps = new Set<number>()
   const rows = readTable(text, COLUMNS, tally)
-  const numberOf = numberReader(rows, 1, tally.file)
+  const numberOf = numberReader(rows, 1, tally.file, isCount)
   for (const {
     line,
     cells: [time = '', figure = ''],
@@ -29,7 +34,7 @@ export function readValueRows(
       continue
     }
     const step = Math.floor(sample.at / stepMs)
-    const fault = steps.has(step) ? 'a second row for the same time' : check(sample)
+    const fault = steps.has(step) ? 'a second row for the same time' : check?.(sample)
     if (fault !== undefined) {
       tally.malformed(
         line,

@@ -16,7 +16,7 @@ export interface RecordedVolume {
 export function readVolume(
   files: readonly { readonly text: string; readonly tally: RowTally }[],
 ): RecordedVolume | undefined {
-  const all = files.map(({ text, tally }) => readValueRows(text, STEP_MS, tally))
+  const all = files.map(({ text, tally }) => readValueRows(text, STEP_MS, tally, { isCount: true }))
   const [first] = all
   if (first === undefined || all.some((samples) => samples.length === 0)) return undefined
   const series = all.map((samples) => new TimeSeries(samples, STEP_MS))
