@@ -78,22 +78,26 @@ describe('a group router', () => {
     expect(await heard.receiveMessages(100)).toEqual(expected)
   })
 
-  it('buffers up to 10,000 messages before the first receptionist listing, and drops the rest as dead letters', async () => {
+  it('buffers up to 250,000 messages before the first receptionist listing, and drops the rest as dead letters', async () => {
     await using kit = ActorTestKit.create()
-    const { heard } = await withWorkers(kit, 'a')
+    const all: number[] = []
+    const numbers = ServiceKey.create<number>('numbers')
+    const worker = Behaviors.receive<number>((number) => {
+      all.push(number)
+      return Behaviors.same
+    })
+    Receptionist.get(kit.system).register(numbers, kit.spawn(worker))
     // What is in the mailbox before the router starts comes before any listing.
     kit.spawn(
-      Behaviors.setup<Job>((context) => {
-        for (let i = 0; i < 10_003; i++) context.self.tell(work(String(i)))
-        return Routers.group(jobs)
+      Behaviors.setup<number>((context) => {
+        for (let i = 0; i < 250_003; i++) context.self.tell(i)
+        return Routers.group(numbers)
       }),
     )
 
     await kit.settle()
 
-    const all = await heard.receiveMessages(10_000)
-    expect(all[0]).toBe('a0')
-    expect(all.at(-1)).toBe('a9999')
+    expect([all.length, all.every((each, i) => each === i)]).toEqual([250_000, true])
     expect(kit.deadLetters.map(({ reason }) => reason)).toEqual(Array(3).fill('StashFull'))
     expect(kit.system.deadLetters.counts.get('StashFull')).toBe(3)
   })
@@ -103,7 +107,7 @@ describe('a group router', () => {
     let asked: Promise<unknown> | undefined
     kit.spawn(
       Behaviors.setup<Job | { readonly replyTo: ActorRef<never> }>(({ self }) => {
-        for (let i = 0; i < 10_000; i++) self.tell(work(String(i)))
+        for (let i = 0; i < 250_000; i++) self.tell(work(String(i)))
         asked = self.ask((replyTo) => ({ replyTo }), { timeoutMs: 1_000 }).catch((error) => error)
         return Routers.group(jobs as ServiceKey<unknown>)
       }),

@@ -110,21 +110,26 @@ describe('a topic', () => {
     expect(kit.logs.withPhrase('dead letter')).toEqual([])
   })
 
-  it('buffers up to 10,000 messages until it has discovered the other topic instances, and drops the rest', async () => {
+  it('buffers up to 250,000 messages until it has discovered the other topic instances, and drops the rest', async () => {
     await using kit = ActorTestKit.create()
-    const one = kit.createProbe<number>()
+    const numbers: number[] = []
+    const subscriber = kit.spawn(
+      Behaviors.receive<number>((number) => {
+        numbers.push(number)
+        return Behaviors.same
+      }),
+    )
     kit.spawn(
       Behaviors.setup<TopicCommand<number>>((context) => {
-        context.self.tell({ type: 'Subscribe', subscriber: one.ref })
-        for (let i = 0; i < 10_002; i++) publish(context.self, i)
+        context.self.tell({ type: 'Subscribe', subscriber })
+        for (let i = 0; i < 250_002; i++) publish(context.self, i)
         return Topic.create('numbers')
       }),
     )
 
-    const numbers = await one.receiveMessages(10_000)
+    await kit.settle()
 
-    expect(numbers.every((each, i) => each === i)).toBe(true)
-    await one.expectNoMessage()
+    expect([numbers.length, numbers.every((each, i) => each === i)]).toEqual([250_000, true])
     expect(reasons(kit)).toEqual(['StashFull', 'StashFull'])
   })
 

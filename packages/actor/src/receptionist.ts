@@ -115,3 +115,9 @@ const extension: Extension<ReceptionistCore> = {
   name: 'receptionist',
   create: (system) => new ReceptionistCore(system),
 }
+
+/**
+ * How many messages a group router or topic buffers until its first listing. That listing queues behind a burst that
+ * is sent right after the spawn, so the buffer takes as large a burst as a link does.
+ */
+export const BEFORE_LISTING_MAX = 250_000

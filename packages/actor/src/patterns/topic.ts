@@ -2,7 +2,7 @@ import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import type { Behavior } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
-import { Receptionist } from '../receptionist.ts'
+import { BEFORE_LISTING_MAX, Receptionist } from '../receptionist.ts'
 import { type Listing, ServiceKey } from '../receptionist/messages.ts'
 import { internal, isSharded } from '../refs/internal-ref.ts'
 import { predecessorsOf } from '../refs/succession.ts'
@@ -42,7 +42,7 @@ export const Topic: {
    *
    * Delivery is best effort: nothing is kept for later subscribers, and an instance's first subscriber misses remote
    * messages until the other instances discover it. Messages without subscribers are only counted
-   * (`system.deadLetters.suppressed`, NoSubscribers). Until the first listing of instances, up to 10,000 messages are
+   * (`system.deadLetters.suppressed`, NoSubscribers). Until the first listing of instances, up to 250,000 messages are
    * buffered, and further ones become dead letters (StashFull).
    */
   create<M>(name: string): Behavior<TopicCommand<M>>
@@ -122,7 +122,7 @@ class TopicInstance<M> {
   start(): Behavior<InstanceCommand<M>> {
     this.#receptionist.subscribe(this.#key, this.#listingAdapter)
     const { self, system } = this.#context
-    const stash = this.#context.stash(STASHED_MAX)
+    const stash = this.#context.stash(BEFORE_LISTING_MAX)
     const ready = this.#behavior((message) => this.#publish(message.message))
     return this.#behavior(
       (message) => {
@@ -268,7 +268,6 @@ class TopicInstance<M> {
   }
 }
 
-const STASHED_MAX = 10_000
 /** Keeps a `ShardedSubscribers` reply far below the message size limit, even with the longest ids. */
 const REPLY_SUBSCRIBERS_MAX = 100
 const SWEEP_MS = 60_000

@@ -2,7 +2,7 @@ import type { ActorRef } from '../actor-ref.ts'
 import type { Behavior } from '../behavior.ts'
 import { Behaviors, type OnSignal } from '../behaviors.ts'
 import type { Listing, ServiceKey } from '../receptionist/messages.ts'
-import { ReceptionistCore } from '../receptionist.ts'
+import { BEFORE_LISTING_MAX, ReceptionistCore } from '../receptionist.ts'
 import { internal } from '../refs/internal-ref.ts'
 import { checkKnownOptions } from '../system/unknown-name.ts'
 import { Routees } from './routees.ts'
@@ -26,7 +26,7 @@ export function groupRouter<M>(key: ServiceKey<M>, options: GroupRouterOptions<M
     const { deadLetters } = context.system
     const receptionist = ReceptionistCore.of(context.system)
     const routees = new Routees(context, strategy, broadcast)
-    const stash = context.stash(STASHED_MAX)
+    const stash = context.stash(BEFORE_LISTING_MAX)
     /** The latest unapplied listing. Applying it lazily makes a burst of listings cost one update. */
     let fresh: Listing<M> | undefined
     const listings = context.messageAdapter<Listing<M>>((listing) => new ListingChanged(listing))
@@ -79,5 +79,3 @@ class ListingChanged<in out M> {
     this.listing = listing
   }
 }
-
-const STASHED_MAX = 10_000

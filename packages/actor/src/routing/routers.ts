@@ -15,7 +15,7 @@ export const Routers: {
   pool<M>(size: number, behavior: Behavior<M>, options?: PoolRouterOptions<NoInfer<M>>): Behavior<M>
   /**
    * Creates a router over the local and remote actors registered with the receptionist under `key`. Until the first
-   * listing, up to 10,000 messages are buffered, and further ones become dead letters (StashFull). Without routees,
+   * listing, up to 250,000 messages are buffered, and further ones become dead letters (StashFull). Without routees,
    * messages become dead letters (NoRoutees), and asks fail immediately (NO_ROUTEES). A message to a routee that has
    * just stopped also becomes a dead letter.
    */
