@@ -105,6 +105,7 @@ describe('a group router', () => {
   it('fails an ask at once when its buffer is full before the first receptionist listing', async () => {
     await using kit = ActorTestKit.create()
     let asked: Promise<unknown> | undefined
+    Receptionist.get(kit.system).register(jobs, kit.spawn(Behaviors.ignore))
     kit.spawn(
       Behaviors.setup<Job | { readonly replyTo: ActorRef<never> }>(({ self }) => {
         for (let i = 0; i < 250_000; i++) self.tell(work(String(i)))
