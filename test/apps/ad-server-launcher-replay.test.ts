@@ -44,6 +44,18 @@ describe('a folder of recorded traffic to replay', () => {
     )
   })
 
+  it.each([
+    ['with', '\uFEFF', 'is in UTF-32'],
+    ['without', '', 'is in UTF-16 or UTF-32 without a byte order mark'],
+  ])('is refused if a file is in UTF-32 %s a mark, with the cause', async (_, mark, cause) => {
+    const folder = folderWith(GOOD)
+    const codes = Uint32Array.from(`${mark}time\tpath\n`, (character) => character.charCodeAt(0))
+    writeFileSync(join(folder, 'weblog/requests.tsv'), codes)
+    await expect(readRecordings(folder)).rejects.toThrow(
+      `weblog/requests.tsv ${cause}; save it as UTF-8`,
+    )
+  })
+
   it('is read with each row either used or refused for a stated reason', async () => {
     const folder = folderWith(GOOD)
     const drive = replayDrive(folder, await readRecordings(folder), { slotsPerDay: 1_000 })

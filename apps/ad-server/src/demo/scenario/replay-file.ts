@@ -29,7 +29,15 @@ async function read(folder: string, file: string): Promise<RecordedFile> {
   const bytes = await readFile(join(folder, file)).catch((cause: unknown) => {
     throw unreadable(folder, file, cause)
   })
-  return { file, text: textOf(bytes, `--replay ${folder}: ${file}`, 'REPLAY_UNREADABLE') }
+  const source = `--replay ${folder}: ${file}`
+  const text = textOf(bytes, source, 'REPLAY_UNREADABLE')
+  // Such a file can be valid UTF-8. Only its first two characters count, because a crash can leave NULs in any log.
+  if (/^\0{0,3}[^\0]\0{1,3}[^\0]\0/.test(text))
+    throw new AdServerError(
+      'REPLAY_UNREADABLE',
+      `${source} is in UTF-16 or UTF-32 without a byte order mark; save it as UTF-8`,
+    )
+  return { file, text }
 }
 
 async function list(
