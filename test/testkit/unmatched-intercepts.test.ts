@@ -51,6 +51,17 @@ describe.each(Object.entries({ ...SINGLE, ...SEARCHES }))('intercept under %s', 
     )
   })
 
+  it('fails the test if it ends while a callback still waits for a match', async () => {
+    const result = test((kit) => {
+      kit.intercept({ type: 'Pay' }).then(
+        (held) => held.drop(),
+        () => {},
+      )
+      return send(kit, 'Charge')
+    })
+    await expect(result).rejects.toThrow("no message matched intercept({ type: 'Pay' })")
+  })
+
   it('passes if only one of several calls with the same filter matches', async () => {
     const result = test((kit) => {
       void kit.intercept({ type: 'Charge' })

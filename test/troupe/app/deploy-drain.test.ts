@@ -52,3 +52,17 @@ it('t.deploy refuses new requests after the drain, finishes an open one, and cut
   expect(await Promise.all([slow, endless])).toEqual(['done', 'cut off'])
   await deployed
 })
+
+it('t.deploy does not wait for a response that is complete, but that the test has not read', async () => {
+  const app = defineApp({ name: 'shop', http: () => (_, response) => response.end('done') })
+  await using t = await testApp(app, { nodes: 1 })
+  const response = await t.fetch('/')
+  const { coordinatedShutdown } = t.nodes[0].system
+
+  const deployed = t.deploy(app)
+  await t.clock.advance(5_100)
+
+  expect(coordinatedShutdown.phase).not.toBe('service-requests-done')
+  await deployed
+  expect(await response.text()).toBe('done')
+})

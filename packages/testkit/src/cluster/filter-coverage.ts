@@ -5,7 +5,7 @@ export interface FilterUse {
   readonly text: string
   /** The stack frame of the call. */
   readonly line: string
-  /** Whether it has matched, or been awaited. An awaited one fails by itself. */
+  /** Whether it has matched, or the test has got its failure by awaiting it. */
   isUsed: boolean
 }
 

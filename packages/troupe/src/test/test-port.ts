@@ -15,10 +15,11 @@ export class TestPort implements HttpServer {
 
   accept(connection: Duplex): void {
     this.#connections.add(connection)
-    connection.once('close', () => {
-      this.#connections.delete(connection)
-      if (this.#connections.size === 0) this.#onClosed?.()
-    })
+    const onDone = (): void => {
+      if (this.#connections.delete(connection) && this.#connections.size === 0) this.#onClosed?.()
+    }
+    // A connection whose response is complete stays open until the test reads it, which it need not do.
+    connection.once('finish', onDone).once('close', onDone)
   }
 
   close(onClosed: () => void): void {
