@@ -71,3 +71,23 @@ describe.each(Object.entries(KITS))('the global fetch under %s', (_, onNode) => 
     expect(seen).toEqual(['1000000 after 0', '1000000 after 4000', '1000000 after 9000'])
   })
 })
+
+it('a test that stops during the pause of a mock lets that mock close, and wakes no crashed caller', async () => {
+  const server = createServer((_, response) => setTimeout(() => response.end(), 60_000))
+  onTestFinished(() => server.close().closeAllConnections())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  let isAwake = false
+  const caller = entity('caller', {
+    state: {},
+    methods: { run: () => void fetch(url).finally(() => (isAwake = true)) },
+  })
+  const t = await testApp(defineApp({ name: 'mocks', entities: { caller } }), { nodes: 1 })
+  await t.client.caller('1').run()
+
+  await t.stop()
+
+  await once(server.close(), 'close')
+  await sleep(20)
+  expect(isAwake).toBe(false)
+})

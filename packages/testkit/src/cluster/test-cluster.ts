@@ -257,6 +257,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
   stop(): void {
     const filters = this.world.messages.endTest()
     for (const node of this.nodes) node.crash()
+    internalsOf(this.world).sockets.hangUpOnMocks()
     const failure = new FilterCoverage().add(filters).failure('this test')
     if (failure !== undefined) throw failure
   }
