@@ -62,9 +62,9 @@ it.each(['Bun', 'Deno'])(
 
 it.each([
   ['cli/main', ['commander']],
-  ['cli/remote', []],
-  ['cli/dev', ['dotenv']],
-  ['launcher/front', ['@hono', 'hono', 'httpxy', 'ws']],
+  ['cli/remote', ['@troupe/actor/text']],
+  ['cli/dev', ['@troupe/actor/text', 'dotenv']],
+  ['launcher/front', ['@hono', '@troupe/actor/text', 'hono', 'httpxy', 'ws']],
 ])('the entry point %s statically imports only the packages %j', async (entry, expected) => {
   const packages = new Set()
   await build({
@@ -79,7 +79,7 @@ it.each([
           plugin.onResolve({ filter: /./ }, ({ kind, path }) => {
             if (kind === 'dynamic-import' || path.startsWith('node:')) return { external: true }
             if (kind === 'entry-point' || path.startsWith('.')) return undefined
-            packages.add(path.split('/')[0])
+            packages.add(path.startsWith('@troupe/') ? path : path.split('/')[0])
             return { external: true }
           }),
       },

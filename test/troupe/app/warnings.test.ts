@@ -9,7 +9,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest'
 
 class Money {
   cents = 5
-  get euros() {
+  euros() {
     return this.cents / 100
   }
 }
@@ -145,14 +145,14 @@ describe.each([1, 3])('a class instance in a message (%i nodes)', (nodes) => {
     expect(await warningsOf({ type: 'Pay', amount })).toEqual([])
   })
 
-  it('is reported once if serialization would lose an inherited getter, even when it is nested in another instance', async () => {
+  it('is reported once if serialization would lose an inherited method, even when it is nested in another instance', async () => {
     const amount = [new Line(), Object.assign(new Line(), { price: new Price() })]
     expect(await warningsOf({ type: 'Pay', amount })).toEqual([
       expect.stringContaining('value.amount[1].price loses its class Price'),
     ])
   })
 
-  it('is reported if it is sent as a reply and serialization would lose a getter', async () => {
+  it('is reported if it is sent as a reply and serialization would lose a method', async () => {
     expect(await warningsOf({ type: 'Quote' })).toEqual([expect.stringContaining('class Money')])
   })
 

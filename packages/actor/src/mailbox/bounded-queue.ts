@@ -1,6 +1,5 @@
 import { isUserMessage, PipedResult } from './runtime-entry.ts'
 import type { SpawnOptions } from '../behavior.ts'
-import type { ActorCell } from '../cell/actor-cell.ts'
 import type { MailboxQueue } from './ring.ts'
 
 /**
@@ -9,19 +8,19 @@ import type { MailboxQueue } from './ring.ts'
  *
  * A separate class spares unbounded mailboxes the capacity check.
  */
-export class BoundedQueue implements MailboxQueue {
+export class BoundedQueue<Owner = unknown> implements MailboxQueue {
   readonly #queue: MailboxQueue
   #capacity: number
   readonly #overflowStrategy: SpawnOptions['overflow']
-  protected readonly owner: ActorCell
-  readonly #drop: (owner: ActorCell, entry: unknown) => void
+  protected readonly owner: Owner
+  readonly #drop: (owner: Owner, entry: unknown) => void
 
   constructor(
     queue: MailboxQueue,
     capacity: number,
     overflow: SpawnOptions['overflow'],
-    owner: ActorCell,
-    drop: (owner: ActorCell, entry: unknown) => void,
+    owner: Owner,
+    drop: (owner: Owner, entry: unknown) => void,
   ) {
     this.#queue = queue
     this.#capacity = capacity

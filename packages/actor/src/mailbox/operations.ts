@@ -31,7 +31,7 @@ export function nextEntry({ firstMessage, queue }: ActorCell): unknown {
 export function setMailboxCapacity(
   cell: ActorCell,
   capacity: number,
-  Queue: typeof BoundedQueue = BoundedQueue,
+  Queue: typeof BoundedQueue<ActorCell> = BoundedQueue,
 ): void {
   if (cell.queue instanceof BoundedQueue) return
   const queue = cell.queue ?? new Ring()

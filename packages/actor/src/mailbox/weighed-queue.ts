@@ -1,9 +1,12 @@
+import type { ActorSystem } from '../actor-system.ts'
 import { BoundedQueue } from './bounded-queue.ts'
 import { messageOf } from './runtime-entry.ts'
 import { estimateBytes, WaitingBytes } from './waiting-bytes.ts'
 
 /** The mailbox of a stored actor. Beyond a few messages, it also counts against the system's `WaitingBytes`. */
-export class WeighedQueue extends BoundedQueue {
+export class WeighedQueue<
+  Owner extends { readonly system: ActorSystem },
+> extends BoundedQueue<Owner> {
   /** This queue's share of `WaitingBytes`. */
   #bytes = 0
 
