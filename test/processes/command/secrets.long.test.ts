@@ -130,9 +130,24 @@ it('a failed start logs its reason, and neither the log nor the error has a secr
     const failures = lines.filter((line) => line.includes('the node failed to start'))
     expect
       .soft(failures.map((line) => JSON.parse(line).reason))
-      .toEqual([(error as Error)?.message])
+      .toEqual([(error as Error)?.message.replace(':password@', ':***@')])
     expect.soft(leaks([shown(error), ...lines.splice(0)].join('\n'))).toEqual([])
   }
+})
+
+it("the log of a failed start masks a password in the error of the app's dependency", async () => {
+  const lines: string[] = []
+  const logger = pino({}, { write: (line) => void lines.push(line) })
+  const db = () => Promise.reject(new Error(`cannot connect to ${STORES[0]}`))
+
+  const started = start(defineApp({ name: 'shop', deps: { db } }), {
+    store: join(folder, 'dependency'),
+    logger,
+  })
+
+  await expect(started).rejects.toThrow('cannot connect')
+  expect(lines.join()).toContain('cannot connect to postgresql://shop:***@')
+  expect(leaks(lines.join('\n'))).toEqual([])
 })
 
 describe.skipIf(programs === undefined)('a running node', () => {
