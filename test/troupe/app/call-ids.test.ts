@@ -58,6 +58,17 @@ async function start(options: { keepsFailures?: boolean } = {}) {
       await self.call(wallet, 'w').look()
       throw new Error('the provider is down')
     },
+    async timeOut(self, refunds = false) {
+      runs++
+      await self.call(wallet, 'w').add(-1)
+      await self.call(wallet, 'w').add(-1)
+      try {
+        await self.call(stuck, 's', { timeout: 500 }).hang()
+      } catch (error) {
+        if (refunds) await self.call(wallet, 'w').add(2)
+        throw error
+      }
+    },
     failAlone: () => (runs++, soldOut()),
   } satisfies Record<string, (self: import('troupe').Self<number>) => unknown>
   const stuck = entity('stuck', { state: 0, methods: { hang: () => new Promise<void>(() => {}) } })
@@ -215,6 +226,25 @@ describe('a call with an idempotency key that fails after its nested call has ch
 
       expect(s.runs()).toBe(runs)
       s.t.errors.length = 0
+    },
+  )
+
+  it.each([
+    [true, {}, 1],
+    [true, { keepsFailures: true }, 1],
+    [true, { keepsFailures: false }, 2],
+    [false, {}, 2],
+    [false, { keepsFailures: true }, 2],
+  ])(
+    'gets the timeout of a nested call again only if the method refunded after it (refunds: %s, options: %j, runs of the method: %i)',
+    async (refunds, options, runs) => {
+      await using s = await start(options)
+      const cart = s.t.client.cart('c', { idempotencyKey: 'k' })
+
+      for (const _ of [1, 2])
+        await expect(cart.timeOut(refunds)).rejects.toMatchObject({ code: 'CALL_TIMED_OUT' })
+
+      expect(s.runs()).toBe(runs)
     },
   )
 

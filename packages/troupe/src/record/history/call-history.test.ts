@@ -191,6 +191,7 @@ describe('CallHistory', () => {
         hasReadCallId: false,
         hasNestedChange: true,
         hasChangedTwice: false,
+        isCutShort: false,
         keepsFailures: false,
       },
     },

@@ -26,6 +26,7 @@ const none = {
   hasCalled: false,
   hasNestedChange: false,
   hasChangedTwice: false,
+  isCutShort: false,
   keepsFailures: false,
 }
 const nested = { ...none, hasCalled: true, hasNestedChange: true }
@@ -38,8 +39,13 @@ const RUNS = {
   'refuses after a change': [failure, false, once],
   'throws after a change': [error, false, once],
   'throws after two changes': [error, false, twice],
-  'times out after two changes': [timeout, false, twice],
-  'times out with keepsFailures': [timeout, false, { ...twice, keepsFailures: true }],
+  'times out after two changes': [timeout, false, { ...twice, isCutShort: true }],
+  'refunds after a timeout': [timeout, false, twice],
+  'times out with keepsFailures': [
+    timeout,
+    false,
+    { ...twice, isCutShort: true, keepsFailures: true },
+  ],
   reads: [result, false, undefined],
   'reads much': [{ ...result, value: 'x'.repeat(5_000) }, false, undefined],
   writes: [result, true, undefined],
@@ -73,6 +79,7 @@ it.each([
   ['keyed', 'throws after a change', 'Volatile', ''],
   ['keyed', 'throws after two changes', 'CoveredByReceipt', 'key:k 1455'],
   ['keyed', 'times out after two changes', 'Volatile', ''],
+  ['keyed', 'refunds after a timeout', 'CoveredByReceipt', 'key:k 1455'],
   ['keyed', 'times out with keepsFailures', 'Volatile', ''],
   ['keyed', 'writes', 'CoveredByReceipt', 'key:k 1440'],
   ['keyed', 'changes another and fails', 'Volatile', ''],
