@@ -3,6 +3,7 @@ import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { assert, describe, expect, it } from 'vitest'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
+import { USE_PERIOD_MS } from '../../../packages/troupe/src/record/protocol.ts'
 import { complaints, sleep } from './watched-store.ts'
 
 async function start(options: { nodes: 1 | 3; identity?: string }) {
@@ -17,6 +18,7 @@ async function start(options: { nodes: 1 | 3; identity?: string }) {
     state: 0,
     methods: {
       draw,
+      drawOther: draw,
       nested: (self): Promise<void> => self.call(list, 'a').draw(),
       send: (self): void => self.send(list, 'a').draw(),
       remind: (self) => self.remind('draw', 0, { every: '1h' }),
@@ -93,6 +95,27 @@ describe('self.uuid()', () => {
     },
   )
 
+  it.each(['keyed call', 'nested call'])(
+    'is the same when a failed %s is repeated in the next period, and new when its key is used again',
+    { tags: 'long' },
+    async (way) => {
+      await using t = await start({ nodes: 1 })
+      t.hooks.afterFirstRun = () => assert.fail('the provider is down')
+      const draw = WAYS[way]!
+      await t.clock.advance(2 * USE_PERIOD_MS - (t.clock.now() % USE_PERIOD_MS) - 600_000)
+
+      await expect(draw(t)).rejects.toThrow('is down')
+      await t.clock.advance('1h')
+      await t.restart()
+      await draw(t)
+      await t.clock.advance('1460m')
+      await draw(t)
+
+      expect(t.runs[1]).toEqual(t.runs[0])
+      expect(new Set(t.runs.flat()).size).toBe(4)
+    },
+  )
+
   it('is the same when a keyed call runs again after a failure', async () => {
     await using t = await start({ nodes: 1 })
     t.hooks.afterFirstRun = () => assert.fail('the provider is down')
@@ -101,6 +124,16 @@ describe('self.uuid()', () => {
     await draw(t).catch(() => draw(t))
 
     expect(t.runs).toEqual([t.runs[0], t.runs[0]])
+  })
+
+  it('is new when the key of a failed call is used for another method', async () => {
+    await using t = await start({ nodes: 1 })
+    t.hooks.afterFirstRun = () => assert.fail('the provider is down')
+    const list = t.client.list('a', { idempotencyKey: 'k' })
+
+    await list.draw().catch(() => list.drawOther())
+
+    expect(new Set(t.runs.flat()).size).toBe(4)
   })
 
   it('does not follow from what the caller has sent', async () => {
