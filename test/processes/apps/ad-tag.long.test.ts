@@ -98,6 +98,21 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     expect(served).toEqual(['top', 'side'])
   })
 
+  it.each(['display: none', 'visibility: hidden', 'opacity: 0'])(
+    'requests no ad for a slot in a frame with the style %s',
+    async (style) => {
+      const { page, served, filled } = await open(
+        `<iframe id="side" style="${style}" srcdoc='${tag('side')}'></iframe>${tag('top')}`,
+      )
+      await filled(1)
+      await sleep(500)
+      expect(served).toEqual(['top'])
+
+      await page.evaluate('side.removeAttribute("style")')
+      await expect.poll(() => served, { timeout: 30_000 }).toEqual(['top', 'side'])
+    },
+  )
+
   it.each([
     ['far below the window', `<div style="height: 5000px"></div><p id="side">${tag('side')}</p>`],
     [
