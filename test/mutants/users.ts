@@ -146,8 +146,8 @@ export const userMutants: readonly Mutant[] = [
   mutant(
     'a retry gets other UUIDs',
     'entity/transaction',
-    '${this.#uuidCount++}',
-    '${this.#newId()}',
+    'this.#uuidCount++',
+    'this.#newId()',
     BANK,
   ),
 ]
