@@ -136,6 +136,15 @@ describe('an onEvent that changes its state in place', () => {
   it.each<[string, (empty: State) => State, Event]>([
     ['returns empty', (empty) => empty, { type: 'Cleared' }],
     ['returns a shallow copy of empty', (empty) => ({ ...empty }), { type: 'Cleared' }],
+    [
+      'changes a shallow copy of empty at once',
+      (empty) => {
+        const state = { ...empty }
+        state.items.push('bag')
+        return { items: state.items.slice(0, 1) }
+      },
+      { type: 'Cleared' },
+    ],
     ["keeps an event's array", (empty) => empty, { type: 'Replaced', items: shared }],
   ])('changes no other actor if it %s', async (_, reset, first) => {
     const empty: State = { items: ['gift'] }

@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest'
+import { undoingChanges } from './undo-changes.ts'
+
+it('undoingChanges restores each kind of container in place, also after a throw', () => {
+  const create = () => ({
+    list: [{ n: 1 }, { n: 2 }],
+    set: new Set([1]),
+    map: new Map([['a', [1]]]),
+    fields: { kept: 1 } as Record<string, number>,
+  })
+  const empty = create()
+  const { list } = empty
+
+  const fail = () =>
+    undoingChanges(empty, () => {
+      empty.list.shift()!.n++
+      empty.set.add(2)
+      empty.map.set('b', []).get('a')!.push(2)
+      delete empty.fields['kept']
+      empty.fields['added'] = 2
+      throw new Error('in the fold')
+    })
+
+  expect(fail).toThrow('in the fold')
+  expect(empty).toEqual(create())
+  expect(empty.list).toBe(list)
+})
