@@ -24,6 +24,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
       const send = (contentType: string, body: string) => route.fulfill({ contentType, body })
       paths.push(pathname)
       if (pathname === '/') return send('text/html', `<!doctype html>${html}`)
+      if (pathname === '/frame') return send('text/html', `<!doctype html><body>${tag('side')}`)
       if (pathname.endsWith('.js')) return route.fulfill({ path: pageFile('ad.js') })
       if (pathname.endsWith('.css')) {
         await expect.poll(() => paths, { timeout: 30_000 }).toContain('/v1/ad.js')
@@ -102,7 +103,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     'requests no ad for a slot in a frame with the style %s',
     async (style) => {
       const { page, served, filled } = await open(
-        `<iframe id="side" style="${style}" srcdoc='${tag('side')}'></iframe>${tag('top')}`,
+        `<iframe id="side" style="${style}" src="/frame"></iframe>${tag('top')}`,
       )
       await filled(1)
       await sleep(500)
