@@ -49,7 +49,7 @@ async function pairOf(network?: Network, settings = {}): Promise<readonly [RealN
 }
 
 describe('a link to a peer that has stopped reading', () => {
-  it('buffers at most 2 MiB and drops further messages (actor-ts #931)', async () => {
+  it('buffers at most 32 MiB and drops further messages (actor-ts #931)', async () => {
     const slow = stallable()
     const [a, b] = await pairOf(slow.network)
     await using _a = a
@@ -61,7 +61,7 @@ describe('a link to a peer that has stopped reading', () => {
     slow.stall()
 
     const padding = 'x'.repeat(1_000)
-    for (let number = 1; number <= 20_000; number++) {
+    for (let number = 1; number <= 50_000; number++) {
       toB.tell({ type: 'Numbered', number, padding })
     }
     const heartbeats = a.cluster.metrics.messagesReceived
@@ -70,8 +70,8 @@ describe('a link to a peer that has stopped reading', () => {
     const [association] = a.cluster.associations()
     const ordinary = association?.streams.find(({ name }) => name === 'ordinary')
     const { queued = 0, queuedBytes = 0, bufferedBytes = 0 } = ordinary ?? {}
-    expect(queuedBytes + bufferedBytes).toBeLessThanOrEqual(2 * 1_024 * 1_024)
-    expect(queuedBytes + bufferedBytes).toBeGreaterThan(1_900_000)
+    expect(queuedBytes + bufferedBytes).toBeLessThanOrEqual(32 * 1_024 * 1_024)
+    expect(queuedBytes + bufferedBytes).toBeGreaterThan(33_000_000)
     // Longer than it takes to be suspected: they know of each other that they live.
     expect(a.cluster.metrics.messagesReceived).toBeGreaterThan(heartbeats)
     expect([...a.cluster.state.unreachable, ...b.cluster.state.unreachable]).toEqual([])

@@ -102,7 +102,7 @@ it('troupe start exits with 0 if the reader of its log has ended first', async (
     '0',
   ]
   const command = [join(root, 'packages/troupe/bin/troupe.js'), 'start', ...flags]
-  const node = spawn(process.execPath, command, { cwd: folder, env: {} })
+  const node = spawn(process.execPath, command, { cwd: folder, env: { TROUPE_STORE: '.troupe' } })
   onTestFinished(() => void node.kill('SIGKILL'))
   for await (const line of createInterface(node.stdout)) if (line.includes('node is ready')) break
   await once(node.stdout.destroy(), 'close')

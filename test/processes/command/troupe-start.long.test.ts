@@ -176,6 +176,7 @@ it.skipIf(PrivateNet.obstacle !== undefined)(
     wait`
     await using net = program(folder, ['unshare', '-Urn', 'sh', '-c', script], {
       TROUPE_HOST: host,
+      TROUPE_STORE: '.troupe',
       TROUPE_SECRET: 'a secret that is long enough for a cluster',
       TROUPE_TOKEN: 'the-token-of-the-tests',
       TROUPE_DRAIN_MS: '0',

@@ -13,7 +13,7 @@ afterAll(() => rmSync(folders, { recursive: true }))
 
 const FLAGS = {
   dev: ['--nodes', '1', '--json'],
-  start: ['--host', '127.0.0.1', '--drain-ms', '0'],
+  start: ['--store', '.troupe', '--host', '127.0.0.1', '--drain-ms', '0'],
 }
 
 it.concurrent.for([

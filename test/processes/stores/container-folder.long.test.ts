@@ -28,6 +28,7 @@ describe.skipIf(spawnSync('unshare', ['-Urpf', 'true']).status !== 0)(
 
     it('makes troupe start, migrate and export fail with an explanation, while the node that opened the folder first keeps running', async () => {
       const folder = project()
+      mkdirSync(join(folder, '.troupe'))
       await using first = container(folder, [TROUPE, ...START])
       const { port } = JSON.parse(await first.line('node is ready'))
 

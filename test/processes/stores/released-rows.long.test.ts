@@ -60,7 +60,10 @@ async function expectDepotContinues({
   })
   await expectWorkCompletesOnce(depot)
   // Skip the welcome frame. It holds no stored data, and the fixtures recorded it for a hello without flags.
-  expect((await depot.converse(CONVERSATION)).slice(1)).toEqual(expected.replies.slice(1))
+  const replies = (await depot.converse(CONVERSATION)).slice(1)
+  // A stream's last page has gained the era, from which a client makes cursors.
+  const withoutEra = replies.map((reply) => reply.replace(/\],"era":"[\w-]+"\}$/, ']}'))
+  expect(withoutEra).toEqual(expected.replies.slice(1))
   await expectData(depot)
   const { ledger } = depot.node.client
   for (const each of LARGE_CALLS)

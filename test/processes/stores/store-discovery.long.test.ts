@@ -111,7 +111,7 @@ describe('troupe start without seeds', () => {
 
   it('stops gracefully on SIGTERM during startup, and leaves no stale member for the next node to evict', async () => {
     const folder = project()
-    await using starting = troupe(folder, START, { HANG: '1' })
+    await using starting = troupe(folder, START, { HANG: '1', TROUPE_STORE: '.troupe' })
     await starting.line('in setup')
     expect(await starting.stop()).toMatchObject({
       code: 0,
@@ -124,7 +124,12 @@ describe('troupe start without seeds', () => {
     const folder = project()
     const install = (files: object) =>
       Object.entries(files).forEach(([name, pem]) => writeFileSync(join(folder, name), pem))
-    const tls = { TROUPE_TLS_CERT: 'cert', TROUPE_TLS_KEY: 'key', TROUPE_TLS_CA: 'ca' }
+    const tls = {
+      TROUPE_STORE: '.troupe',
+      TROUPE_TLS_CERT: 'cert',
+      TROUPE_TLS_KEY: 'key',
+      TROUPE_TLS_CA: 'ca',
+    }
     install(certificateAuthority('old').issue(['127.0.0.1']))
     await using first = troupe(folder, START, { ...ENV, ...tls })
     const port = Number(JSON.parse(await first.line('node is ready')).address.split(':')[1])

@@ -219,7 +219,7 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
 })
 
 it(
-  "exploreApp places the first actors of two types on different nodes if faults is 'all', but on the same node by default",
+  "exploreApp places the first actors of two types on different nodes, and away from the singletons' node if faults is 'all'",
   { tags: 'long' },
   async () => {
     const nodesOf = async (t: Harness) => {
@@ -229,7 +229,7 @@ it(
         .map(({ node }) => node)
         .join('')
     }
-    expect((await resultsOf(app, { only: 'lose-2' }, nodesOf))[0]).toBe('aa')
+    expect((await resultsOf(app, { only: 'lose-2' }, nodesOf))[0]).toBe('ab')
     expect((await resultsOf(app, { only: 'lose-2', faults: 'all' }, nodesOf))[0]).toBe('bc')
   },
 )
