@@ -81,7 +81,7 @@ describe('a link to a peer that has stopped reading', () => {
     expect(queued).toBeGreaterThan(500)
 
     slow.goOn()
-    await until(() => numbers.length === 20_001 - dropped, 10_000)
+    await until(() => numbers.length === 50_001 - dropped, 10_000)
     expect(numbers).toEqual(Array.from(numbers, (_, i) => i))
   }, 30_000)
 
