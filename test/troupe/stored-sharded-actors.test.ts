@@ -1,3 +1,4 @@
+import { WaitingBytes } from '@troupe/actor/spi'
 import { FEATURES } from '@troupe/cluster/spi'
 import { defineApp, EntityType, request } from 'troupe'
 import type { ActorRef } from 'troupe/actor'
@@ -35,6 +36,7 @@ async function start(store: PersistenceStore, nodes = 1, settings = {}) {
   const app = defineApp({ name: 'shop', entities: { counter: { type: counter, settings } } })
   const t = await testApp(app, { store, nodes, strict: false })
   return Object.assign(t, {
+    waitingBytes: () => t.nodes[0].system.extension(WaitingBytes.extension).bytes,
     add: (n: number) => t.client.counter('a').tell({ type: 'Add', n }),
     get: (id = 'a') => request(t.client.counter(id), { type: 'Get' }, { attempts: 10 }),
   })
@@ -47,7 +49,9 @@ describe('tells to a stored sharded actor', () => {
 
     for (let n = 0; n < 6_000; n++) t.add(n)
 
+    expect(t.waitingBytes()).toBeGreaterThan(6_000 * 80)
     expect(await t.get()).toBe(6_000)
+    expect(t.waitingBytes()).toBe(0)
   })
 
   it.each([
@@ -73,6 +77,7 @@ describe('tells to a stored sharded actor', () => {
 
     expect((await store.peek!('counter|a')).revision).toBeGreaterThan(0)
     expect(await t.get()).toBe(kept)
+    expect(t.waitingBytes()).toBe(0)
   })
 })
 

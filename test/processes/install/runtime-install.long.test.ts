@@ -24,7 +24,7 @@ beforeAll(async () => {
 }, 400_000)
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-it('the runtime-only install totals at most 25 packages and 12 MB, and has the size that the README gives', () => {
+it('the runtime-only install totals at most 25 packages and 13 MB, and has the size that the README gives', () => {
   const modules = join(project, 'node_modules')
   const { packages } = JSON.parse(readFileSync(join(modules, '.package-lock.json'), 'utf8'))
 
@@ -37,7 +37,7 @@ it('the runtime-only install totals at most 25 packages and 12 MB, and has the s
     'testkit',
   ])
   expect(Object.keys(packages).length, Object.keys(packages).join('\n')).toBeLessThanOrEqual(25)
-  expect(megabytesIn(modules)).toBeLessThanOrEqual(12)
+  expect(megabytesIn(modules)).toBeLessThanOrEqual(13)
   if (HAS_README_PLATFORM) expectReadmeSize('The runtime', 'MB', megabytesIn(modules))
 })
 

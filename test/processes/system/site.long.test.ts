@@ -16,7 +16,11 @@ describe.skipIf(chromiumPath === undefined)('the site of npm run docs', () => {
   const errors: string[] = []
 
   beforeAll(async () => {
-    server = program(root, [process.execPath, 'scripts/docs.mjs', '--serve', '0'])
+    // The script installs packages, for which it needs the host's certificates.
+    const { NODE_EXTRA_CA_CERTS } = process.env
+    server = program(root, [process.execPath, 'scripts/docs.mjs', '--serve', '0'], {
+      NODE_EXTRA_CA_CERTS,
+    })
     url = /http:[^ ]+(?=\/\.)/.exec(await server.line('The site is at', 580_000))![0]
     browser = await launchChromium()
     page = await browser.newPage()
