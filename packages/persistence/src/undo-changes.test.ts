@@ -25,3 +25,12 @@ it('undoingChanges restores each kind of container in place, also after a throw'
   expect(empty).toEqual(create())
   expect(empty.list).toBe(list)
 })
+
+it('undoingChanges keeps the changes to objects that a copy of the constant shares with it', () => {
+  class Cart extends Set<string> {}
+  const [cart, member] = [new Cart(), { count: 0 }]
+
+  undoingChanges({ cart, members: new Set([member]) }, () => [cart.add('tea'), member.count++])
+
+  expect([cart.size, member.count]).toEqual([1, 1])
+})

@@ -11,7 +11,9 @@ export function undoingChanges<T>(constant: unknown, work: () => T): T {
     const contents = contentsOf(value)
     if (contents === undefined) return
     before.set(value, contents)
-    for (const part of contents) save(part)
+    // A state shares the members of a Set and the keys of a Map with `empty`, so its changes to them must stay.
+    if (!(value instanceof Set))
+      for (const part of value instanceof Map ? value.values() : contents) save(part)
   }
   save(constant)
   try {
@@ -27,6 +29,8 @@ export function undoingChanges<T>(constant: unknown, work: () => T): T {
 
 /** Lists a container's elements, or its keys followed by its values. Returns undefined for any other object. */
 function contentsOf(value: object): readonly unknown[] | undefined {
+  // An instance of a subclass cannot be copied, so it is the state's own.
+  if (Symbol.iterator in value && !CONTAINERS.has(value.constructor)) return undefined
   if (Array.isArray(value) || value instanceof Set) return [...(value as Iterable<unknown>)]
   if (value instanceof Map) return [...value.keys(), ...value.values()]
   return isPlainJsonObject(value) ? [...Object.keys(value), ...Object.values(value)] : undefined
@@ -48,3 +52,5 @@ function restore(value: object, contents: readonly unknown[]): void {
     keys.forEach((key, i) => Reflect.set(value, key, contents[half + i]))
   }
 }
+
+const CONTAINERS: ReadonlySet<unknown> = new Set([Array, Set, Map])
