@@ -62,8 +62,8 @@ async function expectDepotContinues({
   // Skip the welcome frame. It holds no stored data, and the fixtures recorded it for a hello without flags.
   const replies = (await depot.converse(CONVERSATION)).slice(1)
   // A stream's last page has gained the era, from which a client makes cursors.
-  const withoutEra = replies.map((reply) => reply.replace(/\],"era":"[\w-]+"\}$/, ']}'))
-  expect(withoutEra).toEqual(expected.replies.slice(1))
+  const withoutEra = (reply: string) => reply.replace(/\],"era":"[\w-]+"\}$/, ']}')
+  expect(replies.map(withoutEra)).toEqual(expected.replies.slice(1).map(withoutEra))
   await expectData(depot)
   const { ledger } = depot.node.client
   for (const each of LARGE_CALLS)
