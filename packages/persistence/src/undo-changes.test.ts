@@ -34,3 +34,12 @@ it('undoingChanges keeps the changes to objects that a copy of the constant shar
 
   expect([cart.size, member.count]).toEqual([1, 1])
 })
+
+it('undoingChanges keeps a change in the result, if that holds the changed part under another name', () => {
+  const empty = { rows: [[0, 0]] }
+  const state = { board: [...empty.rows] }
+
+  const next = undoingChanges(empty, () => ((state.board[0]![0] = 1), state))
+
+  expect([next.board, empty.rows]).toEqual([[[1, 0]], [[0, 0]]])
+})

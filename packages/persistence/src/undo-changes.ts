@@ -1,4 +1,5 @@
 import { isPlainJsonObject } from '@troupe/actor/spi'
+import { deepCopy } from './copy-of-empty.ts'
 
 /**
  * Runs `work`, and then undoes its changes to the plain objects, arrays, Maps and Sets of `constant`. A fold can reach
@@ -17,14 +18,17 @@ export function undoingChanges<T>(constant: unknown, work: () => T): T {
   }
   save(constant)
   try {
-    return work()
+    const result = work()
+    // The result may hold a changed part, and must keep that change.
+    return before.entries().some(hasChanged) ? deepCopy(result) : result
   } finally {
-    for (const [value, contents] of before) {
-      const now = contentsOf(value) as readonly unknown[]
-      if (now.length !== contents.length || now.some((part, i) => !Object.is(part, contents[i])))
-        restore(value, contents)
-    }
+    for (const saved of before) if (hasChanged(saved)) restore(...saved)
   }
+}
+
+function hasChanged([value, contents]: readonly [object, readonly unknown[]]): boolean {
+  const now = contentsOf(value) as readonly unknown[]
+  return now.length !== contents.length || now.some((part, i) => !Object.is(part, contents[i]))
 }
 
 /** Lists a container's elements, or its keys followed by its values. Returns undefined for any other object. */
