@@ -4,7 +4,7 @@ import { nodeKey } from '@troupe/cluster/spi'
 import { reportNotEncodable } from '../environment.ts'
 import { RecentChanges } from '../exchange/recent-changes.ts'
 import { Pacer } from '../recovery/pacer.ts'
-import { isRuntimeKey } from '../settings.ts'
+import { isRuntimeKey, MIRROR_PREFIX } from '../settings.ts'
 import type { Entry } from '../table/replica-table.ts'
 import {
   decodeEvictedRecord,
@@ -94,6 +94,7 @@ export class EvictedSender {
     for (const [entry, from] of this.#recent) {
       // The remaining members have placed the shards again, and must not get this node's view of them.
       if (isRuntimeKey(entry.name) || table.find(entry.name) !== entry) continue
+      if (entry.name.startsWith(MIRROR_PREFIX)) continue
       const changes = this.#encodeEntry(entry, from, BYTES_MAX - totalBytes)
       if (changes === undefined) tooLarge.push(entry.name)
       for (const change of changes ?? []) {

@@ -1,5 +1,6 @@
 import { oldGenerationLimit } from '@troupe/actor/spi'
 import { type Crdt, LWWMap } from '@troupe/crdt'
+import { VersionedMap } from '@troupe/crdt/spi'
 import type { Environment } from '../environment.ts'
 import type { ReplicaTable } from '../table/replica-table.ts'
 
@@ -38,7 +39,7 @@ export function heapUsageOf(table: ReplicaTable): HeapUsage {
 }
 
 export function tombstoneCountOf(value: Crdt | undefined): number {
-  return value instanceof LWWMap ? value.tombstones : 0
+  return value instanceof LWWMap || value instanceof VersionedMap ? value.tombstones : 0
 }
 
 /** Warns when replicated data takes a quarter of the heap, and again as it grows. */
