@@ -64,6 +64,14 @@ export interface PostgresStoreOptions {
 }
 
 type Options = Parameters<typeof postgresStore>[0]
+type PeekRow = Reply & Partial<Pick<Peeked, 'tags'>>
+type Awaitable<T> = T | Promise<T>
+
+/** A read of the first bytes of a state. */
+interface Head {
+  readonly id: string
+  readonly headBytes: number
+}
 
 /**
  * Keeps entities in PostgreSQL, directly or through PgBouncer, and migrates its tables when it is opened.
@@ -104,6 +112,13 @@ class PostgresStore implements PersistenceStore {
   /** A separate queue for slow, large writes with rows, so they do not delay other writes. */
   readonly #bulkWrites = this.#batcher(WRITES)
   readonly #gets = this.#batcher(GETS)
+  readonly #heads = new Batcher<Head, PeekRow | undefined>({
+    run: (heads) => this.#readHeads(heads),
+    batchesMax: 2,
+    soon,
+    now: () => performance.now(),
+    timeoutMs: () => this.#database.timeoutMs,
+  })
   readonly rows: RowStore = {
     get: (id, keys) =>
       this.#gets.add(
@@ -164,16 +179,18 @@ class PostgresStore implements PersistenceStore {
   }
 
   async peek(id: string, headBytes?: number): Promise<Peeked> {
-    const [sql, values] = headBytes === undefined ? [PEEK, [id]] : [PEEK_HEAD, [id, headBytes]]
-    const [row] = await this.#database
-      .query<Reply & Pick<Peeked, 'tags'>>(`${sql} and ${this.#guard()}`, values)
-      .catch(rethrowRead)
+    // Only heads share a statement, because the size of a whole state is unknown.
+    const row = await (headBytes === undefined
+      ? this.#database
+          .query<PeekRow>(`${PEEK} and ${this.#guard()}`, [id])
+          .then(([first]) => first, rethrowRead)
+      : this.#heads.add({ id, headBytes }, 0))
     if (row === undefined) return { revision: 0, state: undefined, tags: [], generation: 0 }
     const { revision, tags, generation } = row
     return {
       revision: Number(revision),
       state: stateOf(row),
-      ...unpackTags(tags),
+      ...unpackTags(tags ?? []),
       generation: Number(generation),
     }
   }
@@ -209,7 +226,7 @@ class PostgresStore implements PersistenceStore {
   }
 
   async close(): Promise<void> {
-    const batchers = [this.#loads, this.#writes, this.#bulkWrites, this.#gets]
+    const batchers = [this.#loads, this.#writes, this.#bulkWrites, this.#gets, this.#heads]
     await Promise.all(batchers.map((batcher) => batcher.drain()))
     await this.#database.close()
   }
@@ -238,6 +255,20 @@ class PostgresStore implements PersistenceStore {
     return rows.map(({ key, bytes }) => ({ key: key.toString(), bytes }))
   }
 
+  /** After an invalid id, reads the heads one by one, so that only its own read fails. */
+  async #readHeads(heads: readonly Head[]): Promise<Awaitable<PeekRow | undefined>[]> {
+    const values = [heads.map(({ id }) => id), heads.map(({ headBytes }) => headBytes)]
+    try {
+      const found = heads.map((): PeekRow | undefined => undefined)
+      const sql = `${PEEK_HEADS} where ${this.#guard()}`
+      for (const row of await this.#database.query<PeekRow>(sql, values)) found[row.place] = row
+      return found
+    } catch (error) {
+      if (heads.length === 1 || !isAboutValues(error)) rethrowRead(error)
+      return heads.map(async (head) => await (await this.#readHeads([head]))[0])
+    }
+  }
+
   #read<Found>(name: string, values: unknown[]): Promise<Found[]> {
     return this.#database.call<Found>(name, values).catch(rethrowRead)
   }
@@ -246,7 +277,7 @@ class PostgresStore implements PersistenceStore {
     return new Batcher({
       run: (items) => this.#run(operation, items, 'Brief'),
       batchesMax: 4,
-      soon: (flush) => runOutsideAsyncContext(() => setImmediate(flush)),
+      soon,
       linger,
       now: () => performance.now(),
       timeoutMs: () => this.#database.timeoutMs,
@@ -311,6 +342,10 @@ class PostgresStore implements PersistenceStore {
   }
 }
 
+function soon(flush: () => void): void {
+  runOutsideAsyncContext(() => setImmediate(flush))
+}
+
 /** Delays a flush, because another statement costs far more CPU than another item in a batch. */
 function linger(flush: () => void): () => void {
   const timer = runOutsideAsyncContext(() => setTimeout(flush, LINGER_MS))
@@ -347,8 +382,11 @@ const OPTIONS = { url: true, pool: true, connectionsMax: true, schema: true } as
 const LAYOUTS = [LAYOUT, ROWS_LAYOUT]
 const PEEK = `select revision, state, version, state_revision, generation,
   case when is_kept then tags else '{}' end as tags from SCHEMA.entities where id = $1`
-const PEEK_HEAD = `select revision, substr(state, 1, $2) as state, version, state_revision, generation,
-  '{}'::text[] as tags from SCHEMA.entities where id = $1`
+/** The `limit` makes the planner look each id up in the index, whatever its statistics say. */
+const PEEK_HEADS = `select place::int - 1 as place, head.*
+  from unnest($1::text[], $2::int[]) with ordinality as wanted (id, bytes, place),
+  lateral (select revision, substr(state, 1, wanted.bytes) as state, version, state_revision, generation
+    from SCHEMA.entities where id = wanted.id limit 1) as head`
 /**
  * Fails on a standby, as each of the store's functions does. A plain select would return old data there, and would
  * count as proof that the store is available.
