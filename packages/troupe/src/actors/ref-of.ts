@@ -10,6 +10,7 @@ import {
   type Handle,
   type Shape,
 } from '../api/entity.ts'
+import { type AnyMirror, isMirror, type MirrorSync } from '../api/mirror.ts'
 import { TroupeError } from '../errors.ts'
 
 /**
@@ -78,12 +79,12 @@ export function refOf<Methods, Deps, S extends Shape>(
   },
 ): Pick<EntityClient<Methods, S>, 'list' | 'find' | 'watch' | 'stream'>
 export function refOf(
-  where: { readonly system?: ActorSystem; readonly deps?: unknown },
+  where: Where,
   definition: Named,
   id?: string,
   options?: CallOptions,
 ): unknown {
-  const find = directories.get(where) ?? directories.get(where?.system ?? (where?.deps as object))
+  const find = directoryAt(where)
   if (find === undefined && where?.system instanceof Object && !depsBySystem.has(where.system))
     throw new TroupeError(
       'INVALID_SETTING',
@@ -104,6 +105,11 @@ export function refOf(
   return find(definition, id, options)
 }
 
+interface Where {
+  readonly system?: ActorSystem
+  readonly deps?: unknown
+}
+
 interface Named {
   readonly name: string
 }
@@ -115,6 +121,10 @@ export type Directory = (definition: Named, id?: string, options?: CallOptions) 
  */
 export const directories: WeakMap<object, Directory> = new WeakMap()
 
+export function directoryAt(where: Where): Directory | undefined {
+  return directories.get(where) ?? directories.get(where?.system ?? (where?.deps as object))
+}
+
 /**
  * Creates a node's implementation of `refOf`. It looks up definitions by name and kind instead of identity, so that a
  * definition from another app release also works.
@@ -123,6 +133,7 @@ export function directoryOf(
   { name: node, client }: AppNode,
   app: App,
   actors: ReadonlyMap<string, ActorRef<never>>,
+  syncOf: (mirror: AnyMirror) => MirrorSync,
 ): Directory {
   type ById = (id: string, options?: CallOptions) => object
   const [stored, sharded] = [new Map<string, ById>(), new Map<string, ById>()]
@@ -152,6 +163,7 @@ export function directoryOf(
         'the second argument of refOf must come from actor(), EntityType.create() or entity()'
       throw new TroupeError('INVALID_DEFINITION', message)
     }
+    if (isMirror(definition)) return syncOf(definition)
     if (definition instanceof Definition) {
       const byId = find(stored, name, 'entity()')
       return id === undefined ? byId : byId(id, options)

@@ -15,6 +15,7 @@ import type { Changes } from '../record/data/entity-data.ts'
 import { eraseGarbage } from './data/eraser.ts'
 import type { Environment } from './environment.ts'
 import { toFailure } from '../record/failure.ts'
+import { EntryPublisher } from './mirrors/entry-publisher.ts'
 import type { Reader } from './subscriptions/reader.ts'
 import type { Command, Reply } from '../record/protocol.ts'
 import { hasRows, type KeyRange, qualified, readable } from '../record/record.ts'
@@ -72,6 +73,8 @@ export class StoredEntity {
   readonly owner: Owner
   readonly record: LoadedRecord
   readonly stateCache: StateCache
+  /** Undefined unless the type has mirrors. */
+  readonly mirrored: EntryPublisher | undefined
   isErasing = false
   /** Set while an async method, reminder or task commit runs. */
   running: Running | undefined
@@ -123,6 +126,8 @@ export class StoredEntity {
     this.owner = owner
     this.record = record
     this.stateCache = new StateCache(owner.environment.memory)
+    const copier = owner.environment.mirrors.copiers.get(owner.definition)
+    this.mirrored = copier && new EntryPublisher(copier, owner.id)
     this.#generation = generation
   }
 
@@ -349,6 +354,7 @@ export class StoredEntity {
         this.#next = undefined
         const bytes = this.#waitingBytes
         const write = this.record.nextWrite(this.owner.epoch, this.#fence, this.now())
+        const entries = this.mirrored?.takeUnwritten()
         this.#isUnanswered = true
         let outcome = await persistence.write(write)
         // The store counts each shard's entity removals in `generation`, and refuses to create a record with an
@@ -359,6 +365,9 @@ export class StoredEntity {
           outcome = await persistence.write({ ...write, fence: this.#fence })
         }
         this.#isUnanswered = false
+        if (outcome.type === 'Written') this.mirrored?.written(write, entries, this.#generation)
+        // The write of an earlier load has landed by now, or never will.
+        if (this.#isFencing) this.mirrored?.refresh()
         if (this.failure !== undefined) return
         this.record.tasks?.answered()
         if (outcome.type === 'Fenced') this.owner.fenced(outcome.epoch)
@@ -377,6 +386,7 @@ export class StoredEntity {
         this.#writing = undefined
       }
     } catch (error) {
+      if (this.#isUnanswered) this.mirrored?.refresh()
       this.discard(storeFailure(error))
     }
   }

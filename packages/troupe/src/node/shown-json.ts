@@ -1,4 +1,5 @@
 import { type Crdt, GSet, LWWMap, ORMap, ORMultiMap, ORSet, PNCounterMap } from '@troupe/crdt'
+import { VersionedMap } from '@troupe/crdt/spi'
 import { inspect } from 'node:util'
 import { shortened } from '../terminal.ts'
 import { encode } from '../values.ts'
@@ -32,7 +33,7 @@ export function shownCrdt(crdt: Crdt): string {
     Object.fromEntries(first(entries, ([key, value]) => [counted(key), show(value)]))
   const startOf = (value: Pick<Crdt, 'toJSON'>): unknown => {
     if (value instanceof GSet || value instanceof ORSet) return first(value.values(), counted)
-    if (value instanceof LWWMap || value instanceof PNCounterMap)
+    if (value instanceof LWWMap || value instanceof VersionedMap || value instanceof PNCounterMap)
       return record(value.entries(), counted)
     if (value instanceof ORMap || value instanceof ORMultiMap)
       return record(value.entries(), startOf)

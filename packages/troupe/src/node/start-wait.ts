@@ -69,12 +69,21 @@ export async function whenCaughtUp(node: Node): Promise<void> {
   }
 }
 
+/** Waits for the first scan of the mirrors, which ends early if the node stops. */
+export async function whenMirrored(node: Node, scan: Promise<void>): Promise<void> {
+  await scan.catch((error: TroupeError) => {
+    if (error.code === 'START_FAILED') fail(error)
+    throw error
+  })
+  await whenCaughtUp(node)
+}
+
 function fail(error: Error): never {
   failures.add(error)
   throw error
 }
 
-/** Whether `error` comes from `whenCaughtUp`, so that no actor has run, and another start may succeed. */
+/** Whether `error` comes from a wait of this file, so that no actor has run, and another start may succeed. */
 export function isClusterMissed(error: unknown): boolean {
   return failures.has(error as Error)
 }

@@ -7,9 +7,8 @@ import {
   type SystemCore,
   topicSubscribers,
 } from '@troupe/actor/spi'
-import { LWWMap } from '@troupe/crdt'
 import type { PersistenceStore } from '@troupe/persistence'
-import { isRuntimeKey, replicatorOf } from '@troupe/replicator/spi'
+import { isRuntimeKey, replicatorOf, tombstoneCountOf } from '@troupe/replicator/spi'
 import { TroupeError } from '../errors.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { withMethods } from '../store/open-store.ts'
@@ -86,7 +85,7 @@ function countReplicated({ data }: RunningNode, add: Add): void {
     add(`replicated keys ${group}`)
     if (value === undefined) continue
     add(`replicated entries ${group}`, 'size' in value ? Number(value.size) : 0)
-    add(`replicated tombstones ${group}`, value instanceof LWWMap ? value.tombstones : 0)
+    add(`replicated tombstones ${group}`, tombstoneCountOf(value))
     add(`replicated bytes ${group}`, table.encodeForMeasuring(name).length)
   }
 }

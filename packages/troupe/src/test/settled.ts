@@ -5,10 +5,11 @@ import { qualified } from '../record/record.ts'
 import type { WorkItem } from '../client/repair-reports.ts'
 import { type StoredWork, storedWork, whyNotLoaded } from '../node/work-reader.ts'
 import type { Backend } from './backend.ts'
+import { areMirrorsCurrent, mirrorsBehind } from './mirrors-behind.ts'
 
 /**
- * Waits until the entities' stored tasks, sends and reminders are done. Reads the store directly, so it starts no
- * entity.
+ * Waits until the entities' stored tasks, sends and reminders are done, and the mirrors show their states. Reads the
+ * store directly, so it starts no entity.
  */
 export class Settler {
   readonly #backend: Backend
@@ -34,12 +35,13 @@ export class Settler {
       const { writes } = store
       await (this.#reading = this.#reading.then(() => this.#readChanges()))
       const left = this.#left(startedAt)
-      if (left.length === 0 && this.#storeError === undefined) {
+      if (left.length === 0 && this.#storeError === undefined && areMirrorsCurrent(backend)) {
         // The last write is stored, but its confirmation may still be traveling to the entity.
         await backend.sleep(1)
-        if (store.changed.size === 0) return undefined
-        await (this.#reading = this.#reading.then(() => this.#readChanges()))
-        if (this.#left(startedAt).length === 0) return undefined
+        if (store.changed.size > 0)
+          await (this.#reading = this.#reading.then(() => this.#readChanges()))
+        else if (areMirrorsCurrent(backend)) return undefined
+        if (this.#left(startedAt).length === 0 && areMirrorsCurrent(backend)) return undefined
         continue
       }
       const now = backend.now()
@@ -106,6 +108,7 @@ export class Settler {
       lines.push(describe(item, node && state && (await whyNotLoaded(node, id, state))))
     }
     if (left.length > SHOWN) lines.push(`and ${left.length - SHOWN} more`)
+    lines.push(...mirrorsBehind(this.#backend))
     if (node === undefined) lines.push('No node is running; call restart().')
     else if (machines.some((machine) => machine.node?.cluster.state.unreachable.length))
       lines.push('Some nodes are unreachable; restart them, or call network.heal().')

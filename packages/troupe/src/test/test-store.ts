@@ -31,6 +31,8 @@ export class TestStore {
   delayMs = 0
   writes = 0
   failingShare = 0
+  /** Set when a stalled write lands, perhaps after its writer has given up or crashed. */
+  hasLateWrite = false
   /**
    * If set, some failing store calls hang until this function's promise settles. The promise must settle even if the
    * calling node crashes.
@@ -223,7 +225,9 @@ export class TestStore {
   async #write(write: Write, travel: () => Promise<void>): Promise<WriteOutcome> {
     if (!this.#fails()) return await this.#apply(write)
     if (this.#random.below(2) === 0) return await this.#failure(travel)
-    const landed = this.#stalling(() => this.#apply(write))
+    const landed = this.#stalling(() =>
+      this.#apply(write).finally(() => (this.hasLateWrite = true)),
+    )
     if (landed === undefined) await this.#apply(write)
     // Half of the time, fail before the stalled write is stored, so that later writes can overtake it.
     else if (this.#random.below(2) === 0) await landed
