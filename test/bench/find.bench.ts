@@ -1,19 +1,13 @@
-import { rmSync, mkdtempSync, openSync, writeSync, closeSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type pg from 'pg'
 import { type AppNode, defineApp, entity, start } from 'troupe'
 import { postgresPool } from '../processes/support/postgres-pool.ts'
 import type { Definition } from '../../packages/troupe/src/api/entity.ts'
 import { entriesOf, storedName, toWrite } from '../../packages/troupe/src/record/index-entries.ts'
-import { encodeRecord } from '../../packages/troupe/src/record/record.ts'
-import { Encoder } from '../../packages/troupe/src/store/transfer/format.ts'
-import { importStore } from '../../packages/troupe/src/store/transfer/transfer.ts'
 import { logger } from './accounts.ts'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
 import { ratioAtMost } from './harness/goals.ts'
 import { verify } from './harness/measure.ts'
-import { newStore, storeKinds } from './stores.ts'
+import { entityItem, importItems, newStore, storeKinds } from './stores.ts'
 
 /** A page of `find` on one node with default settings, against the same page from a table with an index. */
 export const suite: Suite = ({ quick }) => {
@@ -55,7 +49,7 @@ function findPage(entities: number, pages: number): BenchCase {
     unit: 'us/page',
     async open() {
       place = await newStore('postgres')
-      await importOrders(place.store, customers)
+      await importItems(place.store, orders(customers))
       pool = postgresPool(place.store)
       await pool.query(`create table orders as
         select id, state->>'customer' as customer, state->>'status' as status,
@@ -83,29 +77,12 @@ function findPage(entities: number, pages: number): BenchCase {
   }
 }
 
-/** An import stores what calls would have stored, in a fraction of the time. */
-async function importOrders(store: string, customers: number): Promise<void> {
+function* orders(customers: number) {
   const definition = order as Definition
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-bench-'))
-  const path = join(folder, 'orders.jsonl')
-  const file = openSync(path, 'w')
-  const encoder = new Encoder((bytes) => void writeSync(file, bytes), '')
   for (let i = 0; i < 100 * customers; i++) {
     const status = i < 50 * customers ? 'paid' : 'open'
     const state = JSON.stringify({ customer: `c${i % customers}`, status, placedAt: i, cents: 999 })
-    encoder.add({
-      kind: 'entity',
-      id: `order|o${i}`,
-      revision: 1,
-      tags: ['order'],
-      indexes: toWrite(entriesOf(definition, state)),
-      version: 1,
-      stateRevision: 1,
-      bytes: encodeRecord({ state }, 1).bytes as Buffer,
-    })
+    yield { ...entityItem('order', `o${i}`, state), indexes: toWrite(entriesOf(definition, state)) }
   }
-  encoder.add({ kind: 'index', name: storedName(definition, 'byCustomer') })
-  encoder.finish()
-  closeSync(file)
-  await importStore(store, path, () => {}).finally(() => rmSync(folder, { recursive: true }))
+  yield { kind: 'index' as const, name: storedName(definition, 'byCustomer') }
 }

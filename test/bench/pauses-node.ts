@@ -3,6 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import type { Crdt } from '@troupe/crdt'
 import { defineApp, entity, start } from 'troupe'
 import { GCounterKey, LWWMapKey, PNCounterMapKey } from 'troupe/replicator'
+import { serveCommands } from './harness/command-process.ts'
 import { TurnMeter } from './harness/turn-meter.ts'
 
 /** How the entries are kept: in one `LWWMap`, in one `PNCounterMap`, or each in a `GCounter` of its own. */
@@ -86,9 +87,4 @@ const commands = {
   stop: () => node.stop(),
 }
 
-process.on('message', ([name, args]: [keyof Commands, unknown[]]) => {
-  const command = commands[name] as (...args: unknown[]) => unknown
-  void Promise.resolve(command(...args)).then((result) => process.send!({ result }))
-})
-process.on('disconnect', () => process.exit())
-process.send!({})
+serveCommands(commands)

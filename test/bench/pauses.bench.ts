@@ -1,5 +1,3 @@
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { BenchCase, Figure, Suite } from './harness/bench-case.ts'
 import { alsoAtMost } from './harness/goals.ts'
 import { verify } from './harness/measure.ts'
+import { CommandProcess, WAIT_MS_MAX } from './harness/command-process.ts'
 import type { Commands, Shape } from './pauses-node.ts'
 
 /** The longest turn of a serving node's event loop during ordinary events. The baseline has a tenth of the data. */
@@ -37,6 +36,7 @@ export const suite: Suite = ({ quick }) => {
   ]
 }
 
+type NodeProcess = CommandProcess<Commands>
 type Situation = (startNode: () => Promise<NodeProcess>, count: number) => Promise<Figure>
 
 async function reminders(startNode: () => Promise<NodeProcess>, count: number): Promise<Figure> {
@@ -118,14 +118,14 @@ async function until(isReached: () => Promise<boolean>): Promise<void> {
   }
 }
 
-const WAIT_MS_MAX = 3_600_000
-
 async function inCluster(situation: Situation, count: number): Promise<Figure> {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-pauses-'))
   const nodes: NodeProcess[] = []
   try {
     return await situation(async () => {
-      const node = new NodeProcess(folder)
+      const node = new CommandProcess<Commands>(join(import.meta.dirname, 'pauses-node.ts'), [
+        folder,
+      ])
       nodes.push(node)
       await node.reply()
       return node
@@ -133,36 +133,5 @@ async function inCluster(situation: Situation, count: number): Promise<Figure> {
   } finally {
     await Promise.all(nodes.map((node) => node.kill()))
     rmSync(folder, { recursive: true, force: true })
-  }
-}
-
-/** A node in a child process, which runs one command at a time. */
-class NodeProcess {
-  readonly #child: ChildProcess
-  readonly #exited: Promise<unknown>
-
-  constructor(folder: string) {
-    this.#child = fork(join(import.meta.dirname, 'pauses-node.ts'), [folder])
-    this.#exited = once(this.#child, 'exit')
-  }
-
-  run<Name extends keyof Commands>(
-    name: Name,
-    ...args: Parameters<Commands[Name]>
-  ): Promise<Awaited<ReturnType<Commands[Name]>>> {
-    this.#child.send([name, args])
-    return this.reply()
-  }
-
-  async reply<T>(): Promise<T> {
-    const replied = once(this.#child, 'message', { signal: AbortSignal.timeout(WAIT_MS_MAX) })
-    const ended = this.#exited.then(() => Promise.reject(new Error('a node has exited')))
-    const [{ result }] = await Promise.race([replied, ended])
-    return result as T
-  }
-
-  async kill(): Promise<void> {
-    this.#child.kill('SIGKILL')
-    await this.#exited
   }
 }
