@@ -399,6 +399,29 @@ it.skipIf(programs === undefined)(
 )
 
 it.skipIf(programs === undefined)(
+  'concurrent peeks of heads each get their own record, and an invalid id fails only its own',
+  async () => {
+    const store = await opened({ url, schema: 'many_heads' })
+    for (const [i, id] of ['a', 'b'].entries()) {
+      await store.load(id, 0)
+      await store.write({ ...write, id, state: { bytes: new Uint8Array(9).fill(i), version: 1 } })
+    }
+    const headsOf = (ids: string[]) =>
+      Promise.all(
+        ids.map((id, i) =>
+          store.peek!(id, 1 + i).then(
+            ({ state }) => state?.bytes.join(''),
+            (error: Error) => error.name,
+          ),
+        ),
+      )
+
+    expect(await headsOf(['b', 'none', 'a', 'b'])).toEqual(['1', undefined, '000', '1111'])
+    expect(await headsOf(['b', 'nul\0', 'a'])).toEqual(['1', 'PersistenceError', '000'])
+  },
+)
+
+it.skipIf(programs === undefined)(
   "peek() truncates a state to the requested length on the PostgreSQL store, but not on a user's wrapper around that store",
   async () => {
     const inner = await opened({ url, schema: 'heads' })

@@ -8,7 +8,7 @@ import {
   topicSubscribers,
 } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
-import { isRuntimeKey, replicatorOf, tombstoneCountOf } from '@troupe/replicator/spi'
+import { isRuntimeKey, MIRROR_PREFIX, replicatorOf, tombstoneCountOf } from '@troupe/replicator/spi'
 import { TroupeError } from '../errors.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { withMethods } from '../store/open-store.ts'
@@ -81,7 +81,7 @@ function countReplicated({ data }: RunningNode, add: Add): void {
     // Skip Troupe's own keys: shard allocations are bounded, and remembered entities are already counted as running
     // actors.
     if (isRuntimeKey(name)) continue
-    const group = patternOf(name)
+    const group = name.startsWith(MIRROR_PREFIX) ? name : patternOf(name)
     add(`replicated keys ${group}`)
     if (value === undefined) continue
     add(`replicated entries ${group}`, 'size' in value ? Number(value.size) : 0)

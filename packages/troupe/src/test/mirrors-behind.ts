@@ -14,6 +14,10 @@ export function areMirrorsCurrent(backend: Backend): boolean {
   return mirrorsBehind(backend).length === 0
 }
 
+export function isScanning({ mirrors }: RunningNode): boolean {
+  return mirrors.copiers.values().some(({ schedule }) => schedule.isScanning)
+}
+
 /** Returns why each mirror may not yet show the stored states on all running nodes. */
 export function mirrorsBehind({ machines }: Backend): string[] {
   const nodes = machines.flatMap(({ node }) => node ?? [])
@@ -28,7 +32,7 @@ export function mirrorsBehind({ machines }: Backend): string[] {
         const digest = formatDigest(map?.digest ?? { high: 0, low: 0 })
         const other = first.getOrInsert(name, { node, digest })
         if (hasLostMember) problems.set(name, 'waits for the removal of a node that has stopped')
-        else if (copier.behindSince !== undefined)
+        else if (copier.behindSince !== undefined || copier.schedule.isScanning)
           problems.set(name, `waits for the store on node ${node.name}`)
         else if (other.digest !== digest && !problems.has(name))
           problems.set(name, `differs between the nodes ${other.node.name} and ${node.name}`)

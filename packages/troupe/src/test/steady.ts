@@ -6,6 +6,7 @@ import type { RunningNode } from '../node/running-node.ts'
 import { printable } from '../terminal.ts'
 import type { Figures, Footprint } from './footprint.ts'
 import { HEAP_FIGURE, heapFigures } from './heap-figures.ts'
+import { isScanning } from './mirrors-behind.ts'
 import { timerOrigins } from './timer-origins.ts'
 import type { Harness, TestAppOptions } from './types.ts'
 
@@ -70,10 +71,16 @@ export class SteadyCheck {
       this.#live(t, origin, days, deployed)
     let readings: Figures[] = []
     let timerDays = 0
+    const measure = async (): Promise<Figures> => {
+      // A scan of a mirror has a timer for each entity that it is reading.
+      if (nodes().some(isScanning))
+        await t.clock.until(() => !nodes().some(isScanning), '10m', "the end of a mirror's scan")
+      return await footprint.measure(nodes())
+    }
     const count = async (days: number, deployed?: App): Promise<void> => {
       for (let i = 0; i < days; i++) {
         await live(1, deployed)
-        readings.push(await footprint.measure(nodes()))
+        readings.push(await measure())
         timerDays = Math.max(timerDays, longestTimerDays(nodes()))
       }
     }
@@ -88,7 +95,7 @@ export class SteadyCheck {
         if (i * timerDays > TIMER_DAYS_MAX) break
         await t.clock.advance(timerDays * DAY_MS)
         this.#day += timerDays
-        const left = await footprint.measure(nodes())
+        const left = await measure()
         suspects = suspects.filter(({ name, values: [first = 0] }) => (left.get(name) ?? 0) > first)
       }
       return suspects

@@ -18,6 +18,10 @@ export class ScanSchedule {
     return this.#running?.dueSince ?? this.#dueSince
   }
 
+  get isScanning(): boolean {
+    return this.#running !== undefined
+  }
+
   /** Notes the current members, by uid. */
   observe(members: ReadonlySet<string>, now: number): void {
     if (!this.#members.isSubsetOf(members)) this.#dueSince ??= now

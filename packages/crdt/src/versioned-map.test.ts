@@ -1,0 +1,61 @@
+import { describe, expect, it } from 'vitest'
+import { encodeState, mergeState } from './crdt.ts'
+import { VersionedMap } from './versioned-map.ts'
+
+const at = (revision: number, generation = 0, era = 0) => ({ era, generation, revision })
+
+function mapAt(wallMs: number) {
+  const stamp = () => ({ wallMs, counter: 0, replica: 'a' })
+  return VersionedMap.create<unknown>({ id: `node-${wallMs}`, stamp, observe: () => false })
+}
+
+describe('VersionedMap', () => {
+  it.each([
+    ['revision', at(9), at(10)],
+    ['generation', at(9), at(1, 1)],
+    ['era', at(9, 9), at(1, 0, 1)],
+  ])('keeps the entry with the higher %s, whatever the clocks say', (_, lower, higher) => {
+    const [fast, slow] = [mapAt(9e12), mapAt(1)]
+    fast.setVersion('removed', lower, undefined)
+    fast.setVersion('put', lower, 'old')
+    slow.setVersion('removed', higher, 'new')
+    slow.setVersion('put', higher, undefined)
+
+    mergeState(fast, encodeState(slow))
+    fast.setVersion('removed', lower, 'late')
+
+    expect(fast.toJSON()).toEqual({ removed: 'new' })
+  })
+
+  it('gives equal digests to nodes that copy the same state, and no change to a repeated copy', () => {
+    const [one, other] = [mapAt(1), mapAt(2)]
+    for (const map of [one, other]) map.setVersion('vase', at(3), { cents: 5, tags: ['a'] })
+    const { changes } = one
+
+    one.setVersion('vase', at(3), { tags: ['a'], cents: 5 })
+
+    expect([one.digest, one.changes]).toEqual([other.digest, changes])
+  })
+
+  it('lets each later value of one version replace the earlier one on all replicas', () => {
+    const [writer, reader] = [mapAt(1_000), mapAt(1_000)]
+
+    for (const value of [3, 1, undefined, 2, 3]) {
+      writer.setVersion('vase', at(1), value)
+      mergeState(reader, encodeState(writer))
+      expect(reader.get('vase')).toBe(value)
+    }
+  })
+
+  it('releases the memory of a removed entry with its tombstone', () => {
+    const map = mapAt(1_000)
+    map.setVersion('vase', at(1), 'x'.repeat(5_000))
+    expect(map.heapBytes).toBeGreaterThan(5_000)
+    map.setVersion('vase', at(2), undefined)
+
+    expect([map.forgetTombstones(1_000), map.tombstones]).toEqual([0, 1])
+    map.compareRemovalsSince(1_001)
+    expect(map.digest).toEqual(mapAt(1).digest)
+    expect([map.forgetTombstones(1_001), map.tombstones, map.heapBytes]).toEqual([1, 0, 0])
+  })
+})
