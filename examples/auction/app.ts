@@ -18,7 +18,7 @@ export default defineApp({
   async setup(node) {
     for (const [id, terms] of Object.entries(DEMO_CAMPAIGNS)) {
       const campaign = refOf(node, CampaignEntity, id, { idempotencyKey: 'demo' })
-      if ((await campaign.get()).version === 0) await campaign.configure(terms)
+      if ((await campaign.get()).priceCents === 0) await campaign.configure(terms)
     }
     for (const site of BIDDERS.keys())
       await refOf(node, AuctioneerEntity, site).start({ timeoutMs: 60_000 })

@@ -1,7 +1,7 @@
 import { type ActorRef, Behaviors, EntityType, refOf } from 'troupe'
-import { CampaignEntity } from './campaign-entity.ts'
+import { type Ad, CampaignEntity } from './campaign-entity.ts'
 import { BIDDERS } from './catalog.ts'
-import { type Ad, byPrice, ServeIndex } from './serve-index.ts'
+import { byPrice, ServeIndex } from './serve-index.ts'
 
 /** Collects the bids for the site, and puts the winners in the index. */
 interface RunAuction {
@@ -18,7 +18,7 @@ export interface AuctionResult {
 
 const AUCTION_INTERVAL_MS = 10_000
 const BID_TIMEOUT_MS = 1_000
-/** The runner-up is served as soon as the winner is removed, without a new auction. */
+/** The runner-up is served as soon as the winner withdraws, without a new auction. */
 const WINNERS_MAX = 2
 
 /** One for each site, somewhere in the cluster. It stores nothing: each auction starts afresh. */
