@@ -411,20 +411,35 @@ describe('the code in the guides, under injected faults', async () => {
 
   const publisher = await manualApp('recipes/', "entity('publisher'")
   survives(
-    'the publisher in the recipes publishes a committed price to every node',
+    'the publisher in the recipes shows a committed price on the display',
     publisher.app,
     { needsAllFaults: true },
     async (t: Untyped, faults) => {
-      const { Prices, shown } = publisher.scope
+      const { shown } = publisher.scope
       shown.clear()
       await faults.pause()
       await t.client.product('tea', PATIENT).setPrice(450)
       await faults.end()
       await t.clock.advance('20s')
-      expect(t.nodes.map(({ data }: Untyped) => data.read(Prices)?.get('tea'))).toEqual([
-        450, 450, 450,
-      ])
       expect([...shown]).toEqual([450])
+    },
+  )
+
+  const mirrored = await manualApp('entities/mirrors.md', "mirror('prices'")
+  survives(
+    'the mirror in mirrors.md shows the open lots on every node',
+    mirrored.app,
+    {},
+    async (t: Untyped, faults) => {
+      await faults.pause()
+      await t.client.lot('vase', PATIENT).bid(900)
+      await t.client.lot('clock', PATIENT).bid(300)
+      await faults.pause()
+      await t.client.lot('vase', PATIENT).close()
+      await faults.end()
+      await t.settled()
+      for (const { data } of t.nodes)
+        expect(data.read(mirrored.scope.Prices).toJSON()).toEqual({ clock: 300 })
     },
   )
 
