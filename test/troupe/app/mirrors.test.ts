@@ -111,6 +111,27 @@ describe('a mirror', () => {
     }
   })
 
+  it("gets the stored state, even if an earlier mirror's function changes its argument", async () => {
+    const Lowest = mirror('lowest', (list: number[]) => list.sort((a, b) => a - b)[0])
+    const Latest = mirror('latest', (list: number[]) => list.at(-1))
+    const list = entity('list', {
+      state: [] as number[],
+      mirrors: [Lowest, Latest],
+      methods: { add: (self, n: number) => void self.state.push(n) },
+    })
+    await using t = await testApp(defineApp({ name: 'lists', entities: { list } }), { nodes: 1 })
+    const latest = () => t.nodes[0].data.read(Latest)?.get('a')
+
+    for (const n of [3, 1, 2]) {
+      await t.client.list('a').add(n)
+      await t.settled()
+      expect(latest()).toBe(n)
+    }
+    await t.restart()
+
+    expect(latest()).toBe(2)
+  })
+
   it('is shown by the dashboard like any map', async () => {
     await using t = await startLots()
     await t.client

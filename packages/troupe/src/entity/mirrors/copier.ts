@@ -228,9 +228,9 @@ export class Copier {
     const { state } = record
     if (state !== undefined && state.bytes.length === headBytes) return undefined
     const upgrader = state && (await upgraderOf(guard, this.definition, state, storeId))
-    let upgraded: ReturnType<NonNullable<typeof upgrader>> | undefined
     const entryOf = (replica: MirrorReplica): unknown => {
-      upgraded ??= upgrader && readable(storeId, upgrader)
+      // Decode the state for each mirror, because a function may change its argument, as `sort` does.
+      const upgraded = upgrader && readable(storeId, upgrader)
       if (upgraded?.state === undefined) return undefined
       if (blame !== undefined)
         throw new TroupeError('CALL_ENDS_NODE', `a mirror's function ${blame.reason}; change it`)
@@ -248,6 +248,7 @@ export class Copier {
       try {
         return await act()
       } catch (cause) {
+        this.schedule.storeFailed()
         const [entity, reason] = [this.definition.name, reasonOf(cause)]
         if (this.#isStarting && timers.elapsed() >= deadline) {
           const message = `the app has not started, after waiting ${START_MS} ms for the mirrors of ${entity}: ${reason}`

@@ -66,10 +66,9 @@ export class EntryPublisher {
   }
 
   #entriesOf(state: string | undefined, cache: StateCache): Entries {
-    // Decode a copy, as a scan does. The method may still hold the objects of its own state.
-    const decoded = state === undefined ? undefined : cache.decode(state)
+    // Decode a copy for each mirror, as a scan does. The method may still hold the objects of its own state.
     return this.#copier.replicas.map((replica) =>
-      state === undefined ? undefined : replica.entryOf(decoded, this.#id),
+      state === undefined ? undefined : replica.entryOf(cache.decode(state), this.#id),
     )
   }
 

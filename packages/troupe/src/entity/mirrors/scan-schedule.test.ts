@@ -33,6 +33,16 @@ describe('ScanSchedule', () => {
     expect([schedule.next(4), schedule.behindSince]).toEqual(['Scanner', 3])
   })
 
+  it('pauses for a minute after a scan that has waited for the store', () => {
+    const schedule = new ScanSchedule()
+
+    schedule.started(0)
+    schedule.storeFailed()
+    schedule.ended(30_000)
+
+    expect([schedule.next(89_999), schedule.next(90_000)]).toEqual([undefined, 'Scanner'])
+  })
+
   it.each([
     [10, 60_000],
     [2_000, 200_000],

@@ -12,6 +12,8 @@ export class ScanSchedule {
   #isOwn = false
   #running: { readonly startedAt: number; readonly dueSince: number | undefined } | undefined
   #periodicAt = 0
+  /** Whether the store has failed since the last scan began. */
+  #hasFailed = false
 
   /** Since when a scan has been needed that has not ended. Undefined for a periodic one. */
   get behindSince(): number | undefined {
@@ -34,6 +36,11 @@ export class ScanSchedule {
     this.#isOwn = true
   }
 
+  /** Notes that the store has failed. Writes then land late, and the scan's duration does not tell its cost. */
+  storeFailed(): void {
+    this.#hasFailed = true
+  }
+
   /** Returns who should scan now: this node, the one that scans for the whole cluster, or none. */
   next(now: number): 'ThisNode' | 'Scanner' | undefined {
     if (this.#isOwn) return 'ThisNode'
@@ -44,11 +51,12 @@ export class ScanSchedule {
   started(now: number): void {
     this.#running = { startedAt: now, dueSince: this.#dueSince }
     this.#dueSince = undefined
-    this.#isOwn = false
+    this.#isOwn = this.#hasFailed = false
   }
 
   ended(now: number): void {
-    const pauseMs = PAUSE_FACTOR * (now - (this.#running?.startedAt ?? now))
+    const scanMs = now - (this.#running?.startedAt ?? now)
+    const pauseMs = this.#hasFailed ? 0 : PAUSE_FACTOR * scanMs
     this.#periodicAt = now + Math.min(Math.max(pauseMs, PAUSE_MS_MIN), PAUSE_MS_MAX)
     this.#running = undefined
   }
