@@ -1,7 +1,7 @@
 import type { ActorRef } from '@troupe/actor'
 import type { Crdt } from '@troupe/crdt'
 import type { ReadConsistency, WriteConsistency } from './consistency.ts'
-import type { AnyKey, Key } from './key.ts'
+import type { AnyKey, Key, ReadonlyKey } from './key.ts'
 import type {
   DeleteReply,
   GetReply,
@@ -96,7 +96,7 @@ export const Replicate: {
    * ```
    */
   subscribe<T extends Crdt, View>(
-    key: Key<T, View>,
+    key: Key<T, View> | ReadonlyKey<View>,
     subscriber: ActorRef<SubscribeReply<T, View>>,
   ): ReplicatorCommand
   /**
@@ -109,7 +109,7 @@ export const Replicate: {
   ): ReplicatorCommand
   /** Ends a subscription; replies sent before may still arrive. */
   unsubscribe<T extends Crdt, View>(
-    key: Key<T, View>,
+    key: Key<T, View> | ReadonlyKey<View>,
     subscriber: ActorRef<SubscribeReply<T, View>>,
   ): ReplicatorCommand
   /** Ends a subscription to a prefix; replies sent before may still arrive. */
@@ -124,8 +124,8 @@ export const Replicate: {
   }),
   get: (key, consistency, replyTo) => ({ type: 'Get', key, consistency, replyTo }),
   delete: (key, consistency, replyTo) => ({ type: 'Delete', key, consistency, replyTo }),
-  subscribe: (key, subscriber) => ({ type: 'Subscribe', key, subscriber }),
+  subscribe: (key, subscriber) => ({ type: 'Subscribe', key: key as AnyKey, subscriber }),
   subscribePrefix: (prefix, subscriber) => ({ type: 'SubscribePrefix', prefix, subscriber }),
   unsubscribePrefix: (prefix, subscriber) => ({ type: 'UnsubscribePrefix', prefix, subscriber }),
-  unsubscribe: (key, subscriber) => ({ type: 'Unsubscribe', key, subscriber }),
+  unsubscribe: (key, subscriber) => ({ type: 'Unsubscribe', key: key as AnyKey, subscriber }),
 }

@@ -80,6 +80,7 @@ export {
   ORSetKey,
   PNCounterKey,
   PNCounterMapKey,
+  type ReadonlyKey,
   type Replicated,
   ResettableCounterKey,
 } from './key.ts'

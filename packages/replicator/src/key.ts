@@ -57,6 +57,12 @@ export interface Key<in out T extends Crdt, out View> extends Replicated<View> {
   readonly type: CrdtType<T>
 }
 
+/** A key whose value only Troupe changes, such as a mirror of entities. Apps read it and subscribe to it. */
+export interface ReadonlyKey<out View> extends Replicated<View> {
+  /** Makes updates and deletions fail. */
+  readonly isReadonly: true
+}
+
 /** A key of any type. */
 export interface AnyKey {
   /** Identifies the value on all nodes. */

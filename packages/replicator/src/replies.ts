@@ -1,6 +1,6 @@
 import type { Crdt, CrdtType } from '@troupe/crdt'
 import { ReplicatorError } from './errors.ts'
-import type { AnyKey, Key } from './key.ts'
+import type { AnyKey, Key, ReadonlyKey } from './key.ts'
 import type { Outcome } from './quorum/quorum.ts'
 import type { ChangedNames, NameIn } from './subscriptions/changed-names.ts'
 import type { Notification } from './subscriptions/subscriptions.ts'
@@ -132,8 +132,12 @@ export type SubscribeReply<T extends Crdt, View> =
  * type Message = Command | SubscribeReplyOf<typeof Prices>
  * ```
  */
-export type SubscribeReplyOf<K extends AnyKey> =
-  K extends Key<infer T, infer View> ? SubscribeReply<T, View> : never
+export type SubscribeReplyOf<K extends AnyKey | ReadonlyKey<unknown>> =
+  K extends Key<infer T, infer View>
+    ? SubscribeReply<T, View>
+    : K extends ReadonlyKey<infer View>
+      ? SubscribeReply<Crdt, View>
+      : never
 
 /** The reply to `GetKeyIds`: the names of all undeleted keys. */
 export interface KeyIds {

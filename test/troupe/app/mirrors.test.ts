@@ -1,4 +1,5 @@
-import { defineApp, entity, mirror, writeMajority } from 'troupe'
+import { Behaviors, defineApp, entity, EntityType, mirror, refOf, writeMajority } from 'troupe'
+import { DistributedData, Replicate, type SubscribeReplyOf } from 'troupe/replicator'
 import { exploreApp, expectSteady, testApp } from 'troupe/test'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { shownCrdt } from '../../../packages/troupe/src/node/shown-json.ts'
@@ -90,6 +91,38 @@ describe('a mirror', () => {
     expect(seen).toEqual(
       ['added', 'updated', 'removed'].map((how) => ({ ...none, [how]: ['vase'] })),
     )
+  })
+
+  it('notifies a sharded actor that has subscribed on another node', async () => {
+    const seen: unknown[] = []
+    const Board = EntityType.create<SubscribeReplyOf<typeof Prices>>('board', () =>
+      Behaviors.receive((reply) => {
+        if (reply.type === 'Changed')
+          seen.push(reply.value.get('vase') satisfies number | undefined)
+        return Behaviors.same
+      }),
+    )
+    await using t = await testApp(defineApp({ ...lots, entities: { ...lots.entities, Board } }))
+    for (const { system } of t.nodes) {
+      const board = refOf({ system }, Board, 'main')
+      DistributedData.get(system).replicator.tell(Replicate.subscribe(Prices, board))
+    }
+
+    await t.client.lot('vase').bid(5)
+    await t.clock.advance('2s')
+
+    expect(new Set(seen)).toEqual(new Set([5]))
+  })
+
+  it('refuses an update and a deletion from untyped code', async () => {
+    await using t = await startLots(lots, { nodes: 1 })
+    await t.client.lot('vase').bid(5)
+    await t.settled()
+    const { data } = t.nodes[0]!
+
+    await expect(data.update(Prices as never, () => {})).rejects.toThrow('only Troupe writes')
+    await expect(data.delete(Prices as never)).rejects.toThrow('only Troupe writes')
+    expect(t.shown()).toEqual([{ vase: 5 }])
   })
 
   it('holds a frozen copy, which neither the function nor a reader can tie to the state', async () => {

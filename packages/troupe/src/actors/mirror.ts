@@ -29,6 +29,7 @@ export function mirror<State, Value>(
     // The prefix also lets a mirror replace another key of the same name in a rolling deploy.
     name: MIRROR_PREFIX + name,
     type: VersionedMap,
+    isReadonly: true,
     entryOf,
     async sync(where, id, options = {}) {
       const sync = directoryAt(where)?.(key) as MirrorSync | undefined

@@ -1,14 +1,14 @@
 import type { ActorSystem } from '@troupe/actor'
 import type { ReadonlyLWWMap } from '@troupe/crdt'
 import { VersionedMap } from '@troupe/crdt/spi'
-import type { Key, Replicated, WriteConsistency } from '@troupe/replicator'
+import type { ReadonlyKey, WriteConsistency } from '@troupe/replicator'
 import { MIRROR_PREFIX } from '@troupe/replicator/spi'
 
 /**
  * A replicated map from entity ids to values, which Troupe keeps equal to the stored states of one entity type. Read it
  * with `data.read` or `data.subscribe`. Create it with {@link mirror}.
  */
-export interface Mirror<in State, out Value> extends Replicated<ReadonlyLWWMap<string, Value>> {
+export interface Mirror<in State, out Value> extends ReadonlyKey<ReadonlyLWWMap<string, Value>> {
   /** Returns an entity's entry, or undefined for none. */
   readonly entryOf: (state: State, id: string) => Value | undefined
   /**
@@ -36,8 +36,8 @@ export interface MirrorSyncOptions {
   readonly consistency?: WriteConsistency
 }
 
-/** A mirror as the runtime sees it: also the key of its map, which the public type hides, so that apps cannot write it. */
-export type AnyMirror = Mirror<unknown, unknown> & Key<VersionedMap<unknown>, VersionedMap<unknown>>
+/** A mirror as the replicator reads it. The public type hides `type`, so that no update of it compiles. */
+export type AnyMirror = Mirror<unknown, unknown> & { readonly type: typeof VersionedMap }
 
 export function isMirror(value: unknown): value is AnyMirror {
   return (value as Partial<AnyMirror> | undefined)?.type === VersionedMap

@@ -64,7 +64,7 @@ export class Copier {
     this.definition = definition
     this.replicas = replicas
     this.#log = new RateLimitedLog(environment.system.log, environment.system.platform.clock)
-    this.#attemptId = digest(replicas.map(({ key }) => String(key.entryOf)).join())
+    this.#attemptId = digest(replicas.map(({ mirror }) => String(mirror.entryOf)).join())
   }
 
   /** Since when this node has known that an entry may be missing from its maps, on the monotonic clock. */

@@ -6,7 +6,7 @@ import {
   type Version,
   type VersionedMap,
 } from '@troupe/crdt/spi'
-import type { DistributedData } from '@troupe/replicator'
+import type { DistributedData, Key } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
 import { type AnyMirror, nameOfMirror } from '../../api/mirror.ts'
 import { TroupeError } from '../../errors.ts'
@@ -19,7 +19,9 @@ export interface MirrorMemory {
 
 /** One mirror on this node: computes its entries, checks its limits, and writes its map. */
 export class MirrorReplica {
-  readonly key: AnyMirror
+  readonly mirror: AnyMirror
+  /** The key through which the runtime writes the map. */
+  readonly key: Key<VersionedMap<unknown>, VersionedMap<unknown>>
   /** The name that the app has given. */
   readonly name: string
   /** How often the entry of a stored state could not be computed or added. */
@@ -28,9 +30,10 @@ export class MirrorReplica {
   readonly #memory: MirrorMemory
   readonly #valueBounds: { readonly bytesMax: number }
 
-  constructor(key: AnyMirror, data: DistributedData, memory: MirrorMemory) {
-    this.key = key
-    this.name = nameOfMirror(key)
+  constructor(mirror: AnyMirror, data: DistributedData, memory: MirrorMemory) {
+    this.mirror = mirror
+    this.key = { name: mirror.name, type: mirror.type }
+    this.name = nameOfMirror(mirror)
     this.#data = data
     this.#memory = memory
     this.#valueBounds = { bytesMax: replicatorOf(data).parts.env.settings.valueBytesMax }
@@ -38,14 +41,14 @@ export class MirrorReplica {
 
   /** Undefined until the mirror has had an entry. */
   get map(): VersionedMap<unknown> | undefined {
-    return this.#data.read<VersionedMap<unknown>>(this.key)
+    return this.#data.read(this.key)
   }
 
   /** Runs the app's function. Throws INVALID_VALUE if it throws, or returns what cannot be replicated. */
   entryOf(state: unknown, id: string): unknown {
     let value: unknown
     try {
-      value = this.key.entryOf(state, id)
+      value = this.mirror.entryOf(state, id)
     } catch (cause) {
       const advice = 'make it return undefined for a state without an entry'
       throw this.#invalid(`threw for ${JSON.stringify(id)}: ${reasonOf(cause)}; ${advice}`, cause)

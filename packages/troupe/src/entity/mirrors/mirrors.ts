@@ -34,7 +34,9 @@ export class Mirrors {
     this.#environment = environment
     const memory = { bytesMax: heapBytes / 4, replicas: [] as MirrorReplica[] }
     for (const definition of definitions) {
-      const own = definition.mirrors.map((key) => new MirrorReplica(key, environment.data, memory))
+      const own = definition.mirrors.map(
+        (each) => new MirrorReplica(each, environment.data, memory),
+      )
       if (own.length === 0) continue
       const copier = new Copier(environment, definition, own)
       this.#copiers.set(definition, copier)
