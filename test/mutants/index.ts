@@ -22,6 +22,7 @@ import { linkMutants } from './links.ts'
 import { liveMutants } from './live.ts'
 import { mailboxMutants } from './mailbox.ts'
 import { membershipMutants } from './membership.ts'
+import { mirrorMutants } from './mirrors.ts'
 import type { Mutant } from './mutant.ts'
 import { overloadMutants } from './overload.ts'
 import { persistenceMutants } from './persistence.ts'
@@ -62,6 +63,7 @@ export const mutants: readonly Mutant[] = [
   ...handoverMutants,
   ...housekeepingMutants,
   ...indexMutants,
+  ...mirrorMutants,
   ...lifecycleMutants,
   ...linkMutants,
   ...liveMutants,
