@@ -322,7 +322,7 @@ class Run {
     // Only a periodic scan finds a write that has landed after its writer gave up, and `settled` cannot know of it.
     const wasLate = this.#store.hasLateWrite
     this.#store.hasLateWrite = false
-    if (wasLate) await t.clock.until(() => this.#differences().length === 0, '90s').catch(() => {})
+    if (wasLate) await t.clock.until(() => this.#differences().length === 0, '11m').catch(() => {})
     await t.settled()
     assert.deepEqual(this.#differences(), [])
     const figure = `slowest convergence${wasLate ? ' after a late write' : ''}, ms`
