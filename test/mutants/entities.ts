@@ -118,8 +118,8 @@ export const entityMutants: readonly Mutant[] = [
   {
     name: 'pending work: it counts against bufferMax at the new owner',
     file: at('region/envelope-router'),
-    search: 'from !== undefined && this.#region.awaitsBacklog(shard)',
-    replacement: 'false',
+    search: 'from !== undefined && this.#region.awaitsBacklog(shard)) {',
+    replacement: 'false) {',
     tests: acceptedWork,
   },
   {

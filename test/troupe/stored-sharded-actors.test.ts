@@ -1,7 +1,7 @@
 import { WaitingBytes } from '@troupe/actor/spi'
 import { FEATURES } from '@troupe/cluster/spi'
 import { defineApp, EntityType, request } from 'troupe'
-import type { ActorRef } from 'troupe/actor'
+import { type ActorRef, Behaviors } from 'troupe/actor'
 import {
   DurableState,
   Effect,
@@ -10,7 +10,7 @@ import {
   type PersistenceStore,
 } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { withMethods } from '../../packages/troupe/src/store/open-store.ts'
 import { changeOfferedFeatures } from '../cluster/offered-features.ts'
 
@@ -78,6 +78,99 @@ describe('tells to a stored sharded actor', () => {
     expect((await store.peek!('counter|a')).revision).toBeGreaterThan(0)
     expect(await t.get()).toBe(kept)
     expect(t.waitingBytes()).toBe(0)
+  })
+})
+
+describe('large tells that wait outside the mailbox of a stored sharded actor', () => {
+  const MB = 1_024 * 1_024
+  const text = 'x'.repeat(MB / 16)
+  type Note = { type: 'Note'; text: string } | { type: 'Get'; replyTo: ActorRef<number> }
+
+  /** Starts a node whose heap measures as full, so that a quarter of `heapBytes` may wait. */
+  async function startShort(heapBytes: number, onStop = () => {}) {
+    const waiting = new WaitingBytes(heapBytes, () => heapBytes)
+    const spy = vi.spyOn(WaitingBytes.extension, 'create').mockReturnValue(waiting)
+    onTestFinished(() => spy.mockRestore())
+    const outage = { isOn: false }
+    const store = memoryStore({ fault: () => (outage.isOn ? 'FailsBefore' : undefined) })
+    const notes = EntityType.create<Note>('notes', ({ id, epoch }) =>
+      DurableState.behavior<Note, number>({
+        id: `notes|${id}`,
+        epoch,
+        empty: 0,
+        onCommand: (count, command) =>
+          command.type === 'Note'
+            ? Effect.persist(count + 1)
+            : Effect.reply(command.replyTo, count),
+        onSignal(_count, { type }) {
+          if (type === 'PostStop') onStop()
+          return Behaviors.same
+        },
+      }),
+    )
+    const app = defineApp({ name: 'shop', entities: { notes } })
+    const t = await testApp(app, { store, nodes: 1, strict: false })
+    return Object.assign(t, {
+      waiting,
+      outage,
+      estimate: () => [...waiting.buffers].reduce((sum, buffer) => sum + buffer(), waiting.bytes),
+      get: () => request(t.client.notes('a'), { type: 'Get' }, { attempts: 10 }),
+      send(count: number, note = text) {
+        for (let n = 0; n < count; n++) t.client.notes('a').tell({ type: 'Note', text: note })
+      },
+    })
+  }
+
+  it("are dropped once those in the region's mailbox fill a quarter of the heap", async () => {
+    await using t = await startShort(64 * MB)
+    let dropped = 0
+    vi.spyOn(t.nodes[0].system.deadLetters, 'drop').mockImplementation(() => void dropped++)
+
+    t.send(1_000)
+
+    // 32 are not weighed, and 256 make 16 MB.
+    expect(1_000 - dropped).toBeGreaterThan(280)
+    expect(1_000 - dropped).toBeLessThan(300)
+    await t.get().catch(() => {})
+    await t.clock.advance('1m')
+    expect(t.estimate()).toBe(0)
+  })
+
+  it("still enter the region's mailbox in a small burst while other messages fill the heap", async () => {
+    await using t = await startShort(64 * MB)
+    t.waiting.bytes = 64 * MB
+    const drop = vi.spyOn(t.nodes[0].system.deadLetters, 'drop')
+
+    t.send(90)
+
+    expect(drop).not.toHaveBeenCalled()
+  })
+
+  it('count from the failure of their actor until its next start handles them', async () => {
+    let atStop = 0
+    await using t = await startShort(1_024 * MB, () => probe.tell('Measure'))
+    // Runs after the actor has stopped, and before its region learns of that.
+    const probe: ActorRef<string> = t.nodes[0].system.systemActorOf(
+      Behaviors.receive(() => {
+        atStop ||= t.estimate()
+        return Behaviors.same
+      }),
+      'probe',
+    )
+    await t.get()
+
+    t.outage.isOn = true
+    t.send(161)
+    await t.clock.advance('5s')
+    t.send(100, 'small')
+    await t.clock.advance('5s')
+
+    expect.soft(atStop / MB).toBeCloseTo(10, 0)
+    expect.soft(t.estimate() / MB).toBeCloseTo(10, 0)
+    t.outage.isOn = false
+    await t.clock.advance('1m')
+    expect(await t.get()).toBe(260)
+    expect(t.estimate()).toBe(0)
   })
 })
 

@@ -16,6 +16,7 @@ const X = shardOf('x', SHARDS)
 /** Entities that write down what they get. */
 class Entities implements Recipients {
   readonly parkedCount = 0
+  readonly backlogBytes = 0
   readonly awaitsRestart = (): boolean => false
   readonly got: unknown[] = []
   readonly runningIds = new Set<string>()

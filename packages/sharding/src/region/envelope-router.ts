@@ -8,6 +8,7 @@ import type { Entity } from './entities.ts'
 import type { EntityHost } from './entity-host.ts'
 import type { Environment } from '../environment.ts'
 import type { Envelope, RegionEffect, RegionTraffic } from '../messages.ts'
+import { estimateEnvelopeBytes } from './parked-work.ts'
 import type { Region } from './region.ts'
 import { type ShardId, tryShardOf } from '../shard-id.ts'
 
@@ -16,6 +17,8 @@ export interface Route {
   readonly type: 'Route'
   readonly envelope: Envelope
   readonly from: UniqueAddress | undefined
+  /** What it counts against `WaitingBytes` while it is in the region's mailbox. */
+  readonly bytes: number
 }
 
 /** The part of `EntityHost` that the router uses for local delivery. */
@@ -28,6 +31,7 @@ export type Recipients = Pick<
   | 'mustBuffer'
   | 'awaitsRestart'
   | 'parkedCount'
+  | 'backlogBytes'
   | 'stopAll'
   | 'entityCounts'
   | 'routes'
@@ -49,6 +53,9 @@ export class EnvelopeRouter implements EntityRoutes {
   readonly #sendToRegion: (route: Route) => void
   /** The number of `Route` commands in the region's mailbox, by shard. */
   readonly #queuedByShard: Int32Array
+  /** Their number in all shards, and the sum of their `bytes`. */
+  #queuedCount = 0
+  #queuedBytes = 0
   #entities: Recipients | undefined
   /** Room beyond `bufferMax` for messages that a mailbox or the buffer of another node has already accepted. */
   extraCapacity = 0
@@ -56,7 +63,8 @@ export class EnvelopeRouter implements EntityRoutes {
   readonly #waitingBytes: WaitingBytes
   /** A moving average of the estimated sizes of the messages that had to wait. */
   #meanBytes = 0
-  readonly #bufferedBytes = (): number => this.#meanBytes * this.#waitingCount
+  readonly #bufferedBytes = (): number =>
+    this.#queuedBytes + this.#meanBytes * this.bufferedCount + (this.#entities?.backlogBytes ?? 0)
 
   constructor(env: Environment, region: Region, tellRegion: (route: Route) => void) {
     this.#env = env
@@ -165,16 +173,30 @@ export class EnvelopeRouter implements EntityRoutes {
 
   #enqueue(envelope: Envelope, from: UniqueAddress | undefined): void {
     if (this.#closeReason !== undefined) return this.#env.links.drop(envelope, this.#closeReason)
+    const isWeighed = this.#queuedCount >= UNWEIGHED && this.#env.type.intake === undefined
+    const bytes = isWeighed ? estimateEnvelopeBytes(envelope) : 0
+    if (!this.#mayQueue(envelope, from, bytes)) return this.#env.links.drop(envelope, BUFFER_FULL)
+    this.#queuedBytes += bytes
     this.#adjustQueuedCount(envelope.shard, 1)
-    this.#sendToRegion({ type: 'Route', envelope, from })
+    this.#sendToRegion({ type: 'Route', envelope, from, bytes })
+  }
+
+  /** Whether a message fits in the region's mailbox, which grows while senders are faster than the region. */
+  #mayQueue({ shard }: Envelope, from: UniqueAddress | undefined, bytes: number): boolean {
+    if (this.#queuedBytes < QUEUED_BYTES_EXEMPT || bytes === 0) return true
+    // The shard's last owner has already accepted its backlog.
+    if (from !== undefined && this.#region.awaitsBacklog(shard)) return true
+    return this.#waitingBytes.admits(bytes)
   }
 
   #adjustQueuedCount(shard: ShardId, difference: number): void {
     this.#queuedByShard[shard] = (this.#queuedByShard[shard] ?? 0) + difference
+    this.#queuedCount += difference
   }
 
   /** Handles a `Route` command in the region's turn. */
-  onRouteCommand({ envelope, from }: Route): readonly RegionEffect[] {
+  onRouteCommand({ envelope, from, bytes }: Route): readonly RegionEffect[] {
+    this.#queuedBytes -= bytes
     this.#adjustQueuedCount(envelope.shard, -1)
     const { type, cluster } = this.#env
     if (
@@ -257,3 +279,5 @@ export class EnvelopeRouter implements EntityRoutes {
 const BUFFER_FULL = 'ShardBufferFull'
 /** A type with fewer waiting messages is never refused for those of others. */
 const UNWEIGHED = 32
+/** The region's mailbox always takes this much, so that a healthy type loses no burst to the backlog of another. */
+const QUEUED_BYTES_EXEMPT = 4 * 1_024 * 1_024

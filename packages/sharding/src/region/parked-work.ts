@@ -1,4 +1,5 @@
 import type { ActorContext } from '@troupe/actor'
+import { estimateBytes } from '@troupe/actor/spi'
 import type { Envelope } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
 import { CarriedTimer } from './carried-timer.ts'
@@ -17,8 +18,13 @@ export interface Wake {
  */
 export class ParkedWork {
   size = 0
+  /** The estimated memory of all parked work. */
+  bytes = 0
   readonly #context: ActorContext<Wake>
-  readonly #byShard = new Map<ShardId, Map<string, { work: Envelope[]; dueAt: number }>>()
+  readonly #byShard = new Map<
+    ShardId,
+    Map<string, { work: Envelope[]; bytes: number; dueAt: number }>
+  >()
   /** The failure history of entities awaiting a restart, by id. */
   readonly backoffs: Map<string, RestartBackoff> = new Map()
   /** If set, selects the messages still delivered on this node. The rest move with their shard. */
@@ -37,10 +43,13 @@ export class ParkedWork {
     const { timers, system } = this.#context
     let entities = this.#byShard.get(shard)
     if (entities === undefined) this.#byShard.set(shard, (entities = new Map()))
-    const parked = entities.get(entityId) ?? { work: [], dueAt: Infinity }
+    const parked = entities.get(entityId) ?? { work: [], bytes: 0, dueAt: Infinity }
     entities.set(entityId, parked)
     parked.work.push(envelope)
     this.size++
+    const bytes = estimateEnvelopeBytes(envelope)
+    parked.bytes += bytes
+    this.bytes += bytes
     if (this.#deliveryFilter?.(message) === false) return
     const delayMs =
       message instanceof CarriedTimer ? Math.min(message.remainingMs, YEAR_MS) : restMs
@@ -82,9 +91,10 @@ export class ParkedWork {
 
   #takeUnfiltered(shard: ShardId, entityId: string): readonly Envelope[] {
     const entities = this.#byShard.get(shard)
-    const work = entities?.get(entityId)?.work ?? []
+    const { work = [], bytes = 0 } = entities?.get(entityId) ?? {}
     if (entities?.delete(entityId) === true) this.#context.timers.cancel(`wake ${entityId}`)
     this.size -= work.length
+    this.bytes -= bytes
     this.backoffs.delete(entityId)
     return work
   }
@@ -98,5 +108,11 @@ export class ParkedWork {
   }
 }
 
+/** Estimates the memory of a waiting message and its envelope. */
+export function estimateEnvelopeBytes({ message }: Envelope): number {
+  return ENVELOPE_BYTES + estimateBytes(message)
+}
+
+const ENVELOPE_BYTES = 80
 /** Keeps a delay sent by a peer within the range of a timer. */
 const YEAR_MS = 365 * 86_400_000
