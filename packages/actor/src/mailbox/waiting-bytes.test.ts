@@ -1,5 +1,9 @@
-import { describe, expect, it } from 'vitest'
+import { getHeapSpaceStatistics } from 'node:v8'
+import { describe, expect, it, vi } from 'vitest'
+import { oldGenerationLimit } from '../node/old-generation.ts'
 import { estimateBytes, WaitingBytes } from './waiting-bytes.ts'
+
+vi.mock('node:v8', { spy: true })
 
 describe('WaitingBytes', () => {
   it.each([
@@ -15,6 +19,21 @@ describe('WaitingBytes', () => {
       expect(waiting.admits(1_000_000)).toBe(!isFull)
     },
   )
+
+  it.each([
+    [0.05, true],
+    [0.15, false],
+  ])('with 0.4 of the heap in old objects and %f in young ones admits: %s', (young, admits) => {
+    const limit = oldGenerationLimit()
+    vi.mocked(getHeapSpaceStatistics).mockReturnValueOnce([
+      { space_name: 'old_space', space_size: 0.4 * limit },
+      { space_name: 'new_space', space_size: 0.5 * limit, space_used_size: young * limit },
+    ] as never)
+    const waiting = WaitingBytes.extension.create(undefined as never)
+    waiting.bytes = limit
+
+    expect(waiting.admits(1_000_000)).toBe(admits)
+  })
 
   it('admits a small message as soon as the others have left', () => {
     const waiting = new WaitingBytes(1_000, () => 900)

@@ -1,5 +1,5 @@
 import type { Extension } from '../actor-system.ts'
-import { oldGenerationLimit, oldGenerationUsed } from '../node/old-generation.ts'
+import { bothGenerationsUsed, oldGenerationLimit } from '../node/old-generation.ts'
 import { isPlainJsonObject } from '../storage/json-check.ts'
 
 /**
@@ -9,7 +9,8 @@ import { isPlainJsonObject } from '../storage/json-check.ts'
 export class WaitingBytes {
   static readonly extension: Extension<WaitingBytes> = {
     name: 'waiting-bytes',
-    create: () => new WaitingBytes(oldGenerationLimit(), oldGenerationUsed),
+    // The newest messages of a flood are in the young generation, which can hold an eighth of a small heap.
+    create: () => new WaitingBytes(oldGenerationLimit(), bothGenerationsUsed),
   }
 
   /** The estimate for the mailboxes. */
