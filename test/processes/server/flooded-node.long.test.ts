@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
 import { postgresPool } from '../support/postgres-pool.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
@@ -52,7 +53,17 @@ it.skipIf(programs === undefined)(
       return node
     }
     const [node, ...peers] = [await start(), await start(), await start()]
-    const get = async (path: string) => (await fetch(node.url + path)).text()
+    /** Names the cause if the node has died. Its output ends a moment after its sockets. */
+    async function explain(cause: unknown): Promise<never> {
+      const end = await Promise.race([node.ended, sleep(10_000, undefined, { ref: false })])
+      if (end === undefined) throw cause
+      const lines = end.output.split('\n').map((line) => line.slice(0, 300))
+      throw new Error(`the node has died:\n${lines.slice(-60).join('\n')}`, { cause })
+    }
+    const get = (path: string) =>
+      fetch(node.url + path)
+        .then((response) => response.text())
+        .catch(explain)
     for (let id = 0; id < 60; id++) expect(await get(`/get/c${id}`)).toBe('0')
     const pool = postgresPool(server.url)
     const lock = await pool.connect()
@@ -68,7 +79,7 @@ it.skipIf(programs === undefined)(
     const dropped = JSON.parse(await get('/flood/600000/2000'))
 
     expect(dropped).toMatchObject({ LinkQueueFull: expect.any(Number) })
-    expect((await fetch(`${node.url}/_troupe/alive`)).status).toBe(200)
+    expect((await fetch(`${node.url}/_troupe/alive`).catch(explain)).status).toBe(200)
     await server.restart()
     for (const peer of peers) process.kill(peer.pid!, 'SIGCONT')
     for (const id of ['c0', 'c1', 'c2'])
