@@ -47,6 +47,17 @@ describe('VersionedMap', () => {
     }
   })
 
+  it('keeps its encoding and digest, which nodes of different releases compare', () => {
+    const map = mapAt(1_000)
+    map.setVersion('a', at(3, 2, 1), 5)
+    map.setVersion('b', at(4), undefined)
+
+    expect(Buffer.from(encodeState(map)).toString('hex')).toBe(
+      '010161010203000305020162000004e80700',
+    )
+    expect(map.digest).toEqual({ high: 1821613284, low: 1045606644 })
+  })
+
   it('releases the memory of a removed entry with its tombstone', () => {
     const map = mapAt(1_000)
     map.setVersion('vase', at(1), 'x'.repeat(5_000))
