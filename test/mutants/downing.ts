@@ -10,23 +10,16 @@ const simulated = ['test/simulation/split-brain.test']
 /** The split brain resolver: who is where, who stays, when, and who decides. */
 export const downingMutants: readonly Mutant[] = [
   {
-    name: 'a held partition counts as stable time',
-    file: 'packages/cluster/src/downing/driver.ts',
-    search: 'return this.#downing.resetStability(gossip, now)',
-    replacement: 'return',
-    tests: ['test/sharding/held-partition'],
-  },
-  {
-    name: 'a held partition stops the entities of the minority',
-    file: 'packages/cluster/src/fencing/isolation.ts',
-    search: 'downingSuspended.has(this.#cluster.remoting)',
-    replacement: 'false',
+    name: 'a held partition counts against the isolated node',
+    file: 'packages/cluster/src/arbiter/arbitration.ts',
+    search: ' || this.isEvictionSuspended',
+    replacement: '',
     tests: ['test/sharding/held-partition'],
   },
   {
     name: 'a pause fences a node in a held partition',
     file: 'packages/cluster/src/fencing/stall-driver.ts',
-    search: 'downingSuspended.has(env.remoting)',
+    search: 'env.node.arbitration?.isEvictionSuspended === true',
     replacement: 'false',
     tests: ['test/sharding/held-partition'],
   },

@@ -1,4 +1,4 @@
-import { downingSuspended } from '@troupe/cluster/spi'
+import { suspendEviction } from '@troupe/cluster/spi'
 import { actor, defineApp } from 'troupe'
 import { Behaviors, SupervisorStrategy } from 'troupe/actor'
 import { ShardedDaemonProcess } from 'troupe/sharding'
@@ -133,24 +133,20 @@ describe('actor diagnostics', () => {
   })
 
   it(
-    'troupe ask finds the state of singletons and sharded actors intact after a three-minute partition without downing',
+    'troupe ask finds the state of singletons and sharded actors intact after a three-minute partition without eviction',
     { tags: ['long'] },
     async () => {
-      await using t = await started(
-        { sharding: { passivateAfterMs: 3_600_000 } },
-        {},
-        { arbiter: false },
-      )
+      await using t = await started({ sharding: { passivateAfterMs: 3_600_000 } })
       const targets = ['billing', ...[1, 2, 3, 4, 5, 6].map((id) => `gauge/${id}`)]
       for (const target of targets) await t.ask(target, 'Add')
-      for (const { cluster } of t.nodes) downingSuspended.add(cluster.remoting)
+      for (const { cluster } of t.nodes) suspendEviction(cluster, true)
       t.network.partition([t.nodes[0]])
       await t.clock.advance('3m')
       expect(await t.ask('billing', 'Get')).toBe('1')
       await expect(t.ask('billing', 'Get', 1)).rejects.toMatchObject({ code: 'ASK_TIMED_OUT' })
       expect(await t.inspect('billing')).toHaveLength(1)
       t.network.heal()
-      for (const { cluster } of t.nodes) downingSuspended.delete(cluster.remoting)
+      for (const { cluster } of t.nodes) suspendEviction(cluster, false)
       await t.clock.advance('1m')
       for (const target of targets) expect(await t.ask(target, 'Add', 2)).toBe('2')
     },

@@ -23,7 +23,7 @@ export interface Round {
   readonly members: readonly Member[]
 }
 
-type Store = Pick<Arbiter, 'newSlot' | 'cannotFailOver'>
+type Store = Pick<Arbiter, 'newSlot' | 'cannotFailOver' | 'isExclusive'>
 
 /** This node's observations of a peer, with times on this node's monotonic clock. */
 interface Peer {
@@ -63,6 +63,11 @@ export class Arbitration {
   readonly #toExpel = new Set<string>()
   /** The occupied and vacant node slots in the last roster read. */
   nodeSlots: readonly string[] = []
+  /**
+   * While true, this node evicts and expels nobody, so that a developer can hold a partition. Set it on every member
+   * before the partition begins. Afterwards, each peer gets its whole time again.
+   */
+  isEvictionSuspended = false
   #ownEntry: Entry | undefined
   #leaseUntil = -Infinity
   #lastRoundAt = -Infinity
@@ -75,8 +80,8 @@ export class Arbitration {
   /** Whether a write has been proposed since the last completed round. */
   #hasProposed = false
   #rosterReadAt = -Infinity
-  /** Since when rounds have succeeded without a gap, so that a store outage is not counted against peers. */
-  #storeReachableSince = 0
+  /** Since when rounds have succeeded without a gap or a suspension, neither of which is counted against peers. */
+  #judgingSince = 0
   #partitionLosers = { uids: '', since: 0 }
   #lastSeedList = ''
   /** When the roster last listed every member. */
@@ -173,7 +178,8 @@ export class Arbitration {
 
   /** Returns the roster to write, or `read` itself if no write is needed. */
   proposeRoster(read: Roster, round: Round, now: number): Roster {
-    if (round.startedAt - this.#lastRoundAt > GAP_MS) this.#storeReachableSince = now
+    if (round.startedAt - this.#lastRoundAt > GAP_MS || this.isEvictionSuspended)
+      this.#judgingSince = now
     this.#lastKnownCommitAt = this.#commitLowerBound(read, round)
     this.#lastRead = { version: read.version, startedAt: round.startedAt }
     this.#updatePeers(read, now)
@@ -285,7 +291,7 @@ export class Arbitration {
       if (entry.uid === this.#self.uid) continue
       const peer = this.#peers.get(entry.uid) ?? {
         entry,
-        isProven: this.#rosterReadAt > -Infinity,
+        isProven: this.#rosterReadAt > -Infinity || this.#store.isExclusive === true,
         hasHeartbeat: false,
         lastHeartbeatAt: now,
         resumedAt: -Infinity,
@@ -320,14 +326,14 @@ export class Arbitration {
     const { lastHeartbeatAt, hadStoreAt } = this.#peers.get(uid) as Peer
     return (
       now - lastHeartbeatAt > SILENT_MS ||
-      now - Math.max(hadStoreAt, this.#storeReachableSince) > RECONNECT_MS
+      now - Math.max(hadStoreAt, this.#judgingSince) > RECONNECT_MS
     )
   }
 
   #hasExpired({ uid, suspectedIn, leaseMs }: Entry, now: number): boolean {
     const peer = this.#peers.get(uid)
     if (peer === undefined || suspectedIn === 0) return false
-    return now - Math.max(peer.suspectedAt, this.#storeReachableSince) >= leaseMs * DRIFT
+    return now - Math.max(peer.suspectedAt, this.#judgingSince) >= leaseMs * DRIFT
   }
 
   #renewEntry(own: Entry, now: number): Entry {
@@ -344,9 +350,7 @@ export class Arbitration {
     const losers = partitionLosers(roster)
     if (losers.join() !== this.#partitionLosers.uids)
       this.#partitionLosers = { uids: losers.join(), since: now }
-    return now - Math.max(this.#partitionLosers.since, this.#storeReachableSince) >= EXPEL_MS
-      ? losers
-      : []
+    return now - Math.max(this.#partitionLosers.since, this.#judgingSince) >= EXPEL_MS ? losers : []
   }
 
   /**

@@ -19,7 +19,7 @@ import type { Gossip } from '../membership/gossip.ts'
 export class Downing {
   readonly #self: UniqueAddress
   readonly #rules: DowningRules
-  #stability = new PartitionStability()
+  readonly #stability = new PartitionStability()
 
   constructor(self: UniqueAddress, rules: DowningRules) {
     this.#self = self
@@ -29,12 +29,6 @@ export class Downing {
   /** Records a membership view. Call this or `tick` for every new view. */
   onGossip(gossip: Gossip, now: number): void {
     this.#stability.onGossip(gossip, now)
-  }
-
-  /** Restarts the stability period without deciding. Called instead of `tick`. */
-  resetStability(gossip: Gossip, now: number): void {
-    this.#stability = new PartitionStability()
-    this.onGossip(gossip, now)
   }
 
   /**

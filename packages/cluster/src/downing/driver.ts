@@ -4,7 +4,6 @@ import type { MembershipEnvironment } from '../membership/environment.ts'
 import { LeaseKeeper } from './lease-keeper.ts'
 import type { DowningReport } from './report.ts'
 import { downingRules } from './settings.ts'
-import { downingSuspended } from './suspension.ts'
 import { Downing } from './downing.ts'
 import type { Gossip } from '../membership/gossip.ts'
 
@@ -39,7 +38,6 @@ export class DowningDriver {
     const { isMember, gossip, confirmedExits } = this.#env.membership
     if (!isMember) return
     const now = this.#env.now()
-    if (downingSuspended.has(this.#env.remoting)) return this.#downing.resetStability(gossip, now)
     const report = this.#downing.tick(gossip, now, confirmedExits)
     if (report !== undefined && this.#mustAwaitHeartbeats(report)) return
     if (report?.lease === undefined || this.#lease === undefined) {

@@ -1,6 +1,5 @@
 import type { ActorContext } from '@troupe/actor'
 import type { Cluster } from '../cluster.ts'
-import { downingSuspended } from '../downing/suspension.ts'
 
 /** A timer message, on which the owning actor must call `Isolation.onTimeout`. */
 export interface Isolated {
@@ -49,11 +48,6 @@ export class Isolation {
    * Handles `Isolated`. Checks again, because the partition may have proved to be a broken link between other nodes.
    */
   onTimeout(): void {
-    if (downingSuspended.has(this.#cluster.remoting)) {
-      // Starts the timer again, because the partition may outlast the suspension.
-      this.#isIsolated = false
-      return this.membersChanged()
-    }
     this.#isIsolated = this.#wouldBeDowned
     this.#mustPause = this.#isIsolated
   }

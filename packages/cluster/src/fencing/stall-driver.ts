@@ -1,5 +1,4 @@
 import { downingRules } from '../downing/settings.ts'
-import { downingSuspended } from '../downing/suspension.ts'
 import type { HeartbeatsDriver } from '../failure-detection/heartbeats-driver.ts'
 import type { MembershipEnvironment } from '../membership/environment.ts'
 import type { Gossip } from '../membership/gossip.ts'
@@ -24,7 +23,7 @@ export class StallDriver {
     this.#env = env
     this.#onlyMajorityCanDown = strategy === 'KeepMajority' && role === undefined
     this.#guard = new StallGuard(env.self, stallLimitMs, env.now(), pauses)
-    this.#guard.isDowningSuspended = () => downingSuspended.has(env.remoting)
+    this.#guard.isEvictionSuspended = () => env.node.arbitration?.isEvictionSuspended === true
     env.node.setStallGuard(this.#guard)
   }
 

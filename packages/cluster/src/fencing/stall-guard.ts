@@ -14,8 +14,8 @@ import type { ShortPauseDetector } from './short-pauses.ts'
  * Pure. Membership messages pass the fence, since they are what lifts it.
  */
 export class StallGuard {
-  /** Whether downing is suspended, in which case a pause does not fence the node. */
-  isDowningSuspended: () => boolean = () => false
+  /** Whether eviction is suspended, in which case a pause does not fence the node. */
+  isEvictionSuspended: () => boolean = () => false
   readonly #self: UniqueAddress
   readonly #pauseLimitMs: number
   readonly #shortPauses: ShortPauseDetector | undefined
@@ -63,7 +63,7 @@ export class StallGuard {
     const isOutOfContact = this.#shortPauses?.isOutOfContact(now) === true
     if ((pausedMs > this.#pauseLimitMs || isOutOfContact) && !this.#isOnlyVoter) {
       this.#shortPauses?.reset()
-      if (this.isDowningSuspended()) return this.#confirmedBy !== undefined
+      if (this.isEvictionSuspended()) return this.#confirmedBy !== undefined
       this.#peersAlsoPaused.clear()
       this.#ticksFenced = 0
       this.#pauseCount++
