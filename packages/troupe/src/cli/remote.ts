@@ -95,11 +95,12 @@ async function use(
 export async function status(options: Options): Promise<void> {
   const { nodes } = await clientOf(options).request<ClusterReport>('status')
   const members = nodes.map(
-    ({ name, state, isIsolated = false, isHeld, delayMs, url, answer }) => ({
+    ({ name, state, isIsolated = false, isHeld, isCutFromStore, delayMs, url, answer }) => ({
       name,
       state,
       isIsolated,
       isHeld,
+      isCutFromStore,
       delayMs,
       url,
       address: answer?.address,
@@ -151,6 +152,7 @@ export async function status(options: Options): Promise<void> {
         state,
         isIsolated,
         isHeld,
+        isCutFromStore,
         delayMs,
         url = '',
         isLeader,
@@ -165,6 +167,7 @@ export async function status(options: Options): Promise<void> {
         state +
           (isIsolated ? ', isolated' : '') +
           (isHeld ? ', held' : '') +
+          (isCutFromStore ? ', cut from the store' : '') +
           (delayMs ? `, slow ${delayMs} ms` : '') +
           (isLeader ? ', leader' : ''),
         address,
@@ -258,8 +261,9 @@ export async function fault(
 ): Promise<void> {
   const path = withQuery(`nodes/${name}`, { node, hold: options.hold, delay })
   const target = await clientOf(options).request<string | null>(path, { method: 'POST' })
-  console.log(`${name.replace(/e?$/, 'ed')} ${target ?? 'all nodes'}`)
-  if (options.hold) console.log('No node is downed or fenced until you run: troupe node heal')
+  if (name === 'cut-store') console.log(`cut ${target} from the store`)
+  else console.log(`${name.replace(/e?$/, 'ed')} ${target ?? 'all nodes'}`)
+  if (options.hold) console.log('No node is evicted until you run: troupe node heal')
 }
 
 export function withQuery(

@@ -9,6 +9,7 @@ import type { Query } from '../client/node-reports.ts'
 import type { Collected } from '../entity/timeline/message-recorder.ts'
 import type { ActorMessage } from '../node/actor-tools.ts'
 import type { RunningNode } from '../node/running-node.ts'
+import type { Launched } from '../node/start.ts'
 import { withoutInspectFlags } from './inspect-flags.ts'
 import type { Grant } from './shared-clock.ts'
 import type { TimelineReport } from './timeline-reporter.ts'
@@ -22,15 +23,14 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   /** Returns the actor messages and replicated writes recorded for the timeline since the previous `collect`. */
   collect(): Collected | undefined
   answer(query: Query): unknown
-  /** Reports that the member at `address` has exited. */
-  stopped(address: string): void
+  cutStore(isCut: boolean): void
   cut(ports: readonly number[] | 'all'): void
   /**
    * Sets the injected network delays: `ownMs` for this node, and `msByPort` for each node by cluster port. A link uses
    * the larger delay of its two nodes.
    */
   delay(ownMs: number, msByPort: ReadonlyMap<number | undefined, number>): void
-  suspendDowning(isSuspended: boolean): void
+  suspendEviction(isSuspended: boolean): void
   send(message: ActorMessage): Promise<string>
   /**
    * Opens the Node.js inspector and returns its port. After this call, `start` gives the node the cluster's shared
@@ -43,15 +43,15 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
    */
   grant(grant: Grant): boolean
   pause(): void
-  stop(): void
+  /** Stops the node with its whole cluster. `running` has the addresses of the members whose processes still exist. */
+  stop(running: readonly string[]): void
 }
 
-export interface NodeConfig {
+export interface NodeConfig extends Pick<Launched, 'isNewCluster' | 'isFounder'> {
   readonly name: string
   /** The node's roles; undefined if the launcher assigns no roles. */
   readonly roles: readonly string[] | undefined
   readonly store: string
-  readonly seeds: readonly string[]
   readonly secret: string
   readonly httpPort: number
   readonly clusterPort: number
@@ -66,6 +66,7 @@ export interface ToNode {
 export type FromNode =
   | TimelineReport
   | { readonly type: 'Listening'; readonly port: number }
+  | { readonly type: 'Registered' }
   | {
       readonly type: 'Reply'
       readonly id: number
@@ -78,6 +79,8 @@ export class Child {
   readonly exited: Promise<string>
   /** Resolves when the cluster port is open, or the process has ended. */
   readonly listening: Promise<unknown>
+  /** Resolves when the node is in the store's roster, or the process has ended. */
+  readonly registered: Promise<unknown>
   clusterPort: number | undefined
   onTimeline: ((report: TimelineReport) => void) | undefined
   readonly #process: ChildProcess
@@ -104,9 +107,12 @@ export class Child {
       child.on('exit', (code, signal) => resolve(signal ?? `exit code ${code}`))
       child.on('error', (error) => resolve(error.message))
     })
+    const registered = Promise.withResolvers<void>()
+    this.registered = Promise.race([registered.promise, this.exited])
     this.listening = new Promise((resolve) => {
       child.on('message', (message: FromNode) => {
         if (message.type === 'Listening') resolve((this.clusterPort = message.port))
+        else if (message.type === 'Registered') registered.resolve()
         else if (message.type === 'Timeline') this.onTimeline?.(message)
         else
           this.#requests.get(message.id)?.(
@@ -117,6 +123,15 @@ export class Child {
       void this.exited.then(resolve)
     })
     void this.exited.then((how) => this.abandon(`exited (${how})`))
+  }
+
+  /** The node's address in the cluster, once it is listening. */
+  get address(): string {
+    return `127.0.0.1:${this.clusterPort}`
+  }
+
+  get isRunning(): boolean {
+    return this.#process.connected
   }
 
   get pid(): number | undefined {

@@ -79,7 +79,7 @@ export interface LocalCluster extends AsyncDisposable {
     node?: string,
     options?: {
       /**
-       * With `isolate`: no node is downed or fenced until `heal`, a reload, a crash, or a fault without `hold` (except
+       * With `isolate`: no node is evicted until `heal`, a reload, a crash, or a fault without `hold` (except
        * `slow`).
        */
       readonly hold?: boolean

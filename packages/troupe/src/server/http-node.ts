@@ -9,7 +9,7 @@ import { acceptSockets } from './live/websocket-server.ts'
 import type { NodeOptions, RunningNode } from '../node/running-node.ts'
 import { AppSockets } from './websocket-app-routes.ts'
 import { markOwnServer } from './websocket-upgrades.ts'
-import { startNode, type StartOptions } from '../node/start.ts'
+import { type Launched, startNode, type StartOptions } from '../node/start.ts'
 import { reportSlowStart } from '../node/start-wait.ts'
 import type { Access } from './access.ts'
 import { gateway, isGatewayPath } from './gateway/http-gateway.ts'
@@ -31,6 +31,7 @@ export interface HttpOptions extends Pick<NodeOptions, 'allocation'> {
   readonly drainMs: number
   readonly keepAliveMs?: number
   readonly timeline?: TimelineSink
+  readonly launched?: Launched
   /** The error with which each load of a stored actor fails. */
   readonly loadRefusal?: Error | undefined
 }
@@ -66,7 +67,7 @@ export async function serveNode(
   try {
     node = await startNode(app, options, {
       opensLater: true,
-      isDev: http.access === 'local',
+      launched: http.launched,
       timeline: http.timeline,
       drainMs: http.drainMs,
       allocation: http.allocation,

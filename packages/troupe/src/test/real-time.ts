@@ -189,7 +189,7 @@ class RealMachine implements Machine {
     this.#down()
     void cluster.system.coordinatedShutdown.run('crashed by the test', 'cluster-shutdown')
     if (this.#backend.hasArbiter) return
-    // Down the node at once, as `troupe dev` does, instead of waiting for failure detection.
+    // Down the node at once, instead of waiting for failure detection.
     for (const other of this.#backend.machines) {
       other.node?.cluster.down(cluster.self.address, { hasStopped: true })
     }

@@ -1,6 +1,6 @@
 /**
- * Gives a `troupe dev` cluster exclusive use of its database. The cluster finds its members through the launcher, so
- * outside nodes on that database would form a second cluster.
+ * Gives a `troupe dev` cluster exclusive use of its database. A reload evicts all local nodes at once, and an outside
+ * node could not link to the cluster.
  */
 import { postgresClientClass, PostgresDatabase } from '@troupe/actor/spi'
 import { setTimeout as sleep } from 'node:timers/promises'
