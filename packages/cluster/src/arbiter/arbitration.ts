@@ -23,7 +23,7 @@ export interface Round {
   readonly members: readonly Member[]
 }
 
-type Store = Pick<Arbiter, 'newSlot' | 'cannotFailOver' | 'isExclusive'>
+type Store = Pick<Arbiter, 'newSlot' | 'heldSlots' | 'cannotFailOver' | 'isExclusive'>
 
 /** This node's observations of a peer, with times on this node's monotonic clock. */
 interface Peer {
@@ -366,7 +366,7 @@ export class Arbitration {
     let roster = before
     if (this.#ownEntryIn(roster) === undefined) {
       if (!roster.nodes.every(isLinked)) return roster
-      roster = withNode(roster, self, this.#leaseMs, this.#store.newSlot)
+      roster = withNode(roster, self, this.#leaseMs, this.#store)
     }
     const isUp = members.some((member) => member.node.uid === self.uid && isVoting(member))
     if (!roster.nodes.some(({ isMember }) => isMember)) {

@@ -47,7 +47,7 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   stop(running: readonly string[]): void
 }
 
-export interface NodeConfig extends Pick<Launched, 'isNewCluster' | 'isFounder'> {
+export interface NodeConfig extends Pick<Launched, 'isNewCluster' | 'isFounder' | 'heldSlots'> {
   readonly name: string
   /** The node's roles; undefined if the launcher assigns no roles. */
   readonly roles: readonly string[] | undefined
@@ -66,7 +66,7 @@ export interface ToNode {
 export type FromNode =
   | TimelineReport
   | { readonly type: 'Listening'; readonly port: number }
-  | { readonly type: 'Registered' }
+  | { readonly type: 'Registered'; readonly slot: string }
   | {
       readonly type: 'Reply'
       readonly id: number
@@ -82,6 +82,8 @@ export class Child {
   /** Resolves when the node is in the store's roster, or the process has ended. */
   readonly registered: Promise<unknown>
   clusterPort: number | undefined
+  /** The node slot that it has in the store, once it is registered. */
+  nodeSlot: string | undefined
   onTimeline: ((report: TimelineReport) => void) | undefined
   readonly #process: ChildProcess
   readonly #requests = new Map<number, (error: Error | undefined, value?: unknown) => void>()
@@ -107,12 +109,12 @@ export class Child {
       child.on('exit', (code, signal) => resolve(signal ?? `exit code ${code}`))
       child.on('error', (error) => resolve(error.message))
     })
-    const registered = Promise.withResolvers<void>()
+    const registered = Promise.withResolvers<string>()
     this.registered = Promise.race([registered.promise, this.exited])
     this.listening = new Promise((resolve) => {
       child.on('message', (message: FromNode) => {
         if (message.type === 'Listening') resolve((this.clusterPort = message.port))
-        else if (message.type === 'Registered') registered.resolve()
+        else if (message.type === 'Registered') registered.resolve((this.nodeSlot = message.slot))
         else if (message.type === 'Timeline') this.onTimeline?.(message)
         else
           this.#requests.get(message.id)?.(
