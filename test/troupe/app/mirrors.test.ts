@@ -1,5 +1,5 @@
 import { Behaviors, defineApp, entity, EntityType, mirror, refOf, writeMajority } from 'troupe'
-import { DistributedData, Replicate, type SubscribeReplyOf } from 'troupe/replicator'
+import { DistributedData, GCounterKey, Replicate, type SubscribeReplyOf } from 'troupe/replicator'
 import { exploreApp, expectSteady, testApp } from 'troupe/test'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { shownCrdt } from '../../../packages/troupe/src/node/shown-json.ts'
@@ -175,6 +175,20 @@ describe('a mirror', () => {
 
     expect([...data.keys()]).toContain('troupe/mirror/prices')
     expect(shownCrdt(data.read(Prices) as never)).toBe('{"vase":5}')
+  })
+
+  it('gets its first entry although the app has used up keysMax', async () => {
+    await using t = await startLots(
+      defineApp({ ...lots, settings: { replicator: { keysMax: 1 } } }),
+    )
+    const { data } = t.nodes[0]!
+    await t.client.lot('vase').view()
+    await t.settled()
+
+    expect(t.shown()).toEqual(thrice({ vase: 0 }))
+    await expect(async () =>
+      data.update(GCounterKey.create('other'), (count) => count.increment()),
+    ).rejects.toThrow('keysMax')
   })
 
   it('is not stored by a pattern of durable keys', async () => {
