@@ -1,15 +1,9 @@
-import { reasonOf } from '@troupe/actor/spi'
-import {
-  checkValue,
-  heapBytesOf,
-  isSameValue,
-  type Version,
-  type VersionedMap,
-} from '@troupe/crdt/spi'
+import { heapBytesOf, isSameValue, type Version, type VersionedMap } from '@troupe/crdt/spi'
 import type { DistributedData, Key } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
 import { type AnyMirror, nameOfMirror } from '../../api/mirror.ts'
 import { TroupeError } from '../../errors.ts'
+import { checkedEntryOf } from './checked-entry.ts'
 
 /** The memory that all mirrors of a node share. */
 export interface MirrorMemory {
@@ -44,24 +38,9 @@ export class MirrorReplica {
     return this.#data.read(this.key)
   }
 
-  /** Runs the app's function. Throws INVALID_VALUE if it throws, or returns what cannot be replicated. */
+  /** Throws like `checkedEntryOf`. */
   entryOf(state: unknown, id: string): unknown {
-    let value: unknown
-    try {
-      value = this.mirror.entryOf(state, id)
-    } catch (cause) {
-      const advice = 'make it return undefined for a state without an entry'
-      throw this.#invalid(`threw for ${JSON.stringify(id)}: ${reasonOf(cause)}; ${advice}`, cause)
-    }
-    try {
-      if (value !== undefined) checkValue(value, this.#valueBounds)
-      return value
-    } catch (cause) {
-      // An async function is invalid, but its rejection must not end the process.
-      if (value instanceof Promise) value.catch(() => {})
-      const problem = `returned what cannot be replicated for ${JSON.stringify(id)}`
-      throw this.#invalid(`${problem}: ${reasonOf(cause)}`, cause)
-    }
+    return checkedEntryOf(this.mirror, state, id, this.#valueBounds)
   }
 
   holds(id: string, value: unknown): boolean {
@@ -87,11 +66,6 @@ export class MirrorReplica {
 
   set(id: string, version: Version, value: unknown): void {
     void this.#data.update(this.key, (map) => map.setVersion(id, version, value))
-  }
-
-  #invalid(problem: string, cause: unknown): TroupeError {
-    const message = `the function of mirror ${this.name} ${problem}`
-    return new TroupeError('INVALID_VALUE', message, { cause })
   }
 
   #full(id: string, reason: string): TroupeError {
