@@ -1,5 +1,5 @@
 /** The local cluster fails as production does. */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { testApp } from 'troupe/test'
@@ -129,6 +129,26 @@ it(
 
     await expect.poll(async () => (await status())[1].answer?.members.length, PATIENT).toBe(2)
     expect(isRunning(dev.nodes[0]!.pid)).toBe(false)
+  },
+)
+
+it(
+  'troupe node add starts a node with durable keys while an evicted node is still paused',
+  { timeout: 240_000 },
+  async () => {
+    const project = removedLater(sampleFolder('tally-sample.ts'))
+    const file = join(project, 'app.ts')
+    const source = readFileSync(file, 'utf8')
+    writeFileSync(file, source.replace("name: 'tally',", '$& durableKeys: [Count],'))
+    await using dev = await troupeDev(project, '--nodes', '2')
+    const status = async () =>
+      JSON.parse(await (await fetch(`${dev.url}/_troupe/status`)).text()).result.nodes
+
+    await dev.run('node', 'pause', '2')
+    await expect.poll(async () => (await status())[0].answer?.members.length, PATIENT).toBe(1)
+    await dev.run('node', 'add')
+
+    await expect.poll(async () => (await status())[2].state, PATIENT).toBe('up')
   },
 )
 
