@@ -165,6 +165,17 @@ describe('a mirror', () => {
     expect(latest()).toBe(2)
   })
 
+  it('does not expire by a pattern of expireAfterMs', async () => {
+    const settings = { replicator: { expireAfterMs: { '*': 20_000 } } }
+    await using t = await startLots(defineApp({ ...lots, settings }))
+    await t.client.lot('vase').bid(900)
+    await t.settled()
+
+    for (let s = 0; s < 45; s++) await t.clock.advance('1s')
+
+    expect(t.shown()).toEqual(thrice({ vase: 900 }))
+  })
+
   it('is shown by the dashboard like any map', async () => {
     await using t = await startLots()
     await t.client
