@@ -131,6 +131,10 @@ const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string
           'The index function fails, so these entities could neither change nor be indexed. If it reads a field that is reported as FIELD_MISSING, fix that first.',
           `${detail}.`,
         ],
+  MIRROR_FAILS: ({ detail }) => [
+    "The mirror's function fails, so these entities would get no new entry, and calls that change them would fail.",
+    `${detail}.`,
+  ],
   INDEX_UNFILLED: () => [
     'They are not in this index yet. find fails with INDEX_INCOMPLETE until the deploy and a fill have ended, or with UNKNOWN_INDEX on a node whose release lacks the index.',
     'Deploy a new index before the code that uses it. If only version has changed, set indexVersion.',

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { mirror } from '../actors/mirror.ts'
 import { defineApp } from '../api/app.ts'
 import { entity } from '../api/entity.ts'
 import type { Entity } from '../store/transfer/items.ts'
@@ -47,4 +48,22 @@ it('StoreCheck reports the stored records of durable CRDT keys as KEYS_UNCHECKED
 it('StoreCheck stops checking entities at its limit, and reports the rest as LIMIT_REACHED', () => {
   const jars = ['a', 'b', 'c'].map((id) => ({ id: `jar|${id}`, bytes: JAR }))
   expect(check(jars, 1)).toEqual(['LIMIT_REACHED jar 2 b c'])
+})
+
+it("StoreCheck reports the states for which a mirror's function fails as MIRROR_FAILS", () => {
+  const mirrors = [
+    mirror('throws', (count: number) => 'x'.repeat(4 - count)),
+    mirror('large', (count: number) => 'x'.repeat(count * 500)),
+    mirror('fine', (count: number) => count),
+  ]
+  const jar = entity('jar', { state: 0, mirrors, methods: {} })
+  const settings = { replicator: { valueBytesMax: 2_000 } }
+  const checker = new StoreCheck(defineApp({ name: 'bank', entities: { jar }, settings }))
+
+  checker.add({ kind: 'entity', revision: 1, tags: [], id: 'jar|ann', bytes: JAR })
+
+  expect(checker.findings).toMatchObject([
+    { code: 'MIRROR_FAILS', name: 'large', examples: ['ann'] },
+    { code: 'MIRROR_FAILS', name: 'throws', examples: ['ann'] },
+  ])
 })
