@@ -11,8 +11,8 @@ export const storeCopyMutants: readonly Mutant[] = [
   {
     name: 'the nodes in a copied roster need no proof',
     file: arbitration,
-    search: 'isProven: this.#rosterReadAt > -Infinity,',
-    replacement: 'isProven: true,',
+    search: 'isProven: this.#rosterReadAt > -Infinity',
+    replacement: 'isProven: true',
     tests: simulated,
   },
   {
