@@ -233,6 +233,11 @@ describe('the definition of a mirror', () => {
   it.each([
     ['a bad name', () => mirror('a b', priceOf), 'the name of a mirror'],
     ['no function', () => mirror('prices', undefined as never), 'needs a function'],
+    [
+      'a mirror for offline clients',
+      () => defineApp({ ...lots, edge: { read: [Prices as never], authorize: () => true } }),
+      'clients cannot read a mirror',
+    ],
     ['a function as a mirror', () => lotWith(priceOf as never), 'results of mirror()'],
     [
       'one name twice',

@@ -73,6 +73,11 @@ export function checkEdgeOptions(options: EdgeOptions<never>): void {
     throw invalid(
       'read must be an array of keys, and of { key, from } with a derived set for an ORSetKey or a fold for an LWWRegisterKey',
     )
+  const mirror = read.find((entry) => 'isReadonly' in entry) as AnyKey | undefined
+  if (mirror !== undefined)
+    throw invalid(
+      `read lists ${mirror.name}, but clients cannot read a mirror; serve it in a route`,
+    )
   if (!isListOf(write, isKey))
     throw invalid("write must be an array of keys, such as [GCounterKey.create('views/*')]")
   const other = write.find((key) => !isWritable(key))
