@@ -12,7 +12,7 @@ export function api(): GatewayClient {
 }
 
 export interface Polled<T> {
-  /** The latest result, kept while requests fail. */
+  /** The latest result. It is dropped when a request fails, and kept beside an error while the next one is late. */
   readonly value?: T | undefined
   readonly error?: ApiError
   /** The time until the next request. */
@@ -24,6 +24,14 @@ let roundTripMs = Infinity
 /** A costly poll pauses this many times as long as the nodes work on it, so that it takes about 1 % of their time. */
 const PAUSE_FACTOR = 100
 const PAUSE_MS_MAX = 30_000
+const TIMEOUT_MS = 10_000
+/** Longer than the 2 s for which a report waits for a silent node. */
+export const LATE_MS = 4_000
+/** The error of a poll that has waited for `LATE_MS`. */
+export const LATE: ApiError = Object.assign(
+  new Error('a node or the store does not reply in time. What is shown here may be outdated'),
+  { code: 'NO_REPLY' },
+)
 
 /**
  * Requests `path` every `everyMs`, and at once when `version` changes. With `isComplete`, which tells
@@ -47,9 +55,13 @@ export function usePolled<T>(
       let pauseMs = everyMs
       while (!signal.aborted) {
         const hurried = new Promise<void>((resolve) => (hurry.current = resolve))
+        const startedAt = performance.now()
+        const late = setTimeout(
+          () => setState((old) => ({ error: LATE, ...(old.path === path && old), path })),
+          LATE_MS,
+        )
         try {
-          const startedAt = performance.now()
-          const value = await api().request<T>(path, {}, 10_000, signal)
+          const value = await api().request<T>(path, {}, TIMEOUT_MS, signal)
           const tookMs = performance.now() - startedAt
           roundTripMs = Math.min(roundTripMs, tookMs)
           if (isComplete?.(value)) recentMs = [...recentMs.slice(-2), tookMs - roundTripMs]
@@ -57,11 +69,11 @@ export function usePolled<T>(
           setState({ path, value, pauseMs })
         } catch (error) {
           if (signal.aborted) return
-          setState((old) => ({
-            path,
-            value: old.path === path ? old.value : undefined,
-            error: error as ApiError,
-          }))
+          // The client calls a timeout UNREACHABLE, although the server may only be waiting for another node.
+          const isTimeout = performance.now() - startedAt >= TIMEOUT_MS - 100
+          setState({ path, error: isTimeout ? LATE : (error as ApiError) })
+        } finally {
+          clearTimeout(late)
         }
         await Promise.race([hurried, new Promise((resolve) => setTimeout(resolve, pauseMs))])
       }
@@ -70,6 +82,16 @@ export function usePolled<T>(
     return () => controller.abort()
   }, [path, everyMs])
   return state.path === path ? state : {}
+}
+
+/** Returns a function that runs an action, unless one with the same key is still running. */
+export function useOnce(): (key: string, action: () => Promise<unknown>) => void {
+  const running = useRef(new Set<string>()).current
+  return (key, action) => {
+    if (running.has(key)) return
+    running.add(key)
+    void action().finally(() => running.delete(key))
+  }
 }
 
 /** Returns a value that changes soon after each write to the entity. It never changes if a proxy blocks WebSockets. */

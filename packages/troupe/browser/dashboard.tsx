@@ -1,6 +1,6 @@
 import { type JSX, render } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { type ClusterReport, outageWarnings, roleWarnings } from '../src/client/node-reports.ts'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { ClusterReport } from '../src/client/node-reports.ts'
 import { Actors } from './actors.tsx'
 import { TOKEN, usePolled } from './api.ts'
 import { Calls, countsOf, useCallHistory } from './calls.tsx'
@@ -9,6 +9,7 @@ import { Entities } from './entities.tsx'
 import { Keys } from './keys.tsx'
 import { Load } from './load.tsx'
 import { Nodes } from './nodes.tsx'
+import { Notices } from './notices.tsx'
 import { Card, Problem, withFields } from './parts.tsx'
 import { Timeline } from './timeline.tsx'
 import { StuckWork } from './work.tsx'
@@ -35,11 +36,14 @@ function Dashboard(): JSX.Element {
     () => setReport((old) => cluster?.nodes.find(({ answer }) => answer)?.answer ?? old),
     [cluster],
   )
+  // Keep the page and its forms while the status request fails.
+  const last = useRef(cluster)
+  last.current = cluster ?? last.current
   const [name = '', search = ''] = hash.split('?')
-  const isDev = cluster?.isDev === true
+  const isDev = last.current?.isDev === true
+  const devNodes = isDev ? last.current?.nodes.map((node) => node.name) : undefined
   const pages = Object.entries(PAGES).filter(([href]) => href !== '#timeline' || isDev)
   const page = pages.some(([href]) => href === name) ? name : '#cluster'
-  const held = cluster?.nodes.filter(({ isHeld }) => isHeld).map((node) => node.name) ?? []
   const logIn = withFields(({ token = '' }) => {
     sessionStorage.setItem(TOKEN, token.trim())
     setLogins(logins + 1)
@@ -74,42 +78,45 @@ function Dashboard(): JSX.Element {
           </Card>
         </main>
       ) : (
-        <main class={page.slice(1)}>
-          <Problem error={error} />
-          {held.length > 0 && (
-            <p class="notice" role="status">
-              A held partition isolates {held.join(', ')}. No node is downed until you run{' '}
-              <code>troupe node heal</code>.
-            </p>
-          )}
-          {[outageWarnings, roleWarnings]
-            .flatMap((list) => list(cluster?.nodes ?? []))
-            .map((warning) => (
-              <p class="notice" role="status">
-                {warning}
-              </p>
-            ))}
-          {page === '#actors' && <Actors isDev={isDev} />}
-          {cluster && page === '#cluster' && (
-            <>
-              <Nodes cluster={cluster} />
-              <Calls cluster={cluster} history={history} />
-              <Load cluster={cluster} />
-            </>
-          )}
-          {report && page === '#entities' && (
-            <Entities types={report.types} isDev={isDev} indexes={report.indexes} />
-          )}
-          {page === '#timeline' && (
-            <Timeline search={search} kinds={cluster ? [...countsOf(cluster).values()] : []} />
-          )}
-          {page === '#work' && <StuckWork />}
-          {page === '#data' && <Keys />}
-          {cluster && page === '#dead-letters' && <DeadLetters cluster={cluster} />}
+        <main>
+          <div class="notices">
+            <Problem error={error} />
+            {cluster && <Notices cluster={cluster} />}
+          </div>
+          <div class={`page ${page.slice(1)}`}>
+            {page === '#actors' && <Actors devNodes={devNodes} />}
+            {cluster && page === '#cluster' && (
+              <>
+                <Nodes cluster={cluster} />
+                <Calls cluster={cluster} history={history} />
+                <Load cluster={cluster} />
+              </>
+            )}
+            {report && page === '#entities' && (
+              <Entities types={report.types} devNodes={devNodes} indexes={report.indexes} />
+            )}
+            {page === '#timeline' && (
+              <Timeline search={search} kinds={cluster ? [...countsOf(cluster).values()] : []} />
+            )}
+            {page === '#work' && <StuckWork hasTimeline={isDev} />}
+            {page === '#data' && <Keys />}
+            {cluster && page === '#dead-letters' && <DeadLetters cluster={cluster} />}
+          </div>
         </main>
       )}
     </>
   )
 }
+
+// Ignore the second click of a double click. By then the first may have finished, or put another button in its place.
+addEventListener(
+  'click',
+  (event) => {
+    if (event.detail < 2 || !(event.target as Element).closest('button, summary, .check')) return
+    event.preventDefault()
+    event.stopPropagation()
+  },
+  { capture: true },
+)
 
 render(<Dashboard />, document.body)

@@ -1,16 +1,26 @@
 import type { JSX } from 'preact'
 import type { ClusterReport } from '../src/client/node-reports.ts'
+import { timeText } from './api.ts'
 import { Card, Table } from './parts.tsx'
+import { linkTo } from './timeline.tsx'
 
 export function DeadLetters({ cluster }: { cluster: ClusterReport }): JSX.Element {
   const rows = cluster.nodes.flatMap(
     ({ name, answer }) =>
-      answer?.deadLetters.map(({ reason, count, latest }) => [
+      answer?.deadLetters.map(({ reason, count, latest, latestAt }) => [
         <code>{reason}</code>,
         name,
         count,
         explain(reason),
-        latest,
+        <>
+          {latestAt !== undefined && `${timeText(latestAt)} `}
+          {latest}
+          {cluster.isDev && (
+            <div>
+              <a href={linkTo({ dropped: reason })}>Show in the timeline</a>
+            </div>
+          )}
+        </>,
       ]) ?? [],
   )
   return (
@@ -22,7 +32,7 @@ export function DeadLetters({ cluster }: { cluster: ClusterReport }): JSX.Elemen
       <Table
         head={['Reason', 'Node', 'Count', 'Meaning', 'Latest']}
         rows={rows}
-        empty="None on the running nodes."
+        empty="None on the nodes that reply."
       />
     </Card>
   )
@@ -48,7 +58,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
     'The link to another node was down. Expected during a crash or partition.',
   'NodeRemoved NodeRestarted':
     'The target node had been removed or restarted. Expected after a crash.',
-  'NodeLeftCluster SystemTerminated': 'This node was shutting down, or had been downed.',
+  'NodeLeftCluster SystemTerminated': 'This node was shutting down, or had been evicted.',
   NodeStalled: 'This node was paused or cut off, and could not confirm that it is still a member.',
   MessageTooLarge: 'The message exceeds messageBytesMax. Split it.',
   NotSerializable: 'The message holds a value that cannot cross nodes. The log names the field.',

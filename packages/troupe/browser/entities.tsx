@@ -1,13 +1,15 @@
 import type { JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
 import type { Inspection, PendingTask, PendingWork } from '../src/entity/inspection.ts'
 import { entityPath } from '../src/client/http-client.ts'
 import type { IndexReport, TypeReport } from '../src/client/node-reports.ts'
 import { decode } from '../src/values.ts'
-import { Actor, RunningIds } from './actors.tsx'
-import { api, type ApiError, asJson, errorText, timeText, usePolled, useWrites } from './api.ts'
+import { Actor, type DevNodes, RunningIds } from './actors.tsx'
+import { api, asJson, timeText, usePolled, useWrites } from './api.ts'
 import { EntityData } from './entity-data.tsx'
+import { aboutToSend, ShownOutcome, useOutcome } from './outcome.tsx'
 import { Card, Choices, Problem, Table, withFields } from './parts.tsx'
+import { select, selected, selection } from './selection.ts'
 import { entityLink, Entries } from './timeline.tsx'
 
 const PAGE = 15
@@ -15,15 +17,14 @@ const PAGE = 15
 export function Entities({
   types,
   indexes,
-  isDev,
+  devNodes,
 }: {
-  isDev: boolean
+  devNodes: DevNodes
   types: readonly TypeReport[]
   indexes: readonly IndexReport[]
 }): JSX.Element {
-  const [name, setName] = useState<string>()
-  const [tag, setTag] = useState('')
-  const [id, setId] = useState<string>()
+  const name = selected('type')
+  const tag = selected('tag') ?? ''
   const type = types.find((each) => each.name === name) ?? types.find(isStored) ?? types[0]
   if (type === undefined)
     return (
@@ -33,18 +34,21 @@ export function Entities({
         </p>
       </Card>
     )
+  const isUnknown = name !== undefined && name !== type.name
+  const id = isUnknown ? undefined : selected('id')
+  const setId = (chosen: string | undefined): void => select({ type: type.name, id: chosen })
   return (
     <>
       <Card title="Entities">
+        {isUnknown && <p class="problem">This app has no type {name}.</p>}
         <div class="row">
           <label>
             Type
             <select
               value={type.name}
-              onChange={(event) => {
-                setName(event.currentTarget.value)
-                setId(undefined)
-              }}
+              onChange={(event) =>
+                select({ type: event.currentTarget.value, id: undefined, after: undefined })
+              }
             >
               {types.map((each) => (
                 <option value={each.name}>
@@ -57,7 +61,12 @@ export function Entities({
           {isStored(type) && (
             <label>
               Tag
-              <input value={tag} onInput={(event) => setTag(event.currentTarget.value)} />
+              <input
+                value={tag}
+                onInput={(event) =>
+                  select({ tag: event.currentTarget.value, after: undefined }, { isTyping: true })
+                }
+              />
             </label>
           )}
         </div>
@@ -96,9 +105,14 @@ export function Entities({
           </p>
         </Card>
       ) : isStored(type) ? (
-        <Entity key={id} type={type} id={id} hasTimeline={isDev} />
+        <Entity
+          key={`${type.name}/${id}`}
+          type={type}
+          id={id}
+          hasTimeline={devNodes !== undefined}
+        />
       ) : (
-        <ShardedActor key={id} name={type.name} id={id} isDev={isDev} />
+        <ShardedActor key={`${type.name}/${id}`} name={type.name} id={id} devNodes={devNodes} />
       )}
     </>
   )
@@ -108,7 +122,7 @@ function isStored({ methods }: TypeReport): boolean {
   return methods !== undefined
 }
 
-function ShardedActor(actor: { name: string; id: string; isDev: boolean }): JSX.Element {
+function ShardedActor(actor: { name: string; id: string; devNodes: DevNodes }): JSX.Element {
   // Take the focus, so that keyboard users need not tab through the list of ids.
   const details = useRef<HTMLDivElement>(null)
   useEffect(() => details.current?.focus(), [])
@@ -131,7 +145,7 @@ function Ids({
   chosen: string | undefined
   onChoose: (id: string) => void
 }): JSX.Element {
-  const [cursors, setCursors] = useState<readonly string[]>([])
+  const cursors = selection().getAll('after')
   const query = new URLSearchParams({
     limit: `${PAGE + 1}`,
     after: cursors.at(-1) ?? '',
@@ -145,13 +159,13 @@ function Ids({
       <p class="row">
         <button
           aria-disabled={cursors.length === 0}
-          onClick={() => setCursors(cursors.slice(0, -1))}
+          onClick={() => select({ after: cursors.slice(0, -1) })}
         >
           Previous
         </button>
         <button
           aria-disabled={next === undefined}
-          onClick={() => next && setCursors([...cursors, next])}
+          onClick={() => next && select({ after: [...cursors, next] })}
         >
           Next
         </button>
@@ -174,25 +188,26 @@ function Entity({
   id: string
   hasTimeline: boolean
 }): JSX.Element {
-  const [outcome, setOutcome] = useState('')
-  const version = `${String(useWrites(type.name, id))} ${outcome}`
+  const [outcome, run] = useOutcome()
+  const version = `${String(useWrites(type.name, id))} ${outcome.text}`
   const { value: entity, error } = usePolled<Inspection>(entityPath(type.name, id), 1_000, version)
   // Focus the state display, so that keyboard users need not tab through the list of entity ids.
   const state = useRef<HTMLPreElement>(null)
-  useEffect(() => state.current?.focus(), [entity === undefined])
-  const call = withFields(async ({ method = '', args = '' }) => {
-    setOutcome('Calling…')
-    try {
+  const hasLoaded = useRef(false)
+  hasLoaded.current ||= entity !== undefined
+  useEffect(() => state.current?.focus(), [hasLoaded.current])
+  const call = withFields(({ method = '', args = '' }) =>
+    run(`${method} ${args}`, 'Calling…', async () => {
       const values = decode(args.trim() || '[]')
       if (!Array.isArray(values))
         throw new TypeError('the arguments must be a JSON array, such as [500]')
-      setOutcome(
-        `Result: ${asJson(await api().call({ type: type.name, id, method, args: values }))}`,
-      )
-    } catch (failure) {
-      setOutcome(errorText(failure as ApiError))
-    }
-  })
+      const sent = hasTimeline
+        ? await aboutToSend({ type: type.name, id, name: method })
+        : undefined
+      const result = await api().call({ type: type.name, id, method, args: values })
+      return { text: `Result: ${asJson(result)}`, sent }
+    }),
+  )
   return (
     <Card title={`${type.name} / ${id}`}>
       <Problem error={error} />
@@ -261,7 +276,7 @@ function Entity({
         </label>
         <button>Call</button>
       </form>
-      <pre role="status">{outcome}</pre>
+      <ShownOutcome {...outcome} />
       {hasTimeline && (
         <>
           <h3>

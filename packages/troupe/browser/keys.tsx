@@ -1,34 +1,39 @@
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
-import { type KeyReport, verdictOf } from '../src/client/actor-reports.ts'
+import { type KeyReport, problemOf, verdictOf } from '../src/client/actor-reports.ts'
 import { KEYS_MAX, type NodeAnswer } from '../src/client/node-reports.ts'
 import { asJson, usePolled } from './api.ts'
-import { Card, Choices, Problem, Table } from './parts.tsx'
+import { differingEntries } from './differing-entries.ts'
+import { Card, Choices, Missing, Problem, Table } from './parts.tsx'
+import { select, selected } from './selection.ts'
 
 export function Keys(): JSX.Element {
-  const [search, setSearch] = useState('')
-  const [name, setName] = useState<string>()
-  const { value: nodes = [], error } = usePolled<NodeAnswer<string[]>[]>(
+  const search = selected('search') ?? ''
+  const name = selected('key')
+  const { value: nodes, error } = usePolled<NodeAnswer<string[]>[]>(
     `keys?search=${encodeURIComponent(search)}`,
     2_000,
     undefined,
     (all) => all.every(({ answer }) => answer !== undefined),
   )
-  const names = [...new Set(nodes.flatMap(({ answer }) => answer ?? []))].sort()
+  const names = [...new Set(nodes?.flatMap(({ answer }) => answer ?? []))].sort()
   return (
     <>
       <Card title="Replicated keys">
         <label>
           Name contains
-          <input value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+          <input
+            value={search}
+            onInput={(event) => select({ search: event.currentTarget.value }, { isTyping: true })}
+          />
         </label>
         <p class="muted">
           {names.length >= KEYS_MAX
             ? `The first ${KEYS_MAX} keys; narrow the search for others.`
-            : `Keys: ${names.length}`}
+            : nodes && `Keys: ${names.length}`}
         </p>
         <Problem error={error} />
-        <Choices names={names} chosen={name} onChoose={setName} />
+        <Missing problems={nodes?.filter(({ answer }) => !answer).map(problemOf)} />
+        <Choices names={names} chosen={name} onChoose={(key) => select({ key })} />
       </Card>
       {name === undefined ? (
         <Card title="Replicas">
@@ -62,6 +67,7 @@ function Replicas({ name }: { name: string }): JSX.Element {
           {verdictOf(report)}
         </p>
       )}
+      {report?.agree === false && <Differences report={report} />}
       {pauseMs > 2_000 && (
         <p class="muted">
           Reading this key is costly, so it refreshes every {Math.round(pauseMs / 1_000)} s.
@@ -71,3 +77,34 @@ function Replicas({ name }: { name: string }): JSX.Element {
     </Card>
   )
 }
+
+function Differences({ report }: { report: KeyReport }): JSX.Element | null {
+  const nodes = report.nodes.filter(({ problem }) => problem === undefined)
+  if (nodes.some(({ value }) => typeof value === 'string' && value.endsWith('… (truncated)')))
+    return <p class="muted">The value is too large to compare entry by entry.</p>
+  const entries = differingEntries(nodes.map(({ value }) => value))
+  if (entries.length === 0) return null
+  const rows = entries
+    .slice(0, DIFFERENCES_MAX)
+    .map(({ name, texts }) => [
+      <mark>{name}</mark>,
+      ...texts.map((text) =>
+        text === undefined ? <span class="failed">missing</span> : <code>{text}</code>,
+      ),
+    ])
+  return (
+    <div class="differences" role="group" aria-label="Entries that differ">
+      <h3>
+        Entries that differ{' '}
+        <span class="muted">
+          {rows.length < entries.length && `first ${rows.length} of `}
+          {entries.length}
+        </span>
+      </h3>
+      <Table head={['Entry', ...nodes.map(({ node }) => node)]} rows={rows} empty="" />
+      <h3>Whole values</h3>
+    </div>
+  )
+}
+
+const DIFFERENCES_MAX = 100

@@ -7,21 +7,23 @@ import {
   type NodeAnswer,
   type NodeReport,
 } from '../src/client/node-reports.ts'
-import { api, type ApiError } from './api.ts'
+import { api, type ApiError, useOnce } from './api.ts'
 import { Card, Problem, Table } from './parts.tsx'
 
 type Node = NodeAnswer<NodeReport>
 
 export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport }): JSX.Element {
   const [error, setError] = useState<ApiError>()
+  const once = useOnce()
   const types = [
     ...new Set(nodes.flatMap(({ answer }) => answer?.types.map(({ name }) => name) ?? [])),
   ]
   const inject = (path: string, node: string | undefined): void => {
-    setError(undefined)
-    api()
-      .request(`nodes/${path}${node ? `node=${encodeURIComponent(node)}` : ''}`, { method: 'POST' })
-      .catch(setError)
+    const url = `nodes/${path}${node ? `node=${encodeURIComponent(node)}` : ''}`
+    once(url, () => {
+      setError(undefined)
+      return api().request(url, { method: 'POST' }).catch(setError)
+    })
   }
   const button = (fault: Fault | 'hold', node?: string, label: string = fault): JSX.Element => {
     const path = fault === 'hold' ? 'isolate?hold=true&' : `${fault}?`
@@ -37,13 +39,14 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
   }
   const hasRoles = nodes.some(({ answer }) => answer?.roles)
   const rows = nodes.map((node) => {
-    const { name, state, isIsolated, delayMs, answer } = node
+    const { name, state, isIsolated, isCutFromStore, delayMs, answer } = node
     const faults = (
       <div class="row faults">
         {button(state === 'down' ? 'restart' : 'kill', name)}
         {state !== 'down' && button(state === 'paused' ? 'resume' : 'pause', name)}
-        {button(isIsolated ? 'heal' : 'isolate', name)}
+        {!isIsolated && button('isolate', name)}
         {state === 'up' && !isIsolated && button('hold', name)}
+        {!isCutFromStore && button('cut-store', name, 'Cut store')}
         <select
           aria-label={`slow ${name}`}
           value={DELAYS_MS.find((ms) => ms === delayMs) ?? ''}
@@ -56,7 +59,7 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
             <option value={ms}>{ms} ms</option>
           ))}
         </select>
-        {delayMs && !isIsolated && button('heal', name)}
+        {(isIsolated || isCutFromStore || delayMs) && button('heal', name)}
       </div>
     )
     return [
@@ -64,6 +67,7 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
       [
         stateOf(node),
         node.isHeld && 'held',
+        isCutFromStore && 'cut from the store',
         delayMs && `slow ${delayMs}\u00a0ms`,
         answer?.isLeader && 'leader',
         answer?.storeProblem && `store: ${answer.storeProblem}`,
@@ -87,6 +91,7 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
           </span>
         ))}
       </p>
+      <Problem error={error} />
       <Table
         head={[
           'Node',
@@ -105,7 +110,6 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
           {button('heal', undefined, 'Heal all')}
         </p>
       )}
-      <Problem error={error} />
     </Card>
   )
 }
@@ -173,12 +177,13 @@ function Picture({
           )),
       )}
       {placed.map(({ node, x, y }) => (
-        <g class={`node ${stateOf(node)}`}>
+        <g class={`node ${node.isCutFromStore ? 'storeless' : stateOf(node)}`}>
           <circle cx={x} cy={y} r={radius} />
           <text x={x} y={y + radius + 17}>
             {node.name}
             {node.answer?.roles && `: ${node.answer.roles.join(', ')}`}
             {stateOf(node) !== 'up' && ` (${stateOf(node)})`}
+            {node.isCutFromStore && ' (no store)'}
             {node.delayMs && ` +${node.delayMs} ms`}
           </text>
         </g>
@@ -190,12 +195,14 @@ function Picture({
 
 function stateOf({ state, isIsolated, answer }: Node): string {
   if (isIsolated && state !== 'down') return 'isolated'
-  return state === 'up' && answer?.isFenced ? 'fenced' : state
+  if (state !== 'up') return state
+  return answer === undefined ? 'unreachable' : answer.isFenced ? 'fenced' : state
 }
 
-function reaches(from: Node, to: Node): boolean {
+export function reaches(from: Node, to: Node): boolean {
   return (
     !from.isIsolated &&
+    !to.isIsolated &&
     (from.answer?.members.some(
       ({ address, isReachable }) => isReachable && address === to.answer?.address,
     ) ??

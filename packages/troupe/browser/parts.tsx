@@ -24,6 +24,15 @@ export function Problem({ error }: { error: ApiError | undefined }): JSX.Element
   )
 }
 
+/** Names the nodes whose part is missing from a list. */
+export function Missing({
+  problems = [],
+}: {
+  problems: readonly string[] | undefined
+}): JSX.Element | null {
+  return problems.length === 0 ? null : <p class="problem">{problems.join('. ')}.</p>
+}
+
 export function Table({
   head,
   rows,

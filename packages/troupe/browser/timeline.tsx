@@ -29,6 +29,7 @@ export function Timeline({
     id = '',
     name = '',
     failures,
+    dropped,
     effects,
     flow,
     open,
@@ -47,9 +48,11 @@ export function Timeline({
   const subject = [type, id, name].filter(Boolean).join(' / ')
   const title = flow
     ? `The flow of #${flow}`
-    : subject
-      ? `${subject}${effects ? ', and what it caused' : ''}`
-      : 'All entities and actors'
+    : dropped
+      ? `Dead letters with the reason ${dropped}`
+      : subject
+        ? `${subject}${effects ? ', and what it caused' : ''}`
+        : 'All entities and actors'
   const choices = (part: 'type' | 'name'): string[] =>
     [...new Set(kinds.map((each) => each[part]))].sort()
   return (
@@ -74,8 +77,11 @@ export function Timeline({
         <button>Show</button>
       </form>
       <h3>
-        {title} {(flow ?? subject) && <a href="#timeline">Show all</a>}
+        {title} {(flow ?? dropped ?? subject) && <a href="#timeline">Show all</a>}
       </h3>
+      {dropped && (
+        <p class="muted">The timeline leaves out messages to the runtime's own actors.</p>
+      )}
       {open ? (
         <FlowSearch search={search} names={open.split(',')} onFound={showFound} />
       ) : (

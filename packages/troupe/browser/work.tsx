@@ -2,8 +2,10 @@ import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { RepairClient } from '../src/client/repair-client.ts'
 import type { Unreadable, WorkItem } from '../src/client/repair-reports.ts'
-import { api, type ApiError, errorText, type Polled, timeText } from './api.ts'
+import { api, type ApiError, LATE, LATE_MS, type Polled, timeText } from './api.ts'
+import { ShownOutcome, useOutcome } from './outcome.tsx'
 import { Card, Problem, Table } from './parts.tsx'
+import { linkTo } from './timeline.tsx'
 
 const SHOWN = 100
 
@@ -13,32 +15,47 @@ interface Stuck {
   readonly hasMore: boolean
 }
 
-export function StuckWork(): JSX.Element {
-  const [outcome, setOutcome] = useState({ text: '' })
+export function StuckWork({ hasTimeline }: { hasTimeline: boolean }): JSX.Element {
+  const [outcome, run] = useOutcome()
   const { value: stuck, error } = useStuck(outcome)
-  const change = async (action: 'retry' | 'drop', item: WorkItem): Promise<void> => {
+  const change = (action: 'retry' | 'drop', item: WorkItem): void => {
     const label = `${item.kind} ${item.name} of ${item.type} / ${item.id}`
     if (action === 'drop' && !confirm(`Drop the ${label}? It will not be attempted again.`)) return
-    setOutcome({ text: 'Waiting for the entity…' })
-    try {
+    run(`${action} ${item.workId}`, 'Waiting for the entity…', async () => {
       const { isApplied } = await new RepairClient(api()).change(action, item)
-      const done = action === 'drop' ? 'was dropped. Its node has logged what it held' : 'runs now'
-      setOutcome({ text: `The ${label} ${isApplied ? done : 'is no longer stored'}.` })
-    } catch (failure) {
-      setOutcome({ text: errorText(failure as ApiError) })
-    }
+      const done =
+        action === 'drop'
+          ? 'was dropped. Its node has logged what it held'
+          : 'runs now. If it fails again, it stays in this list'
+      return { text: `The ${label} ${isApplied ? done : 'is no longer stored'}.` }
+    })
   }
   const rowOf = (item: WorkItem) => [
-    `${item.type} / ${item.id}`,
-    item.kind === 'send'
-      ? `send ${item.name} to ${item.key}`
-      : `${item.kind} ${item.name} ${item.key}`,
+    <a href={`#entities?${new URLSearchParams({ type: item.type, id: item.id }).toString()}`}>
+      {item.type} / {item.id}
+    </a>,
+    <>
+      {item.kind} {item.name} {item.kind === 'send' && 'to '}
+      {item.key}
+      {item.args && (
+        <div>
+          <code>{item.args}</code>
+        </div>
+      )}
+    </>,
     item.attempts,
     item.status === 'failed' ? 'none left' : (item.status ?? timeText(item.dueAt)),
-    item.lastError,
+    <>
+      {item.lastError}
+      {hasTimeline && (
+        <div>
+          <a href={attemptsLink(item)}>Show in the timeline</a>
+        </div>
+      )}
+    </>,
     <div class="row" key={item.workId}>
-      <button onClick={() => void change('retry', item)}>Retry</button>
-      <button onClick={() => void change('drop', item)}>Drop</button>
+      <button onClick={() => change('retry', item)}>Retry</button>
+      <button onClick={() => change('drop', item)}>Drop</button>
     </div>,
   ]
   return (
@@ -49,6 +66,7 @@ export function StuckWork(): JSX.Element {
           dropped, and later sends to the same target wait.
         </p>
         <Problem error={error} />
+        <ShownOutcome {...outcome} />
         {stuck && (
           <Table
             head={['Entity', 'Work', 'Attempts', 'Next attempt', 'Last error', 'Actions']}
@@ -59,7 +77,6 @@ export function StuckWork(): JSX.Element {
         {stuck?.hasMore && (
           <p class="muted">There is more. troupe work --failing lists all of it.</p>
         )}
-        <pre role="status">{outcome.text}</pre>
       </Card>
       {stuck && stuck.unreadable.length > 0 && (
         <Card title="Unreadable records">
@@ -75,6 +92,13 @@ export function StuckWork(): JSX.Element {
   )
 }
 
+/** Links to the work's attempts. Those of a send are entries of its target. */
+function attemptsLink({ kind, type, id, name, key }: WorkItem): string {
+  if (kind !== 'send') return linkTo({ type, id, name })
+  const slash = key.indexOf('/')
+  return linkTo({ type: key.slice(0, slash), id: key.slice(slash + 1), name })
+}
+
 /**
  * Polls for failing reminders, sends and tasks. Polls less often if reads are slow, and at once when `version` changes.
  */
@@ -85,11 +109,14 @@ function useStuck(version: unknown): Polled<Stuck> {
     const { signal } = controller
     const poll = async (): Promise<void> => {
       const startedAt = performance.now()
+      const late = setTimeout(() => setState((old) => ({ error: LATE, ...old })), LATE_MS)
       try {
         setState({ value: await readStuck(signal) })
       } catch (error) {
         if (signal.aborted) return
-        setState(({ value }) => ({ value, error: error as ApiError }))
+        setState({ error: error as ApiError })
+      } finally {
+        clearTimeout(late)
       }
       setTimeout(() => void poll(), Math.max(2_000, 10 * (performance.now() - startedAt)))
     }

@@ -126,6 +126,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
   it('under troupe start, offers neither fault injection buttons nor a timeline', async () => {
     await using node = await troupeStart(folder, {
       TROUPE_STORE: 'production',
+      TROUPE_ADVERTISED_HOST: '127.0.0.1',
       TROUPE_TOKEN: 'the-token-of-the-tests',
     })
     await page.goto(`${node.url}/_troupe/`)
@@ -184,6 +185,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
   it('under troupe start, lists the types of an app with only sharded actors, and explains why it has no message form', async () => {
     await using node = await troupeStart(projectOf(appWith('note')), {
       TROUPE_STORE: 'production',
+      TROUPE_ADVERTISED_HOST: '127.0.0.1',
       TROUPE_TOKEN: 'the-token-of-the-tests',
     })
     await page.goto(`${node.url}/_troupe/#entities`)

@@ -273,13 +273,14 @@ function reportFailure(
   { layer, decision }: Verdict,
 ): void {
   const { system } = cell
+  // `undefined` is never a valid message.
+  const messageType = message === undefined ? 'Start' : typeOf(message)
+  const isRestarted =
+    decision.type === 'Restart' ||
+    (layer === undefined && restartingParents.has(cell.parent as object))
+  const at = system.platform.clock.wallMs()
+  system.recentFailures.record(cell, cause, { at, messageType, isRestarted })
   if (decision.logLevel !== 'off') {
-    // `undefined` is never a valid message.
-    const messageType = message === undefined ? 'Start' : typeOf(message)
-    const isRestarted =
-      layer === undefined &&
-      decision.type === 'Stop' &&
-      restartingParents.has(cell.parent as object)
     const fields = { err: cause, messageType, decision: isRestarted ? 'Restart' : decision.type }
     // Avoid logging a shared failure, such as a database outage, for every restarting actor.
     const reportedMark = reportedMarkOf(cause)

@@ -20,6 +20,7 @@ import { PublishedRefs, TEMP_PATH } from '../refs/published-refs.ts'
 import type { ActorSettings } from '../settings.ts'
 import { FailingAskMonitor } from '../telemetry/failing-asks.ts'
 import { RateLimitedLog } from '../telemetry/log-limit.ts'
+import { RecentFailures } from '../telemetry/recent-failures.ts'
 import type { Observer } from '../telemetry/observer.ts'
 import { endSystemTimers } from '../timers/system-timer.ts'
 import { Dispatcher } from './dispatcher.ts'
@@ -70,6 +71,7 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly failedMessageTypes: WeakMap<object, string> = new WeakMap()
   /** The names of the app's actors that have stopped permanently after a failure. */
   readonly failedAppActors: string[] = []
+  readonly recentFailures: RecentFailures = new RecentFailures()
   /** The actor whose `setup` is running. */
   cellInSetup: ActorCell | undefined = undefined
   readonly backlogMonitor: BacklogMonitor

@@ -104,6 +104,8 @@ export interface TraceListener {
   holdsNotice?(from: string | undefined, to: string | undefined, deliver: () => void): boolean
   /** Called for a replicated write. Returns a listener for its progress, or undefined to ignore it. */
   wrote?(key: string, consistency: string, sender: Sender | undefined): WriteListener | undefined
+  /** Called for a replicated write that was refused, or whose function threw. */
+  writeFailed?(key: string, consistency: string, sender: Sender | undefined, error: unknown): void
 }
 
 /** Turns a message of the runtime to an `entity()` actor into the calls and sends that it carries. */

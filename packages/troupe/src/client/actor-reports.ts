@@ -1,3 +1,4 @@
+import type { ActorFailure } from '@troupe/actor/spi'
 import { TroupeError } from '../errors.ts'
 import { encode } from '../values.ts'
 import type { NodeAnswer } from './node-reports.ts'
@@ -59,6 +60,10 @@ export interface ActorGroup {
   /** The ids of the running actors, possibly fewer than `count`. Set only if the query named this group. */
   readonly ids?: readonly string[]
   readonly actor?: ActorInspection
+  /** Whether the node hosts the shard of the id in the query. */
+  readonly isHost?: boolean
+  /** The latest failures of these actors and their descendants, newest first. Absent if there are none. */
+  readonly failures?: readonly ActorFailure[]
 }
 
 export interface ActorsReport {

@@ -6,6 +6,7 @@
 import { checkHolders } from '../api/roles.ts'
 import { TroupeError } from '../errors.ts'
 import { listen } from '../server/http-listen.ts'
+import { shortened } from '../terminal.ts'
 import { watchEnvFile } from './env-file.ts'
 import { explain } from './explain.ts'
 import { Fleet, NODES_MAX } from './fleet.ts'
@@ -78,12 +79,16 @@ async function serve(
       unlock ??= await lockStore(store)
       await fleet.deploy(version)
     })
+    fleet.notices.reloadError = undefined
     // Delay starting spare processes, so that requests queued during the reload run first.
     if (options.watch) setTimeout(() => fleet.prepareReload(), 800).unref()
     onEvent?.({ event: 'ready', url, nodes: nodes() })
   }
   const report = (error: unknown): void => {
-    if (stopping === undefined) onEvent?.({ event: 'error', message: explain(error) })
+    if (stopping !== undefined) return
+    const message = (fleet.notices.reloadError = explain(error))
+    fleet.timeline.note(Date.now(), '', `The reload failed: ${shortened(message, 500)}`)
+    onEvent?.({ event: 'error', message })
   }
   let isReloadQueued = false
   const reload = (): void => {

@@ -46,24 +46,38 @@ interface Target extends Pick<ActorGroup, 'name' | 'kind'> {
   readonly running: Pick<ReadonlyMap<string, ActorCell>, 'size' | 'get'> & {
     values(): Iterable<ActorCell>
   }
+  hosts?(id: string): boolean
   ref(id: string): Pick<ActorRef<unknown>, 'tell' | 'ask'>
 }
 
 export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorGroup[] {
-  const targets = targetsOf(node)
-  const groupOf = (each: Target): ActorGroup => ({
-    name: each.name,
-    node: node.name,
-    kind: each.kind,
-    count: each.running.size,
-  })
+  const { recentFailures, failedAppActors } = node.system as SystemCore
+  const targets: Omit<Target, 'ref'>[] = targetsOf(node)
+  for (const stopped of failedAppActors)
+    if (!targets.some((each) => each.name === stopped))
+      targets.push({ name: stopped, kind: 'local', running: new Map() })
+  const failed = recentFailures.newestFirst
+  const groupOf = (each: Omit<Target, 'ref'>): ActorGroup => {
+    const prefix = id === undefined ? `${each.name}/` : `${each.name}/${id}/`
+    const failures = failed
+      .filter((failure) => `${failure.name}/`.startsWith(prefix))
+      .slice(0, name === undefined ? 1 : FAILURES_MAX)
+    return {
+      name: each.name,
+      node: node.name,
+      kind: each.kind,
+      count: each.running.size,
+      ...(failures.length > 0 && { failures }),
+    }
+  }
   const target = targets.find((each) => isNamed(each, name) && (id === undefined || each.key))
   if (name === undefined || target === undefined) return targets.slice(0, GROUPS_MAX).map(groupOf)
   const group = { ...groupOf(target), name }
   if (id === undefined && target.key !== undefined) return [{ ...group, ids: idsOf(target) }]
   const [cell] =
     id === undefined ? target.running.values() : [target.running.get(escapeActorName(id))]
-  return [{ ...group, ...(cell && { actor: inspect(cell, node.name) }) }]
+  const isHost = id !== undefined && target.hosts?.(id) === true
+  return [{ ...group, ...(cell && { actor: inspect(cell, node.name) }), ...(isHost && { isHost }) }]
 }
 
 export function actorsReport(nodes: readonly NodeAnswer[], { name, id }: ActorQuery): ActorsReport {
@@ -114,6 +128,7 @@ function targetsOf({ system, shards, caller }: RunningNode): Target[] {
     key,
     kind: caller.types.has(key) ? 'entity' : 'sharded',
     running: childrenOf(`sharding-${type.typeName}`),
+    hosts: (id) => type.hosts(id),
     ref: (id) => type.entityRef(id) as never,
   }))
   const actors = (top.children as readonly ActorCell[]).flatMap((cell): Target | [] => {
@@ -129,7 +144,7 @@ function targetsOf({ system, shards, caller }: RunningNode): Target[] {
   return [...types, ...actors]
 }
 
-function isNamed(target: Target, name: string | undefined): boolean {
+function isNamed(target: Pick<Target, 'name' | 'key'>, name: string | undefined): boolean {
   return name === target.name || name === (target.key ?? target.name)
 }
 
@@ -137,7 +152,7 @@ function hasIds({ kind }: Pick<Target, 'kind'>): boolean {
   return kind === 'sharded' || kind === 'entity'
 }
 
-function idsOf({ running }: Target): string[] {
+function idsOf({ running }: Pick<Target, 'running'>): string[] {
   const ids: string[] = []
   let bytes = 0
   for (const { name } of running.values()) {
@@ -209,6 +224,7 @@ function unknown(
 /** These limits keep a report within the size and nesting limits of one message. */
 const DESCENDANTS_MAX = 100
 const LEVELS_MAX = 10
+const FAILURES_MAX = 10
 const GROUPS_MAX = 500
 const IDS_BYTES_MAX = 200_000
 const STATE_LENGTH_MAX = 10_000

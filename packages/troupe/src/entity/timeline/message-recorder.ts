@@ -20,7 +20,7 @@ import type { Acknowledgement, Begun, Progress, TimelineEvent } from './types.ts
 interface Recorded {
   /**
    * The traced message. A replicated write appears as a message to `replicator/KEY`, with the consistency level as its
-   * `type`.
+   * `type`. An unconfirmed write has the outcome `Dropped`.
    */
   readonly traced: TracedMessage
   readonly at: number
@@ -123,7 +123,27 @@ export class MessageRecorder implements TraceListener {
 
   wrote(key: string, type: string, sender: Sender | undefined): WriteListener | undefined {
     if (key.startsWith(SHARD_HOMES)) return undefined
-    const traced: TracedMessage = {
+    const traced = this.#writeOf(key, type, sender)
+    const record = this.#begin(traced, [])
+    return {
+      acknowledged: (node) => {
+        record.acknowledgements?.push({ node, afterMs: this.#ageOf(record) })
+        this.#changed(record)
+      },
+      ended: (problem) => {
+        if (problem !== undefined) Object.assign(traced, { outcome: 'Dropped', problem })
+        this.#end(record)
+      },
+    }
+  }
+
+  writeFailed(key: string, type: string, sender: Sender | undefined, problem: unknown): void {
+    if (key.startsWith(SHARD_HOMES)) return
+    this.#end(this.#begin({ ...this.#writeOf(key, type, sender), outcome: 'Failed', problem }, []))
+  }
+
+  #writeOf(key: string, type: string, sender: Sender | undefined): TracedMessage {
+    return {
       id: `${this.#uid}!${++this.#writes}`,
       node: this.#node,
       to: `replicator/${key}`,
@@ -132,17 +152,6 @@ export class MessageRecorder implements TraceListener {
       type,
       flow: sender?.flow ?? type,
       outcome: 'Handled',
-    }
-    const record = this.#begin(traced, [])
-    return {
-      acknowledged: (node) => {
-        record.acknowledgements?.push({ node, afterMs: this.#ageOf(record) })
-        this.#changed(record)
-      },
-      ended: (problem) => {
-        if (problem !== undefined) Object.assign(traced, { outcome: 'Failed', problem })
-        this.#end(record)
-      },
     }
   }
 
@@ -233,7 +242,7 @@ function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): Timel
   const progress = { run, acknowledgements, durationMs }
   if (durationMs === undefined) return [begun, progress]
   if (traced.outcome === 'Handled') return [begun, { ...progress, status: 'done' }]
-  if (begun.kind === 'message')
+  if (begun.kind === 'message' || traced.outcome === 'Failed')
     return [begun, { ...progress, status: 'failed', error: errorOf(traced) }]
   const error = { name: problem as string, message: UNCONFIRMED }
   return [begun, { ...progress, status: 'unconfirmed', error }]

@@ -14,6 +14,8 @@ export interface TimelinePage {
   readonly entries: readonly ShownEntry[]
   readonly count: number
   readonly dropped: number
+  /** The `seq` of the timeline's latest entry, whether it matches or not. */
+  readonly lastSeq: number
 }
 
 export function shown({ args, caller, result, changes, ...entry }: ActorEntry): ShownEntry {

@@ -20,6 +20,10 @@ export interface Selection {
   /** Includes the messages of behaviors and the writes of replicated data. */
   readonly withActors?: boolean | undefined
   readonly onlyFailures?: boolean | undefined
+  /** Matches the messages that became dead letters for this reason. */
+  readonly dropReason?: string | undefined
+  /** Matches the entries after this `seq` that no actor or entity caused. */
+  readonly sentAfter?: number | undefined
   /** Selects all attempts of the root cause of the entry with this `seq`. Overrides `type`, `id` and `name`. */
   readonly rootOf?: number | undefined
   /** Adds the entries that the selected entries caused, and the node events since the first selected entry. */
@@ -36,7 +40,7 @@ export interface Selected {
 
 interface Run {
   readonly seq: number
-  readonly begun: Begun
+  begun: Begun
   readonly attempt: number
   readonly starts: string[]
   progress: Partial<Progress>
@@ -59,6 +63,11 @@ export class Timeline {
    */
   #actorBytes = 0
   #seq = 0
+
+  /** The `seq` of the latest entry. */
+  get lastSeq(): number {
+    return this.#seq
+  }
 
   add(event: TimelineEvent): void {
     // Ignore duplicates: each time that a node reports progress of an actor message or replicated write, it resends the
@@ -98,6 +107,14 @@ export class Timeline {
     this.add({ run, status: 'done' })
   }
 
+  /** Records an event of the cluster whose outcome is open. Returns a function that replaces `name` with the outcome. */
+  notePending(at: number, name: string): (outcome: string) => void {
+    const run = `node#${this.#seq}`
+    this.note(at, '', name)
+    const noted = this.#runs.get(run) as Run
+    return (outcome) => void (noted.begun = { ...noted.begun, name: outcome })
+  }
+
   interrupt(node: string): void {
     const error = { name: '', message: `node ${node} stopped` }
     for (const { begun, progress } of this.#runs.values()) {
@@ -112,6 +129,8 @@ export class Timeline {
       type,
       id,
       name,
+      dropReason,
+      sentAfter,
       rootOf,
       withEffects,
       withActors,
@@ -128,7 +147,9 @@ export class Timeline {
       rootOf === undefined
         ? (type ?? run.begun.type) === run.begun.type &&
           (id ?? run.begun.id) === run.begun.id &&
-          (name ?? run.begun.name) === run.begun.name
+          (name ?? run.begun.name) === run.begun.name &&
+          (dropReason === undefined || dropReason === dropReasonOf(run)) &&
+          (sentAfter === undefined || (run.seq > sentAfter && !run.begun.from && !causeOf(run)))
         : run === root || (root !== undefined && isSameWork(run.begun, root.begun))
     const effects = new Map<Run | undefined, Run[]>()
     for (const run of all)
@@ -259,6 +280,10 @@ function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
       .map(({ run }) => run),
   )
   return runs.filter((run) => kept.has(run))
+}
+
+function dropReasonOf({ progress: { error } }: Run): string | undefined {
+  return error?.name === 'Dropped' ? error.message : undefined
 }
 
 function isSameWork(a: Begun, b: Begun): boolean {

@@ -152,6 +152,7 @@ function addClusterRoutes(routes: Hono, backend: Backend): void {
     const result = {
       isDev: fault !== undefined,
       nodes: await backend.gather({ type: 'Status' }),
+      ...backend.notices?.(),
     } as ClusterReport
     return c.json({ result })
   })
@@ -167,6 +168,7 @@ function addClusterRoutes(routes: Hono, backend: Backend): void {
     if (timeline === undefined)
       throw new TroupeError('NOT_FOUND', 'the timeline exists only under troupe dev')
     const { type, id, name, flow, effects, actors, failures, last = '200' } = c.req.query()
+    const { dropped: dropReason, after } = c.req.query()
     if (actors === 'true') await backend.collectMessages?.()
     const { entries, count } = timeline.select({
       type,
@@ -174,11 +176,19 @@ function addClusterRoutes(routes: Hono, backend: Backend): void {
       name,
       withActors: actors === 'true',
       onlyFailures: failures === 'true',
+      dropReason,
+      sentAfter:
+        after === undefined
+          ? after
+          : after === '0'
+            ? 0
+            : wholeNumber(after, 'after', Number.MAX_SAFE_INTEGER),
       rootOf: flow === undefined ? flow : wholeNumber(flow, 'flow', Number.MAX_SAFE_INTEGER),
       withEffects: flow !== undefined || effects === 'true',
       last: wholeNumber(last, 'last', 1_000),
     })
-    const result: TimelinePage = { entries: entries.map(shown), count, dropped: timeline.dropped }
+    const { dropped, lastSeq } = timeline
+    const result: TimelinePage = { entries: entries.map(shown), count, dropped, lastSeq }
     return c.json({ result })
   })
   routes.post('/nodes/:fault', async (c) => {

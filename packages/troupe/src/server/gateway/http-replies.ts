@@ -5,7 +5,7 @@ import type { ActorMessage } from '../../node/actor-tools.ts'
 import type { RunningNode } from '../../node/running-node.ts'
 import { encode } from '../../values.ts'
 import type { Access } from '../access.ts'
-import type { Fault, NodeAnswer, Query } from '../../client/node-reports.ts'
+import type { Fault, LauncherNotices, NodeAnswer, Query } from '../../client/node-reports.ts'
 import type { Duration } from '../../duration.ts'
 
 /** The gateway's backend: one node, or the launcher in front of several. */
@@ -37,6 +37,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   ) => Promise<string | undefined>
   /** Sends a message to an actor. Only the launcher implements this. For an ask, resolves with the encoded reply. */
   send?(message: ActorMessage, node: string | undefined): Promise<string>
+  notices?(): LauncherNotices
   /** The call timeline. Only the launcher has one. */
   readonly timeline?: Timeline
   /** Updates the call timeline with the actor messages and replicated data writes that the nodes have recorded. */
