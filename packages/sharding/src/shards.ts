@@ -22,7 +22,7 @@ import { regionActor, type RegionCommand } from './region/region-actor.ts'
 import { Region } from './region/region.ts'
 import { CoordinatorClient } from './region/coordinator-client.ts'
 import { type GetClusterStats, statsActor } from './region/stats-actor.ts'
-import type { ShardId } from './shard-id.ts'
+import { type ShardId, tryShardOf } from './shard-id.ts'
 
 /** Options for queries to other nodes. */
 export interface QueryOptions {
@@ -46,6 +46,12 @@ export interface Shards<in M> {
    * of service. It is false while a partition suspends hosting, and after shutdown.
    */
   readonly isReady: boolean
+  /**
+   * Whether this node hosts the shard of `entityId`.
+   *
+   * @internal
+   */
+  hosts(entityId: string): boolean
   /**
    * Checks whether all entities in use are reachable. Use it for alerts, not `readyChecks`: after a crash, all other
    * nodes are unhealthy until the lost shards can be reallocated. A missing shard is checked twice, in case it was just
@@ -108,6 +114,12 @@ export class StartedShards<M> implements Shards<M> {
       }),
       `sharding-stats-${type.name}`,
     )
+  }
+
+  hosts(entityId: string): boolean {
+    const { type, settings } = this.#env
+    const shard = tryShardOf(type, entityId, settings.shards)
+    return shard !== undefined && this.state.shards.includes(shard)
   }
 
   endStandby(): void {

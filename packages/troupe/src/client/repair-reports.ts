@@ -40,6 +40,8 @@ export interface WorkItem {
   readonly name: string
   /** The key of the reminder or task, or `TYPE/ID` of the send's target. */
   readonly key: string
+  /** A send's arguments as JSON, cut at 500 characters. */
+  readonly args?: string
   /** The number of failed attempts. */
   readonly attempts: number
   /** When the next attempt is due, or when the running attempt started, in epoch milliseconds. */

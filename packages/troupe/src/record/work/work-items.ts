@@ -12,6 +12,7 @@ import {
 } from '../record.ts'
 import { keepsCrashing, recoveryMs, type StoredTask, streakOf } from './stored-task.ts'
 import type { WorkItem } from '../../client/repair-reports.ts'
+import { shortened } from '../../terminal.ts'
 
 /** Hashes a call id into an id for the CLI. A raw call id could start with `-`, and be parsed as an option. */
 export function workIdOf(callId: string): string {
@@ -58,7 +59,7 @@ export class WorkItems {
   }
 
   /** Sends must be added in their outbox order. */
-  addSend(send: Omit<StoredSend, 'args'>): void {
+  addSend(send: StoredSend): void {
     const { type, id, method, since = this.#sendAt } = send
     const dueAt = this.#turns.get(qualified(type, id)) ?? (send.dueAt || this.#sendAt)
     this.#turns.set(qualified(type, id), dueAt)
@@ -71,8 +72,8 @@ export class WorkItems {
 
   addSendRow({ bytes }: Row): void {
     const { sends, type, id, ...retry } = parseBytes(bytes) as StoredParcel
-    for (const [i, [callId, method]] of sends.entries())
-      this.addSend({ type, id, callId, method, ...(i === 0 ? retry : { dueAt: 0 }) })
+    for (const [i, [callId, method, args]] of sends.entries())
+      this.addSend({ type, id, callId, method, args, ...(i === 0 ? retry : { dueAt: 0 }) })
   }
 
   addTaskRow({ bytes }: Row): void {
@@ -90,18 +91,23 @@ export class WorkItems {
   }
 
   #add(kind: WorkItem['kind'], name: string, key: string, work: Attempted): void {
-    const { callId, dueAt, since, failures: attempts = 0, lastError = null, status } = work
+    const { callId, dueAt, since, failures: attempts = 0, lastError = null, status, args } = work
     const isWellFormed =
       [callId, name, key, lastError ?? ''].every((text) => typeof text === 'string') &&
       [dueAt, since, attempts].every(Number.isFinite)
     if (!isWellFormed) throw new Error(`a stored ${kind} is damaged`)
     const workId = workIdOf(callId)
     const item = { ...this.#entity, workId, kind, name, key, attempts, dueAt, since, lastError }
-    this.all.push(status === undefined ? item : { ...item, status })
+    this.all.push({
+      ...item,
+      ...(status !== undefined && { status }),
+      ...(typeof args === 'string' && { args: shortened(args, ARGS_LENGTH_MAX) }),
+    })
   }
 }
 
 type Attempted = Pick<Reminder, 'callId' | 'dueAt' | 'failures' | 'lastError'> &
-  Pick<WorkItem, 'since' | 'status'>
+  Pick<WorkItem, 'since' | 'status' | 'args'>
 
+const ARGS_LENGTH_MAX = 500
 const CRASHED = 'it was running when its node ended'
