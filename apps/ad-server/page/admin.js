@@ -38,7 +38,11 @@ function showHealth(nodes, revision) {
   const entriesOf = (node) => Object.values(node.entries).reduce((sum, n) => sum + n, 0)
   setRows(
     $('health'),
-    nodes.map((node) => [node.name, stateOf(node), count(entriesOf(node))]),
+    nodes.map((node) => [
+      node.name,
+      stateOf(node),
+      node.isReachable ? count(entriesOf(node)) : 'unknown',
+    ]),
   )
   const reachable = nodes.filter(({ isReachable }) => isReachable).length
   const tone = reachable === nodes.length ? 'good' : 'bad'
@@ -51,6 +55,12 @@ onSubmit($('sign-in'), async ({ token }) => {
   signIn(sessionStorage.token)
   $('report-title').focus()
   return ''
+})
+
+// The reload also removes what the token has loaded into the page.
+$('sign-out').addEventListener('click', () => {
+  signIn('')
+  location.reload()
 })
 
 // Beside the simulator, the form stays hidden until this button is pressed.

@@ -55,6 +55,8 @@ export function signIn(token) {
 }
 
 const polls = []
+/** How long figures stay on the page while their next load gets no reply. */
+const LATE_MS = 5_000
 
 /** Shows what `load` returns, regularly and after each action. A slow server is asked less often. */
 export function poll(everyMs, output, load, show) {
@@ -62,6 +64,8 @@ export function poll(everyMs, output, load, show) {
   const run = async () => {
     if (!sessionStorage.token || document.hidden) return
     const number = ++started
+    const fail = (reason) => number > shown && say(output, `Not up to date: ${reason}`, 'bad')
+    const late = window.setTimeout(() => fail('waiting for the server'), LATE_MS)
     try {
       const loaded = await load()
       if (number < shown) return
@@ -69,7 +73,9 @@ export function poll(everyMs, output, load, show) {
       show(loaded)
       say(output, '')
     } catch (error) {
-      if (number > shown) say(output, `Not up to date: ${error.message}`, 'bad')
+      fail(error.message)
+    } finally {
+      window.clearTimeout(late)
     }
   }
   const repeat = async () => {
@@ -85,17 +91,50 @@ export function poll(everyMs, output, load, show) {
   return run
 }
 
-/** Runs an action, and shows its outcome in `output`. A second press meanwhile does nothing. */
+/** The timers that clear the outcomes on the page, by output. */
+const outcomes = new Map()
+const OUTCOME_MS = 30_000
+
+function clearOutcome(output) {
+  window.clearTimeout(outcomes.get(output))
+  outcomes.delete(output)
+  say(output, '')
+}
+
+/**
+ * Runs an action, and shows its outcome in `output` for a while, or until the next action. A second press meanwhile
+ * does nothing.
+ */
 export async function act(output, work) {
   if (output.className === 'working') return
+  for (const earlier of outcomes.keys()) clearOutcome(earlier)
   say(output, 'Working…', 'working')
-  try {
-    say(output, await work(), 'good')
-  } catch (error) {
-    say(output, error.message, 'bad')
-  }
+  output.scrollIntoView({ block: 'nearest' })
+  const outcome = await Promise.try(work).then(
+    (text) => [text, 'good'],
+    (error) => [error.message, 'bad'],
+  )
+  const { top, bottom } = output.getBoundingClientRect()
+  say(output, ...outcome)
+  // The outcome may be longer than its placeholder. But a user who has scrolled away is left alone.
+  if (bottom > 0 && top < innerHeight) output.scrollIntoView({ block: 'nearest' })
+  outcomes.set(
+    output,
+    window.setTimeout(() => clearOutcome(output), OUTCOME_MS),
+  )
   for (const run of polls) void run()
 }
+
+// An action can end between the two clicks of a double click, and its button may then mean the opposite.
+document.addEventListener(
+  'click',
+  (event) => {
+    if (event.detail < 2 || !event.target.closest('button')) return
+    event.preventDefault()
+    event.stopPropagation()
+  },
+  { capture: true },
+)
 
 export function onSubmit(form, work) {
   form.addEventListener('submit', (event) => {
@@ -104,28 +143,26 @@ export function onSubmit(form, work) {
   })
 }
 
-/** Calls a route of the dashboard. In the demo it needs no token, and accepts only requests from this machine's pages. */
-async function dashboard(method, path) {
-  const response = await fetch(`/_troupe/${path}`, { method, signal: AbortSignal.timeout(20_000) })
-  const { result, error } = await response.json()
+/** Calls a route of the demo or its dashboard. They need no token, and accept only requests from this machine's pages. */
+export async function demo(method, path) {
+  // A restart takes up to 30 s.
+  const response = await fetch(path, { method, signal: AbortSignal.timeout(60_000) }).catch(
+    (cause) => {
+      throw new Error('the demo does not reply', { cause })
+    },
+  )
+  const { result, error = `status ${response.status}` } = await response.json().catch(() => ({}))
   if (!response.ok) throw new Error(error.message ?? error)
   return result
-}
-
-export async function injectFault(fault, node, output) {
-  say(output, '')
-  await dashboard('POST', `nodes/${fault.toLowerCase()}?node=${node}`).catch((error) =>
-    say(output, `${fault} ${node} failed: ${error.message}`, 'bad'),
-  )
 }
 
 /** Points `link` to the diagram of the takedown that was requested at `sentAt`. Only the demo records one. */
 export async function linkTakedown(link, sentAt) {
   if (!document.body.classList.contains('simulating')) return
-  const path = 'timeline?id=takedowns&name=WriteMajority&actors=true'
+  const path = '/_troupe/timeline?id=takedowns&name=WriteMajority&actors=true'
   // The timeline does not wait long for the records of a busy node.
   for (let attempt = 0; attempt < 3; attempt++) {
-    const page = await dashboard('GET', path).catch(() => {})
+    const page = await demo('GET', path).catch(() => {})
     const write = page?.entries.find(({ at, status }) => at >= sentAt && status === 'done')
     if (write) return update(link, { href: `/_troupe/#timeline?flow=${write.seq}`, hidden: false })
   }

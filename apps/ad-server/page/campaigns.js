@@ -111,8 +111,8 @@ function showRow(row, spend, nodes) {
   const copies = nodes.map((node, i) =>
     element(
       'span',
-      { className: `badge ${entries[i] > 0 ? heldTone : ''}` },
-      `${node.name}: ${entries[i] > 0 ? count(entries[i]) : 'none'}${node.isReachable ? '' : ' (unreachable)'}`,
+      { className: `badge ${entries[i] > 0 && node.isReachable ? heldTone : ''}` },
+      `${node.name}: ${node.isReachable ? held(entries[i]) : 'unknown (unreachable)'}`,
     ),
   )
   part('copies').replaceChildren('Index entries', ...copies)
@@ -171,6 +171,7 @@ function showCreatives({ campaign, part, creatives: lines }, learned) {
 }
 
 const share = (value) => `${(100 * Math.min(1, value || 0)).toFixed(2)}%`
+const held = (entries) => (entries > 0 ? count(entries) : 'none')
 const counted = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`
 
 /** The API accepts any budget, but below one impression the campaign would look active and show no ads. */
@@ -197,7 +198,7 @@ onSubmit($('create'), async ({ name, bid, budget, categories, ...creative }) => 
       ?.join('-') ?? 'campaign'
   await api('POST', '/campaigns', {
     campaignId,
-    name,
+    name: name.trim(),
     maxCpmMicros: micros(bid),
     dailyBudgetMicros: budgetOf(budget, bid),
     categories: categories

@@ -1,6 +1,6 @@
 // The top of the demo's page: the three actors, the nodes that run them, and the tour.
 // Elements are updated in place, so that a button keeps the focus.
-import { injectFault } from './api.js'
+import { act, demo } from './api.js'
 import { $, count, element, say, update } from './dom.js'
 
 export function showCluster({ summary, texts, tour }) {
@@ -54,24 +54,31 @@ function showNodes(nodes, campaign) {
       for (const button of added.querySelectorAll('button'))
         button.addEventListener(
           'click',
-          () => void injectFault(button.textContent, node.name, $('fault-outcome')),
+          () =>
+            void act(added.querySelector('output'), () =>
+              injectFault(button.textContent, node.name),
+            ),
         )
     })
     const show = (name, text, tone = '') =>
       say(card.querySelector(`.${name}`), text, `${name} ${tone}`.trim())
+    const known = (text) => (node.isKnown ? text : node.phase === 'down' ? 'none' : 'unknown')
     const tone = PHASE_TONES[node.phase] ?? 'bad'
-    const entries = node.indexEntriesByCampaign[campaign] ?? 0
+    const entries = (node.isKnown && node.indexEntriesByCampaign[campaign]) || 0
     mostEntries = Math.max(mostEntries, entries)
     card.classList.toggle('faulty', tone === 'bad')
     show('name', node.name)
     show('phase', node.phase, tone)
-    show('auctioneers', namesText(node.auctioneers))
-    show('campaigns', namesText(node.campaigns.map(campaignIdOf)))
-    show('entries', `${count(node.indexEntries)} entries`)
-    show('chosen', campaign ? `${campaignIdOf(campaign)}: ${count(entries)} entries` : '')
+    show('auctioneers', known(namesText(node.auctioneers)))
+    show('campaigns', known(namesText(node.campaigns.map(campaignIdOf))))
+    show('entries', known(`${count(node.indexEntries)} entries`))
+    show(
+      'chosen',
+      campaign ? `${campaignIdOf(campaign)}: ${known(`${count(entries)} entries`)}` : '',
+    )
     show(
       'process',
-      `${count(node.requestsPerSecond)} requests/s · port ${node.httpPort} · restarts ${node.restarts}`,
+      `${node.isKnown ? `${count(node.requestsPerSecond)} requests/s · ` : ''}port ${node.httpPort} · restarts ${node.restarts}`,
       'quiet',
     )
     card.querySelector('.meter b').style.width = `${(100 * entries) / mostEntries}%`
@@ -83,13 +90,26 @@ function showNodes(nodes, campaign) {
       update(button, { textContent: faults[i], ariaLabel: `${faults[i]} ${node.name}` })
   }
   while ($('nodes').childElementCount > nodes.length) $('nodes').lastElementChild.remove()
-  const logged = nodes.flatMap(({ name, errors }) =>
-    errors ? `Errors on ${name}: ${count(errors.count)}. Latest: ${errors.latest}` : [],
+  const logged = nodes.flatMap(({ name, phase, errors }) =>
+    phase === 'failing'
+      ? `Errors on ${name}: ${count(errors.count)}. Latest: ${errors.latest}`
+      : [],
   )
   say($('node-errors'), logged.join('\n'), 'bad')
 }
 
-function showTour({ unavailable, isAutomatic, next, startsInMs, steps }) {
+const DONE = { Kill: 'Killed', Restart: 'Restarted', Isolate: 'Isolated', Heal: 'Healed' }
+
+async function injectFault(fault, node) {
+  await demo('POST', `/_troupe/nodes/${fault.toLowerCase()}?node=${node}`)
+  return `${DONE[fault]} at ${new Date().toLocaleTimeString()}.`
+}
+
+/** The campaign that the steps name. The demo refuses to pause another one. */
+let named
+
+function showTour({ unavailable, isAutomatic, campaign, next, startsInMs, steps }) {
+  named = campaign
   $('tour').hidden = unavailable !== undefined
   const countdown =
     startsInMs && `Step ${next + 1} starts by itself in ${Math.ceil(startsInMs / 1000)} s.`
@@ -100,13 +120,13 @@ function showTour({ unavailable, isAutomatic, next, startsInMs, steps }) {
       : countdown
   say($('tour-note'), note || 'Press the steps in order.', 'quiet')
   for (const [index, { title, does, state, saw, tookMs, timeline }] of steps.entries()) {
-    const item = itemOf($('tour'), index, 'tour-step', ({ firstElementChild: button }) =>
+    const item = itemOf($('tour'), index, 'tour-step', ({ children: [button, , output] }) =>
       button.addEventListener(
         'click',
-        () => button.ariaDisabled === 'true' || void startStep(index),
+        () => button.ariaDisabled === 'true' || void act(output, () => startStep(index)),
       ),
     )
-    const [button, doing, outcome, link] = item.children
+    const [button, doing, , outcome, link] = item.children
     // `aria-disabled` keeps the keyboard's focus on a step while it runs, which `disabled` would drop.
     say(button, `${index + 1}. ${title}`, index === next ? 'primary' : '')
     update(button, { ariaDisabled: String(index !== next) })
@@ -128,14 +148,6 @@ function showTour({ unavailable, isAutomatic, next, startsInMs, steps }) {
 }
 
 async function startStep(index) {
-  say($('fault-outcome'), '')
-  try {
-    const response = await fetch(`tour/${index + 1}`, {
-      method: 'POST',
-      signal: AbortSignal.timeout(20_000),
-    })
-    if (!response.ok) throw new Error((await response.json()).error)
-  } catch (error) {
-    say($('fault-outcome'), `Step ${index + 1} did not start: ${error.message}`, 'bad')
-  }
+  await demo('POST', `/tour/${index + 1}?${new URLSearchParams(named && { campaign: named })}`)
+  return ''
 }

@@ -68,12 +68,11 @@ function setFigure(id, figure, unit) {
 
 // ---- the parts of the page ----
 
-let earlier
-
 function showTraffic(summary, timesOf) {
-  const answered = summary.served + sum(summary.noContent)
-  const reasons = Object.entries(summary.noContent).map(
-    ([reason, n]) => `${reason} ${percent(n, answered)}`,
+  const { ended, served, noContent } = summary.recent
+  const failed = ended - served - sum(noContent)
+  const reasons = Object.entries({ ...noContent, ...(failed > 0 && { failed }) }).map(
+    ([reason, n]) => `${reason} ${percent(n, ended)}`,
   )
   const errors = sum(summary.httpErrors) + summary.nodeErrors
   const retries = sum(summary.retries)
@@ -82,12 +81,9 @@ function showTraffic(summary, timesOf) {
     'requests',
     `${count(summary.requests)} total, ${errors === 0 ? 'no errors' : `${count(errors)} errors`}${retries > 0 ? `, ${count(retries)} retried` : ''}`,
   )
-  setFigure(
-    'served',
-    answered > 0 ? ((100 * summary.served) / answered).toFixed(1) : '–',
-    answered > 0 ? '%' : '',
-  )
-  setText('unserved', reasons.length > 0 ? `no ad: ${reasons.join(', ')}` : 'of all requests')
+  setFigure('served', ended > 0 ? ((100 * served) / ended).toFixed(1) : '–', ended > 0 ? '%' : '')
+  const rest = reasons.length > 0 ? `; no ad: ${reasons.join(', ')}` : ''
+  setText('unserved', ended > 0 ? `last 2 s${rest}` : 'no reply in the last 2 s')
   setFigure('decision', ms(summary.decisionMs.p99), 'ms p99')
   setText(
     'decision-more',
@@ -99,14 +95,9 @@ function showTraffic(summary, timesOf) {
     `p50 ${ms(summary.httpMs.p50)}, p99.9 ${ms(summary.httpMs.p999)} ms, ${timesOf}`,
   )
   draw('rate', summary.requestsPerSecond)
-  if (earlier !== undefined) {
-    const served = summary.served - earlier.served
-    const others = sum(summary.noContent) - sum(earlier.noContent)
-    if (served + others > 0) draw('served', served / (served + others))
-  }
+  draw('served', served / (ended || 1))
   draw('decision', summary.decisionMs.p99)
   draw('http', summary.httpMs.p99)
-  earlier = summary
 }
 
 function showCampaigns(summary) {
@@ -121,7 +112,8 @@ function showCampaigns(summary) {
     return item
   })
   $('campaigns').replaceChildren(...items)
-  setText('spent', `${dollars(summary.spendMicros)} of ${dollars(summary.budgetMicros)} today`)
+  const spent = `${dollars(summary.spendMicros)} of ${dollars(summary.budgetMicros)} today`
+  setText('spent', summary.nodes.some(({ isKnown }) => isKnown) ? spent : 'unknown')
 }
 
 function campaignItem() {
@@ -157,7 +149,7 @@ async function askForAds() {
   if (isAsking || document.querySelector('.slot :focus-visible')) return
   isAsking = true
   try {
-    const answer = await (await fetch('ad')).json()
+    const answer = await (await fetch('ad', { signal: AbortSignal.timeout(5_000) })).json()
     setText('ad-page', answer.url)
     document
       .querySelectorAll('.slot')
@@ -167,6 +159,7 @@ async function askForAds() {
       `${answer.status === 200 ? 'Answered' : `Answered with no ad (${answer.reason})`} by a real node in ${ms(answer.tookMs)} ms; a click on an ad is counted.`,
     )
   } catch {
+    for (const slot of document.querySelectorAll('.slot')) fill(slot)
     setText('ad-more', 'No node replied.')
   } finally {
     isAsking = false
@@ -197,20 +190,25 @@ const STATES = {
   starting: ['starting', ''],
   running: ['live', 'good'],
   ending: ['ending', ''],
-  over: ['finished', ''],
 }
 let seen = 0
+const SILENT_MS = 10_000
+let silence
 
 const events = new EventSource('events')
 events.addEventListener('error', () => {
   // A node without the simulator closes the stream permanently.
   if (events.readyState === EventSource.CLOSED) $('state').hidden = true
-  else setState('not connected', 'bad')
+  else disconnect('not connected', 'bad')
 })
 events.addEventListener('summary', ({ data }) => {
   const event = JSON.parse(data)
   const { summary, title, elapsedMs, speed, notices, source, phase, timesOf } = event
   document.body.classList.add('simulating')
+  document.body.classList.remove('disconnected')
+  window.clearTimeout(silence)
+  if (phase === 'running')
+    silence = window.setTimeout(() => disconnect('no reply', 'bad'), SILENT_MS)
   const running = elapsedMs === undefined ? 'starting' : `running ${duration(elapsedMs)}`
   setText(
     'clock',
@@ -222,11 +220,20 @@ events.addEventListener('summary', ({ data }) => {
   showCampaigns(summary)
   showEvents(notices)
   if (phase === 'running' && summary.requests > 0 && seen++ % AD_EVERY === 0) void askForAds()
-  if (phase === 'over') events.close()
+  if (phase === 'over') {
+    events.close()
+    return disconnect('finished', '')
+  }
   const faulty = summary.nodes.find((node) => node.phase !== 'up')
   if (phase === 'running' && faulty) setState(`${faulty.name} ${faulty.phase}`, 'bad')
   else setState(...STATES[phase])
 })
+
+/** Hides the simulator's figures and buttons, which are no longer current. */
+function disconnect(text, tone) {
+  if (document.body.classList.contains('simulating')) document.body.classList.add('disconnected')
+  setState(text, tone)
+}
 
 function setState(text, tone) {
   setText('state', text)

@@ -236,17 +236,16 @@ it.skipIf(!chromiumPath)(
     const page = await browser.newPage()
     await page.goto(url)
     const state = page.locator('#nodes li:nth-child(3) .phase')
-    // The node is healed while it cannot join, so that the test does not race with downing.
+    // The node is healed while it cannot join, so that the test does not race with its eviction.
     for (const [faults, shown] of [
       [['Kill'], 'down phase bad'],
       [['Isolate', 'Restart'], 'isolated phase bad'],
       [['Heal'], 'up phase good'],
     ] as const) {
-      for (const fault of faults)
-        await Promise.all([
-          page.waitForResponse(/_troupe\/nodes/),
-          page.getByRole('button', { name: `${fault} node-3` }).click(),
-        ])
+      for (const fault of faults) {
+        await page.getByRole('button', { name: `${fault} node-3` }).click()
+        await page.locator('#nodes output.good').waitFor({ timeout: 90_000 })
+      }
       await expect
         .poll(async () => `${await state.textContent()} ${await state.getAttribute('class')}`, {
           timeout: 90_000,

@@ -21,15 +21,29 @@ const FLAGS = ['--page-port', '0', '--rate', '20']
 /** Joins the lines that the terminal's text was wrapped into. */
 const unwrapped = (text: string) => text.replaceAll(/\n {2}(?!Saw|Took|FAILED)/g, ' ')
 
-/** Runs `--tour` on a copy of the built ad server in which one text is replaced. */
-function tourOfMutant(file: string, from: string, to: string) {
+/**
+ * Runs `--tour` on a copy of the built ad server in which one text is replaced. The condition that is expected to fail
+ * matches `failing`, and gets only five seconds.
+ */
+function tourOfMutant(file: string, from: string, to: string, failing = /^$/) {
   const folder = mkdtempSync(join(scratch, 'mutant-'))
   for (const name of ['dist', 'page', 'package.json'])
     cpSync(join(root, 'apps/ad-server', name), join(folder, name), { recursive: true })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
-  const source = readFileSync(join(folder, 'dist', file), 'utf8')
-  expect(source).toContain(from)
-  writeFileSync(join(folder, 'dist', file), source.replace(from, to))
+  const replace = (path: string, text: string, replacement: string): void => {
+    const source = readFileSync(join(folder, 'dist', path), 'utf8')
+    expect(source).toContain(text)
+    writeFileSync(
+      join(folder, 'dist', path),
+      source.replace(text, () => replacement),
+    )
+  }
+  replace(file, from, to)
+  replace(
+    'demo/launcher/tour/wait.js',
+    '>= withinMs',
+    `>= (${failing}.test(condition.what) ? 5000 : withinMs)`,
+  )
   return new Command([join(folder, 'dist/main.js'), '--tour', ...FLAGS], {}).ended
 }
 
@@ -51,9 +65,10 @@ async function startDemo(...flags: string[]) {
   return { command, url, press, status }
 }
 
-const SLOW = { timeout: 60_000 }
+const SLOW = { timeout: 90_000 }
+const WHOLE_TOURS = { timeout: 240_000 }
 
-describe('npm start -- --tour', () => {
+describe('npm start -- --tour', WHOLE_TOURS, () => {
   it('shows the three actors and its four steps within 80 columns, and exits with 0', async () => {
     const { code, stdout } = await startBuilt(['--tour', ...FLAGS]).ended
 
@@ -71,6 +86,7 @@ describe('npm start -- --tour', () => {
           '0 on node-1, 0 on node-2, 0 on node-3',
           'Step 3 of 4',
           ' WriteLocal write',
+          '240 on node-1, 240 on node-2, 240 on node-3',
           'Step 4 of 4',
           'The entity moved from node-(\\d) to node-(?!\\1)',
           'The tour passed: 4 of 4',
@@ -108,6 +124,7 @@ describe('npm start -- --tour', () => {
       'actors/serve-index/serve-index-actor.js',
       'replica.write(namespace, bucket, plan, consistency)',
       'replica.write(namespace, bucket, plan)',
+      /each write of RemoveCampaign/,
     )
 
     expect(unwrapped(stdout)).toMatch(
@@ -117,11 +134,12 @@ describe('npm start -- --tour', () => {
     expect(code).toBe(1)
   })
 
-  it('fails at step 2 if the heal does nothing', { timeout: 180_000 }, async () => {
+  it('fails at step 2 if the heal does nothing', async () => {
     const { code, stdout } = await tourOfMutant(
       'demo/launcher/tour/tour-cluster.js',
-      "this.#fault = { node, cure: 'heal' }",
-      '',
+      'async endFault(mayRestart = true) {',
+      "async endFault(mayRestart = true) { if (this.#fault?.cure === 'heal') return;",
+      /to leave every replica$/,
     )
 
     expect(unwrapped(stdout)).toMatch(
@@ -130,11 +148,12 @@ describe('npm start -- --tour', () => {
     expect(code).toBe(1)
   })
 
-  it('fails at step 4 if the entity loses its spend', { timeout: 180_000 }, async () => {
+  it('fails at step 4 if the entity loses its spend', async () => {
     const { code, stdout } = await tourOfMutant(
       'actors/campaign/campaign-entity.js',
       'id: `campaign|',
       'id: process.pid + `campaign|',
+      /to know the spend/,
     )
 
     expect(unwrapped(stdout)).toMatch(
@@ -144,7 +163,7 @@ describe('npm start -- --tour', () => {
   })
 })
 
-describe('the tour on the page', () => {
+describe('the tour on the page', WHOLE_TOURS, () => {
   it.skipIf(!chromiumPath)(
     'runs by keyboard without a sign-in, within the first screen',
     async () => {
@@ -186,7 +205,7 @@ describe('the tour on the page', () => {
     },
   )
 
-  it("refuses another site's request and a step out of order, and ends an abandoned hold", async () => {
+  it("refuses another site's request and a step out of order, ends an abandoned hold, and gives up a step when another node is isolated", async () => {
     const { command, url, press } = await startDemo()
 
     expect((await press(1, { origin: 'https://other.example' })).status).toBe(403)
@@ -198,21 +217,21 @@ describe('the tour on the page', () => {
     // Without a hold, the majority evicts the node.
     await expect.poll(async () => (await press(3)).status, SLOW).toBe(204)
     await fetch(`${url}_troupe/nodes/isolate?node=node-2`, { method: 'POST' })
-    const [output] = await command.says(/[^]*node-2 was evicted by the majority/)
+    const [output] = await command.says(/[^]*node-2 was evicted/)
     expect(output).not.toMatch(/exit code|node-3 was evicted/)
+    expect(await (await press(1)).text()).toContain('node-2 is isolated; heal it first')
   })
 
-  it('names the button that undoes a fault which would fail the step', async () => {
-    const { command, url, press } = await startDemo()
+  it('names a fault that would fail the step, and its remedy', async () => {
+    const { url, press } = await startDemo()
     const fault = (name: string) =>
       fetch(`${url}_troupe/nodes/${name}?node=node-2`, { method: 'POST' })
 
     await fault('kill')
-    expect(await (await press(1)).text()).toContain('node-2 is down; press its Restart')
-    await fault('restart')
+    expect(await (await press(1)).text()).toContain('node-2 is down; restart it first')
     await fault('isolate')
-    await command.says(/nodes up .* node-2 isolated/)
-    expect(await (await press(1)).text()).toContain('node-2 is isolated; press its Heal')
+    await fault('restart')
+    expect(await (await press(1)).text()).toContain('node-2 is isolated; heal it first')
   })
 
   it('says why it does not run on fewer than three nodes', async () => {

@@ -17,7 +17,7 @@ describe('the command line of the ad server', () => {
       nodes: 3,
       basePort: undefined,
       pagePort: 8080,
-      isPagePortAsked: false,
+      pagePortFlag: undefined,
       dataFolder: undefined,
       replayFolder: undefined,
       rate: 100,
@@ -27,6 +27,14 @@ describe('the command line of the ad server', () => {
       kill: false,
       tour: false,
       seed: 1,
+    })
+  })
+
+  it('gives the port of --port to the page, and the next ones to the nodes', () => {
+    expect(configOf('--port', '9000')).toMatchObject({
+      pagePort: 9000,
+      pagePortFlag: '--port',
+      basePort: 9001,
     })
   })
 
@@ -40,7 +48,7 @@ describe('the command line of the ad server', () => {
       nodes: 5,
       basePort: 9000,
       pagePort: 8090,
-      isPagePortAsked: true,
+      pagePortFlag: '--page-port',
       dataFolder: 'd',
       replayFolder: 'r',
       rate: 1000,
@@ -74,7 +82,7 @@ describe('the command line of the ad server', () => {
     [['--rate', '-5'], '--rate must be a number from 0 to 100000, got "-5"'],
     [['--nodes', '0'], '--nodes must be a whole number from 1 to 9, got "0"'],
     [['--nodes', '2.5'], '--nodes must be a whole number from 1 to 9, got "2.5"'],
-    [['--port', '65531'], '--port needs 6 ports in a row below 65536, got "65531"'],
+    [['--port', '65531'], '--port needs 7 ports in a row below 65536, got "65531"'],
     [['--kill', '--nodes', '1'], '--kill needs --nodes 2 or more, so that another node can serve'],
     [['--for', '20'], '--for must be a time such as 500ms, 20s or 5m, got "20"'],
     [['--for', '25h'], '--for must be a time such as 500ms, 20s or 5m, got "25h"'],

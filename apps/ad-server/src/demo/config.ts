@@ -9,8 +9,8 @@ export interface Config {
    */
   readonly basePort: number | undefined
   readonly pagePort: number
-  /** Whether `--page-port` was given. Without that flag, the next free port is used if the default port is busy. */
-  readonly isPagePortAsked: boolean
+  /** The flag that has set `pagePort`. Without one, the next free port is used if the default port is busy. */
+  readonly pagePortFlag: '--port' | '--page-port' | undefined
   /** The nodes' data folder. Default: a temporary folder, removed at exit. */
   readonly dataFolder: string | undefined
   /** A folder of recordings to replay instead of the built-in scenario. */
@@ -51,11 +51,13 @@ export function parseArguments(args: readonly string[]): Asked {
     faults.push(`--${name} ${value}, got "${text}"`)
     return otherwise
   }
+  const port = read('port', undefined, whole(1, 65_535))
+  const isPageFirst = port !== undefined && !options.has('page-port')
   const config: Config = {
     nodes: read('nodes', DEFAULTS.nodes, whole(1, NODES_MAX)),
-    basePort: read('port', undefined, whole(1, 65_535)),
-    pagePort: read('page-port', DEFAULTS.pagePort, whole(0, 65_535)),
-    isPagePortAsked: options.has('page-port'),
+    basePort: isPageFirst ? port + 1 : port,
+    pagePort: read('page-port', port ?? DEFAULTS.pagePort, whole(0, 65_535)),
+    pagePortFlag: options.has('page-port') ? '--page-port' : isPageFirst ? '--port' : undefined,
     dataFolder: folderOf(options, 'data', faults),
     replayFolder: folderOf(options, 'replay', faults),
     catalogFile: options.get('catalog'),
@@ -70,7 +72,7 @@ export function parseArguments(args: readonly string[]): Asked {
   }
   if (config.basePort !== undefined && config.basePort + 2 * config.nodes - 1 > 65_535)
     faults.push(
-      `--port needs ${2 * config.nodes} ports in a row below 65536, got "${config.basePort}"`,
+      `--port needs ${2 * config.nodes + Number(isPageFirst)} ports in a row below 65536, got "${port}"`,
     )
   if (config.kill && config.nodes < 2)
     faults.push('--kill needs --nodes 2 or more, so that another node can serve')
@@ -121,8 +123,9 @@ export const HELP: string = `Starts an ad server on a cluster of real processes,
   --admin-token T the token of /v1/admin, 16+ characters (default: generated and printed)
   --data DIR      keep the nodes' data in DIR (default: a temporary folder, removed at the end)
   --nodes N       how many nodes, 1 to ${NODES_MAX} (default ${DEFAULTS.nodes})
-  --port BASE     use the ports from BASE on, two for each node (default: any free ones)
-  --page-port N   the live page is at http://127.0.0.1:N/ (default ${DEFAULTS.pagePort}, or the next free one)
+  --port N        the live page is at http://127.0.0.1:N/, and each node takes two of the next ports
+                  (default: ${DEFAULTS.pagePort} or the next free one, and any free ports for the nodes)
+  --page-port N   move only the page; the nodes' ports then begin at --port
   --json          print one JSON object with all figures as the last line, and nothing else
   --seed N        the random seed of the visitors (default ${DEFAULTS.seed})
   --help          this text

@@ -11,7 +11,14 @@ import type { CatalogData } from '../../catalog/catalog-data.ts'
 import type { NodeErrors, ObservedNode } from '../report/summary.ts'
 import { type EarlierCounts, withEnded } from './earlier-counts.ts'
 import type { NodePorts } from './http-ports.ts'
-import { errorIn, isEviction, type NodeStatus, phaseOf } from './node-health.ts'
+import {
+  errorIn,
+  faultsAfter,
+  type InjectedFault,
+  isEviction,
+  type NodeStatus,
+  phaseOf,
+} from './node-health.ts'
 
 interface Settings {
   readonly ports: readonly NodePorts[]
@@ -26,6 +33,9 @@ interface Seen {
   status?: NodeStatus
   errors?: NodeErrors
   stats?: NodeStats | undefined
+  /** Whether `stats` is outdated, because the latest poll has got no reply. */
+  isStale?: boolean
+  faults: readonly InjectedFault[]
   earlier?: EarlierCounts
   /** Whether the node's current process has logged its eviction. */
   isEvicted?: boolean
@@ -49,16 +59,23 @@ export class LocalNodes {
   }
 
   get observed(): ObservedNode[] {
+    // The entity of a deleted campaign runs for a while longer, to settle its leases.
+    const listed = new Set(
+      this.#seen
+        .values()
+        .flatMap(({ stats, isStale }) => (isStale ? [] : (stats?.campaigns ?? [])))
+        .map(({ campaignId }) => campaignId),
+    )
     return (this.cluster?.nodes ?? []).map(({ name, state, pid }, i) => {
       const { status, ...seen } = this.#seenOf(name)
       return {
         ...seen,
         name,
         pid,
-        phase: phaseOf(state, status),
+        phase: phaseOf(state === 'up' && seen.isStale ? 'no reply' : state, status),
         shards: status?.answer?.types.flatMap(({ shards }) => shards).length ?? 0,
         auctioneers: (pid && this.#auctioneers.get(name)) || [],
-        campaigns: (pid && this.#campaigns.get(name)) || [],
+        campaigns: (pid && this.#campaigns.get(name)?.filter((id) => listed.has(id))) || [],
         httpPort: this.#settings.ports[i]?.httpPort ?? 0,
       }
     })
@@ -76,6 +93,12 @@ export class LocalNodes {
         const port = seen?.pid === pid ? seen?.stats?.servePort : undefined
         return port === undefined ? (url as string) : `http://127.0.0.1:${port}`
       })
+  }
+
+  faultsOf(name: string): readonly InjectedFault[] {
+    const state = this.cluster?.nodes.find((node) => node.name === name)?.state
+    // The event of a restart comes only when the node is up.
+    return this.#seenOf(name).faults.filter((fault) => fault !== 'down' || state === 'down')
   }
 
   async start(scenario: CatalogData, origin: ScenarioOrigin, signal: AbortSignal): Promise<void> {
@@ -122,7 +145,7 @@ export class LocalNodes {
     await this.cluster?.fault('restart', name)
   }
 
-  /** Fetches each node's statistics. An unresponsive node keeps its last values. */
+  /** Fetches each node's statistics. An unresponsive node keeps its last values, which are marked as stale. */
   async poll(): Promise<void> {
     const polls = (this.cluster?.nodes ?? []).map(async ({ name, pid, state, url }) => {
       const seen = this.#seenOf(name)
@@ -134,7 +157,11 @@ export class LocalNodes {
           starts: seen.starts + (pid ? 1 : 0),
         })
       }
-      if (state === 'up') seen.stats = (await this.request(`${url}/v1/admin/stats`)) as NodeStats
+      const stats =
+        state === 'up' &&
+        (await this.request(`${url}/v1/admin/stats`, 'GET', POLL_MS).catch(() => {}))
+      if (stats) seen.stats = stats as NodeStats
+      seen.isStale = state === 'paused' || (state === 'up' && !stats)
     })
     // No event reports that a node is no longer fenced, or can use its store again. So while a node has either fault,
     // read the cluster status on every poll.
@@ -144,24 +171,26 @@ export class LocalNodes {
     await Promise.allSettled(polls)
   }
 
-  async placementOf(type: string): Promise<Placement> {
+  async placementOf(type: string, withinMs?: number): Promise<Placement> {
     type Report = { groups: { node: string; ids?: string[] }[] }
-    const { groups } = await this.dashboard<Report>(`actors?name=${type}`)
+    const { groups } = await this.dashboard<Report>(`actors?name=${type}`, withinMs)
     return new Map(groups.map(({ node, ids = [] }) => [node, ids.toSorted()]))
   }
 
   /** Reads a route of the cluster's dashboard. */
-  async dashboard<T>(path: string): Promise<T> {
-    return ((await this.request(`${this.cluster?.url}/_troupe/${path}`)) as { result: T }).result
+  async dashboard<T>(path: string, withinMs?: number): Promise<T> {
+    return (
+      (await this.request(`${this.cluster?.url}/_troupe/${path}`, 'GET', withinMs)) as { result: T }
+    ).result
   }
 
   /** Sends a request with the admin token. Resolves with the JSON reply, or with undefined for status 204. */
-  async request(url: string, method = 'GET'): Promise<unknown> {
+  async request(url: string, method = 'GET', withinMs = 15_000): Promise<unknown> {
     const { statusCode, body } = await request(url, {
       dispatcher: this.#agent,
       headers: { authorization: `Bearer ${this.#settings.adminToken}` },
       method,
-      headersTimeout: method === 'GET' ? 2_000 : 15_000,
+      headersTimeout: withinMs,
     })
     const text = await body.text()
     if (statusCode >= 300) throw Object.assign(new Error(text), { statusCode })
@@ -173,20 +202,20 @@ export class LocalNodes {
   }
 
   #seenOf(name: string): Seen {
-    const seen = this.#seen.get(name) ?? { starts: 0 }
+    const seen = this.#seen.get(name) ?? { starts: 0, faults: [] }
     this.#seen.set(name, seen)
     return seen
   }
 
   async #pollStatus(): Promise<void> {
-    const { nodes } = await this.dashboard<{ nodes: NodeStatus[] }>('status')
+    const { nodes } = await this.dashboard<{ nodes: NodeStatus[] }>('status', POLL_MS)
     for (const status of nodes) this.#seenOf(status.name).status = status
   }
 
   async #pollPlacement(): Promise<void> {
     ;[this.#auctioneers, this.#campaigns] = await Promise.all([
-      this.placementOf('auctioneer'),
-      this.placementOf('campaign'),
+      this.placementOf('auctioneer', POLL_MS),
+      this.placementOf('campaign', POLL_MS),
     ])
   }
 
@@ -210,6 +239,8 @@ export class LocalNodes {
     this.#polls = 0
     const { node, message } = event
     const seen = this.#seenOf(node)
+    for (const each of node === 'all' ? this.#seen.values() : [seen])
+      each.faults = faultsAfter(each.faults, message)
     const isExit = message.startsWith('exited')
     const text = isExit && seen.isEvicted ? EVICTED : (NOTICES[message] ?? message)
     if (isExit || message === 'kill') seen.isEvicted = false
@@ -220,10 +251,15 @@ export class LocalNodes {
 const NOTICES: Readonly<Record<string, string>> = {
   kill: 'was killed (SIGKILL)',
   isolate: 'was isolated',
+  pause: 'was paused',
+  resume: 'was resumed',
+  'cut-store': 'was cut from the store',
   heal: 'healed',
   'is up': 'is back',
 }
 
-const EVICTED = 'was evicted by the majority; it restarts to rejoin'
+const EVICTED = 'was evicted; it restarts to rejoin'
+/** How long the figures of the other nodes wait for a node's reply. The dashboard gives up on a node after 2 s. */
+const POLL_MS = 3_000
 
 export const IMPORTED_FILE = 'last-import.json'

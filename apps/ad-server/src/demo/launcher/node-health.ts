@@ -19,6 +19,25 @@ export function phaseOf(state: string, status: NodeStatus | undefined): string {
   return status?.answer?.isFenced ? 'fenced' : state
 }
 
+export type InjectedFault = 'down' | 'isolated' | 'paused' | 'cut from the store'
+
+/** Returns the injected faults that a node has after the launcher's event `message`. */
+export function faultsAfter(faults: readonly InjectedFault[], message: string): InjectedFault[] {
+  const { begins = [], ends = [] } =
+    EFFECTS[message.startsWith('was reconnected') ? 'heal' : message] ?? {}
+  return [...new Set([...faults, ...begins])].filter((fault) => !ends.includes(fault))
+}
+
+const EFFECTS: Readonly<Record<string, { begins?: InjectedFault[]; ends?: InjectedFault[] }>> = {
+  kill: { begins: ['down'], ends: ['paused'] },
+  restart: { ends: ['down', 'paused'] },
+  pause: { begins: ['paused'] },
+  resume: { ends: ['paused'] },
+  isolate: { begins: ['isolated'] },
+  'cut-store': { begins: ['cut from the store'] },
+  heal: { ends: ['isolated', 'cut from the store'] },
+}
+
 type LogLine = { level: number; msg?: string; err?: Error; reason?: string }
 
 /** Returns a log line's message, shortened and without control characters, if its level is error or fatal. */

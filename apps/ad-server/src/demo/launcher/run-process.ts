@@ -150,9 +150,9 @@ class Run {
 
   async run(): Promise<boolean> {
     const { config, display, drive, stop } = this.#settings
-    const { pagePort, rate, speed } = config
+    const { pagePort, pagePortFlag, rate, speed } = config
     const page = this.#page
-    await page.listen(pagePort, pagePort + (config.isPagePortAsked ? 0 : 100))
+    await page.listen(pagePort, pagePort + (pagePortFlag ? 0 : 100), pagePortFlag ?? '--port')
     try {
       const isTokenGiven = config.adminToken !== undefined
       const signIn = `${page.url}#token=${this.#adminToken}`
@@ -181,7 +181,7 @@ class Run {
       await this.#load.stop()
       // Unless interrupted, wait a second, so that the last ads are charged.
       await this.#until('ending', 1_000, () => false)
-      await this.#until('ending', 30_000, ({ replicasAgree }) => replicasAgree || hasFailed)
+      await this.#until('ending', 60_000, ({ replicasAgree }) => replicasAgree || hasFailed)
       const summary = this.#show('over')
       await this.#nodes.stop()
       display.finished({

@@ -4,7 +4,7 @@ import { HttpPage } from './http-page.ts'
 
 it('HttpPage responds with 503 while the nodes are starting', async () => {
   const page = new HttpPage({} as HttpLoad, () => undefined, { request: () => undefined })
-  await page.listen(0, 0)
+  await page.listen(0, 0, '--port')
   onTestFinished(() => page.close())
 
   const browser = await fetch(`${page.url}_troupe/`, { headers: { accept: 'text/html' } })

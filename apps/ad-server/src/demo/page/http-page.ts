@@ -51,7 +51,7 @@ export class HttpPage {
         const { origin = `http://${c.req.header('host')}`, host } = c.req.header()
         if (origin !== `http://${host}`)
           return c.json({ error: 'the tour refuses a foreign Origin' }, 403)
-        const error = tour.request(Number(c.req.param('step')) - 1)
+        const error = tour.request(Number(c.req.param('step')) - 1, c.req.query('campaign'))
         return error === undefined ? c.body(null, 204) : c.json({ error }, 409)
       })
       .get('/auction', (c) => c.redirect(RECENT_AUCTION))
@@ -107,14 +107,14 @@ export class HttpPage {
     return `http://127.0.0.1:${this.port}/`
   }
 
-  /** Listens on the first free port from `first` to `last`. Throws PORT_UNUSABLE. */
-  async listen(first: number, last: number): Promise<void> {
+  /** Listens on the first free port from `first` to `last`. Throws PORT_UNUSABLE, which names `flag`. */
+  async listen(first: number, last: number, flag: string): Promise<void> {
     try {
       await once(this.#server.listen(first, '127.0.0.1'), 'listening')
       this.port = (this.#server.address() as AddressInfo).port
     } catch (cause) {
-      if (first >= last) throw portError(first, '--page-port', cause)
-      await this.listen(first + 1, last)
+      if (first >= last) throw portError(first, flag, cause)
+      await this.listen(first + 1, last, flag)
     }
   }
 

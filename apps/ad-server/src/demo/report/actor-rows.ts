@@ -12,13 +12,17 @@ export interface ActorRow {
 }
 
 export function actorRows(summary: Summary): ActorRow[] {
-  const { nodes, latestAuction: auction, indexWrites, spendMicros, budgetMicros } = summary
+  const { nodes, latestAuction: auction, indexWrites } = summary
   const where = (kind: 'auctioneers' | 'campaigns'): string => {
-    const counts = nodes.map((node) => node[kind].length).filter((count) => count > 0)
+    const counts = nodes
+      .map((node) => (node.isKnown ? node[kind].length : 0))
+      .filter((count) => count > 0)
     const total = counts.reduce((sum, count) => sum + count, 0)
     return `${countText(total)} on ${pluralText(counts.length, 'node')}`
   }
-  const entries = nodes.map(({ indexEntries }) => countText(indexEntries))
+  const entries = nodes.map(({ isKnown, indexEntries }) =>
+    isKnown ? countText(indexEntries) : 'unknown',
+  )
   const held =
     new Set(entries).size === 1 ? `${entries[0]} entries on each` : `${entries.join(' / ')} entries`
   return [
@@ -35,7 +39,7 @@ export function actorRows(summary: Summary): ActorRow[] {
       name: 'CampaignEntity',
       where: where('campaigns'),
       job: 'one per campaign: bids, and owns its budget',
-      activity: `${dollarText(spendMicros)} of ${dollarText(budgetMicros)} spent today`,
+      activity: `spent today: ${spendText(summary)}`,
     },
     {
       name: 'ServeIndex',
@@ -44,6 +48,11 @@ export function actorRows(summary: Summary): ActorRow[] {
       activity: `${countText(indexWrites.local)} WriteLocal, ${countText(indexWrites.majority)} WriteMajority; ${held}`,
     },
   ]
+}
+
+export function spendText({ nodes, spendMicros, budgetMicros }: Summary): string {
+  if (!nodes.some(({ isKnown }) => isKnown)) return 'unknown'
+  return `${dollarText(spendMicros)} of ${dollarText(budgetMicros)}`
 }
 
 /** What the index and the two write levels are. Each line fits 80 columns. */

@@ -1,4 +1,4 @@
-import { actorRows, INDEX_LINES } from './actor-rows.ts'
+import { actorRows, INDEX_LINES, spendText } from './actor-rows.ts'
 import {
   bytesText,
   countText,
@@ -62,7 +62,7 @@ export function summaryLines(summary: Summary, frame: Frame, paint: Paint): stri
     ...traffic,
     '',
     // The table's heading and its total take two lines.
-    ...(left > 2 ? campaignLines(summary, left - 2, paint) : []),
+    ...(left > 2 && summary.campaigns.length > 0 ? campaignLines(summary, left - 2, paint) : []),
     '',
     ...[...older, ...frame.notices.slice(-1)].map((text) => paint('quiet', text)),
     ...closing,
@@ -77,27 +77,30 @@ export function actorLines(summary: Summary, paint: Paint): string[] {
 }
 
 export function summaryLine(summary: Summary, elapsedMs: number): string {
-  const { decisionMs, httpMs, nodes, nodesUp } = summary
-  const answered = summary.served + totalOf(summary.noContent)
-  const reasons = Object.entries(summary.noContent)
-    .map(([reason, count]) => ` ${reason} ${percentText(count, answered)}`)
+  const { decisionMs, httpMs, nodes, nodesUp, recent } = summary
+  const reasons = Object.entries(recent.noContent)
+    .map(([reason, count]) => ` ${reason} ${percentText(count, recent.ended)}`)
     .join(',')
   return [
     durationText(elapsedMs).padStart(5),
     `${nodesUp}/${nodes.length} nodes up`,
     `${countText(summary.requestsPerSecond)} req/s`,
-    `served ${percentText(summary.served, answered)}`,
+    `served ${servedText(summary)}`,
     `no ad${reasons || ' 0 %'}`,
     `choosing ads p50 ${msText(decisionMs.p50)} p99 ${msText(decisionMs.p99)} ms`,
     `over HTTP p50 ${msText(httpMs.p50)} p99 ${msText(httpMs.p99)} ms`,
     `errors ${countText(totalOf(summary.httpErrors) + summary.nodeErrors)}`,
-    `spent ${dollarText(summary.spendMicros)} of ${dollarText(summary.budgetMicros)}`,
+    `spent ${spendText(summary)}`,
     replicasText(summary),
     ...nodes
       .filter(({ phase }) => toneOf(phase) === 'bad')
       .map(({ name, phase }) => `${name} ${phase}`),
     ...nodeErrorTexts(summary).slice(0, 1),
   ].join('  ')
+}
+
+function servedText({ recent }: Summary): string {
+  return recent.ended > 0 ? percentText(recent.served, recent.ended) : '-'
 }
 
 function clockText(summary: Summary, { elapsedMs, speed }: Frame): string {
@@ -125,10 +128,12 @@ function nodeCells(node: NodeSummary): Cell[] {
     { text: node.phase, tone: toneOf(node.phase) },
     { text: node.pid === undefined ? '-' : String(node.pid), tone: 'quiet' },
     { text: String(node.httpPort), tone: 'quiet' },
-    { text: countText(node.requestsPerSecond) },
-    { text: countText(node.auctioneers.length) },
-    { text: countText(node.campaigns.length) },
-    { text: countText(node.indexEntries) },
+    ...[
+      node.requestsPerSecond,
+      node.auctioneers.length,
+      node.campaigns.length,
+      node.indexEntries,
+    ].map((count) => ({ text: node.isKnown ? countText(count) : '-' })),
   ]
 }
 
@@ -147,12 +152,12 @@ export function replicaText(summary: Summary): string {
 /** Returns "replicas agree", or else the replication lag, since replicas rarely agree exactly while writes continue. */
 function replicasText({ replicasAgree, replicationLagMs }: Summary): string {
   if (replicasAgree) return 'replicas agree'
+  if (replicationLagMs === undefined) return 'replica lag unknown'
   return `replicas ${replicationLagMs < 1 ? 'less than 1' : msText(replicationLagMs)} ms behind`
 }
 
 function trafficLines(summary: Summary, { timesOf }: Frame, paint: Paint): string[] {
-  const { requests, served, noContent, httpErrors, retries } = summary
-  const answered = served + totalOf(noContent)
+  const { requests, recent, httpErrors, retries } = summary
   const errors = [reasonsText(httpErrors), ...nodeErrorTexts(summary)].filter(Boolean)
   const line = (label: string, text: string) => `${paint('quiet', label.padEnd(14))}${text}`
   const times = (quantiles: Quantiles) =>
@@ -165,13 +170,14 @@ function trafficLines(summary: Summary, { timesOf }: Frame, paint: Paint): strin
     ),
     line(
       'served',
-      `${percentText(served, answered)}   ${countText(summary.ads)} ads, ` +
+      `${servedText(summary)}   ${countText(summary.ads)} ads, ` +
         `${countText(summary.impressions)} impressions, ${countText(summary.clicks)} clicks`,
     ),
     line('choosing ads', times(summary.decisionMs)),
     line('over HTTP', times(summary.httpMs)),
   ]
-  if (totalOf(noContent) > 0) lines.push(line('no ad', sharesText(noContent, answered)))
+  if (totalOf(recent.noContent) > 0)
+    lines.push(line('no ad', sharesText(recent.noContent, recent.ended)))
   if (totalOf(retries) > 0)
     lines.push(line('retries', `${reasonsText(retries)}; retried on another node`))
   if (summary.unanswered > 0)

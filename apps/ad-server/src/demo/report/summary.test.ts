@@ -3,7 +3,7 @@ import { LatencyHistogram } from '../../latency-histogram.ts'
 import { LoadTally } from '../load/load-tally.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
 import { builtInDrive } from '../scenario/built-in.ts'
-import { INDEX_LINES } from './actor-rows.ts'
+import { actorRows, INDEX_LINES } from './actor-rows.ts'
 import { consoleDisplay } from './console-display.ts'
 import { finalReport, rowLines } from './final-report.ts'
 import { type ObservedNode, Summaries } from './summary.ts'
@@ -22,6 +22,7 @@ const campaign = (spentMicros: number, revision: number) => ({
   revision,
   budgetMicros: 10_000_000,
   spentMicros,
+  leaseMs: 0,
   outstandingMicros: 0,
   day: 0,
 })
@@ -232,7 +233,7 @@ describe('the text of a summary', () => {
 AuctioneerEntity  4 on 2 nodes   one per site: collects bids, picks winners
                   latest: news on node-1, 6 bids, highest tea
 CampaignEntity    2 on 2 nodes   one per campaign: bids, and owns its budget
-                  $2.50 of $10.00 spent today
+                  spent today: $2.50 of $10.00
 ServeIndex        on every node  copies the winning ads to each node's memory
                   400 WriteLocal, 6 WriteMajority; 360 entries on each
 ${INDEX_LINES.join('\n')}
@@ -240,14 +241,14 @@ ${INDEX_LINES.join('\n')}
 node    state      pid  port  req/s  auctioneers  campaigns  entries
 node-1  up        4711  8001      0            2          1      360
 node-2  starting     -  8001      0            2          1      360
-replicas 4.00 ms behind; replication 0 B/s
+replica lag unknown; replication 0 B/s
 
 errors        1 no node answered
 requests      0 /s   10 total
-served        66.7 %   18 ads, 0 impressions, 0 clicks
+served        60.0 %   18 ads, 0 impressions, 0 clicks
 choosing ads  p50 -   p99 -   p99.9 - ms   (last 10 s)
 over HTTP     p50 0.987   p99 0.987   p99.9 0.987 ms   (last 10 s)
-no ad         paced 33.3 %
+no ad         paced 30.0 %
 retries       1 refused; retried on another node
 running 1:05   scenario time Mon 2 Mar 2015 08:00 (300 x real time)
 
@@ -262,9 +263,34 @@ Ctrl-C ends the run in order`,
 
   it('summaryLine() renders the main figures as one log line', () => {
     expect(summaryLine(summary, 65_000)).toBe(
-      ' 1:05  1/2 nodes up  0 req/s  served 66.7 %  no ad paced 33.3 %  choosing ads p50 - p99 - ms  ' +
-        'over HTTP p50 0.987 p99 0.987 ms  errors 1  spent $2.50 of $10.00  replicas 4.00 ms behind',
+      ' 1:05  1/2 nodes up  0 req/s  served 60.0 %  no ad paced 30.0 %  choosing ads p50 - p99 - ms  ' +
+        'over HTTP p50 0.987 p99 0.987 ms  errors 1  spent $2.50 of $10.00  replica lag unknown',
     )
+  })
+})
+
+describe('the figures in an outage', () => {
+  it('count the failed requests of the last two seconds as not served', () => {
+    const [summaries, tally] = [new Summaries(), new LoadTally()]
+    const lineAt = (nowMs: number) =>
+      summaryLine(
+        summaries.observe({ nowMs, scenarioNowMs: 0, nodes: [], load: tally.figures() }),
+        0,
+      )
+    for (let i = 0; i < 99; i++) tally.served(1, 1)
+    expect(lineAt(0)).toContain('served 100 %')
+
+    tally.failed('no node replied')
+    expect(lineAt(2_000)).toContain('served 0 %')
+    expect(lineAt(4_000)).toContain('served -')
+  })
+
+  it('omit the last figures of a node that does not reply', () => {
+    const last = stats({ campaigns: [campaign(2_500_000, 1)] })
+    const silent = summaryOf(node('node-1', { phase: 'no reply', isStale: true, stats: last }))
+
+    expect(summaryLine(silent, 0)).toContain('spent unknown  replica lag unknown  node-1 no reply')
+    expect(actorRows(silent)[2]?.activity).toContain('unknown entries')
   })
 })
 

@@ -22,6 +22,8 @@ export interface ObservedNode {
   readonly campaigns: readonly string[]
   readonly httpPort: number
   readonly stats?: NodeStats | undefined
+  /** Whether `stats` is outdated, because the node does not reply. */
+  readonly isStale?: boolean
   readonly earlier?: Counted
   readonly errors?: NodeErrors
 }
@@ -46,6 +48,8 @@ export interface Summary {
   readonly requestsPerSecond: number
   readonly requests: number
   readonly served: number
+  /** The outcomes of the requests that have ended in the period of the rates. `ended` includes the failures. */
+  readonly recent: { readonly ended: number; readonly served: number; readonly noContent: Counts }
   readonly ads: number
   readonly impressions: number
   readonly clicks: number
@@ -64,8 +68,8 @@ export interface Summary {
   readonly indexWrites: NodeStats['indexWrites']
   /** Whether all nodes are up and hold the same replicated data. */
   readonly replicasAgree: boolean
-  /** The age of the oldest replicated change that some node has not acknowledged. */
-  readonly replicationLagMs: number
+  /** The age of the oldest replicated change that some node has not acknowledged. Unknown unless all are up. */
+  readonly replicationLagMs: number | undefined
   readonly dropped: Counts
   readonly gossipBytes: number
   readonly gossipBytesPerSecond: number
@@ -76,6 +80,8 @@ export type Counts = Readonly<Record<string, number>>
 export interface NodeSummary {
   readonly name: string
   readonly phase: string
+  /** Whether the node has replied to the latest poll. Otherwise its figures are unknown. */
+  readonly isKnown: boolean
   readonly pid: number | undefined
   readonly httpPort: number
   readonly restarts: number
@@ -153,6 +159,7 @@ function summaryOf(
     requestsPerSecond: ((load?.requests ?? 0) - (before.load?.requests ?? 0)) / seconds,
     requests: load?.requests ?? 0,
     served: load?.served ?? 0,
+    recent: outcomesSince(before === now ? undefined : before.load, load),
     ads: load?.ads ?? 0,
     impressions: load?.impressions ?? 0,
     clicks: load?.clicks ?? 0,
@@ -180,11 +187,27 @@ function summaryOf(
       majority: sumOf(all, ({ indexWrites }) => indexWrites.majority),
     },
     replicasAgree: doReplicasAgree(now.nodes),
-    replicationLagMs: Math.max(0, ...now.nodes.map(({ stats }) => stats?.replicationLagMs ?? 0)),
+    replicationLagMs: areAllUp(now.nodes)
+      ? Math.max(...now.nodes.map(({ stats }) => stats?.replicationLagMs ?? 0))
+      : undefined,
     dropped: addedUp(all.map((stats) => stats.dropped)),
     gossipBytes,
     gossipBytesPerSecond: Math.max(0, gossipBytes - gossipBefore) / seconds,
   }
+}
+
+function outcomesSince(
+  before: LoadFigures | undefined,
+  now: LoadFigures | undefined,
+): Summary['recent'] {
+  const served = (now?.served ?? 0) - (before?.served ?? 0)
+  const failed = totalOf(now?.httpErrors ?? {}) - totalOf(before?.httpErrors ?? {})
+  const noContent = Object.fromEntries(
+    Object.entries(now?.noContent ?? {})
+      .map(([reason, count]) => [reason, count - (before?.noContent[reason] ?? 0)] as const)
+      .filter(([, count]) => count > 0),
+  )
+  return { ended: served + failed + totalOf(noContent), served, noContent }
 }
 
 function nodeSummaryOf(
@@ -201,6 +224,7 @@ function nodeSummaryOf(
   return {
     name: node.name,
     phase: isFailing ? 'failing' : phase,
+    isKnown: stats !== undefined && !node.isStale,
     pid: node.pid,
     httpPort: node.httpPort,
     restarts: Math.max(0, node.starts - 1),
@@ -235,7 +259,9 @@ function countedBy({ nodes }: Observation): Counted[] {
 
 function campaignsOf({ nodes }: Observation): CampaignSummary[] {
   const newest = new Map<string, NodeStats['campaigns'][number]>()
-  for (const campaign of nodes.flatMap(({ stats }) => stats?.campaigns ?? [])) {
+  for (const campaign of nodes.flatMap(({ stats, isStale }) =>
+    isStale ? [] : (stats?.campaigns ?? []),
+  )) {
     // A node reports a campaign under its entity id, `advertiser|campaign`.
     const key = `${campaign.advertiserId}|${campaign.campaignId.split('|').at(-1) ?? ''}`
     const known = newest.get(key)
@@ -253,8 +279,12 @@ function campaignsOf({ nodes }: Observation): CampaignSummary[] {
 
 function doReplicasAgree(nodes: readonly ObservedNode[]): boolean {
   const digests = new Set(nodes.map(({ stats }) => stats?.replicaDigest))
+  return digests.size === 1 && areAllUp(nodes)
+}
+
+function areAllUp(nodes: readonly ObservedNode[]): boolean {
   return (
-    digests.size === 1 && nodes.every(({ phase, stats }) => phase === 'up' && stats !== undefined)
+    nodes.length > 0 && nodes.every(({ phase, stats }) => phase === 'up' && stats !== undefined)
   )
 }
 

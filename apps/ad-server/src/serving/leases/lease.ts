@@ -66,6 +66,13 @@ export class Leases {
     purse.lastUsedAt = now
   }
 
+  /** Returns the longest remaining life among the campaign's open leases that are at most half spent, or else 0. */
+  remainingMs(campaignId: string, now: number): number {
+    const purse = this.#purses.get(campaignId)
+    const ample = (purse ? openOf(purse) : []).filter((block) => block.leftMicros >= spentOf(block))
+    return Math.max(0, ...ample.map(({ expiresAt }) => expiresAt - now))
+  }
+
   /** The number of unsettled leases, open or closing. */
   get abroad(): number {
     let blocks = 0

@@ -1,7 +1,7 @@
 import { parseMapKey } from '../../../actors/serve-index/serve-index.ts'
 import { campaignIdOf } from '../../../shared/campaign-record.ts'
 import { countText, dollarText, pluralText, secondsText } from '../../report/figure-text.ts'
-import type { Entry, Spend, TourCluster } from './tour-cluster.ts'
+import type { Entry, PageView, Spend, TourCluster } from './tour-cluster.ts'
 import type { Wait } from './wait.ts'
 
 interface Run {
@@ -11,6 +11,8 @@ interface Run {
   readonly wait: Wait
   /** The wall time at which the step began. */
   readonly since: number
+  /** Shared by the steps of a tour. `entries` is the number of the campaign's entries before its pause. */
+  readonly memory: { entries: number }
 }
 
 export interface Outcome {
@@ -23,7 +25,6 @@ export interface Outcome {
 export interface Step {
   readonly title: string
   does(campaignId: string, loneNode: string): string
-  readonly withinMs: number
   /** Rejects if the cluster does not show what it should. */
   run(run: Run): Promise<Outcome>
 }
@@ -33,28 +34,24 @@ export const STEPS: readonly Step[] = [
     title: 'Cut a node off, and pause',
     does: (id, lone) =>
       `Cuts ${lone} off, and pauses ${id}. A pause must survive a crash, so ServeIndex removes the ads with WriteMajority.`,
-    withinMs: 18_000,
     run: pauseInPartition,
   },
   {
     title: 'Heal the partition',
     does: (_, lone) =>
       `Reconnects ${lone}. The replicas exchange what each has missed, without a leader.`,
-    withinMs: 30_000,
     run: heal,
   },
   {
     title: 'Resume the campaign',
     does: (id) =>
       `Resumes ${id}. Each AuctioneerEntity collects bids again. ServeIndex adds the winners with WriteLocal, since a later auction would repair a lost write.`,
-    withinMs: 30_000,
     run: resume,
   },
   {
     title: "Kill the campaign's node",
     does: (id) =>
-      `Kills the process that runs the CampaignEntity of ${id}, and restarts it. Here the others learn of the exit at once; in production that takes a few seconds.`,
-    withinMs: 60_000,
+      `Kills the process that runs the CampaignEntity of ${id}, and restarts it. The entity moves once the node is evicted, after about 6 s.`,
     run: killOwner,
   },
 ]
@@ -63,32 +60,43 @@ async function pauseInPartition(run: Run): Promise<Outcome> {
   const { cluster, campaign, wait } = run
   const { names } = cluster
   const [first, lone] = [names[0] as string, names.at(-1) as string]
+  await untilUp(run)
   await untilReplicated(run)
-  await readTimeline(run)
-  await cluster.isolate(lone)
-  await cluster.pause(campaign, first)
+  // A node that is cut off gets no new budget lease, and serves the ad only while its last one lasts.
+  await wait({
+    what: `${lone} to hold a budget lease of ${campaignIdOf(campaign)} for ${secondsText(LEASE_MS)}`,
+    read: () => cluster.leaseMsOf(campaign, lone),
+    isMet: (ms) => ms >= LEASE_MS,
+    show: (ms) => (ms > 0 ? `one for ${secondsText(ms)}` : 'no lease'),
+  })
+  // The simulated visitors would spend that lease.
+  await cluster.withoutTraffic(async () => {
+    await wait({ what: `${lone} to be cut off`, read: () => cluster.isolate(lone) })
+    await readTimeline(run)
+    await wait({
+      what: 'a majority to confirm the pause',
+      read: () => cluster.pause(campaign, first),
+    })
+    await wait({
+      what: `${lone} to serve the paused ad`,
+      read: () => cluster.viewPage(lone),
+      isMet: ({ campaigns }) => campaigns.includes(campaign),
+      show: viewText,
+    })
+  })
   const entries = await untilEntries(run, `to leave every replica except ${lone}'s`, (counts) =>
     counts.every((count, i) => count > 0 === (names[i] === lone)),
   )
   const flow = await wait({
     what: 'a majority to confirm each write of RemoveCampaign',
-    read: () => latestFlow(run, PAUSE),
+    read: () => latestFlow(run, PAUSE, (all) => indexWrites(all).length > 0),
     isMet: (all) =>
       all.some(({ name }) => name === 'BatchRemoved') &&
-      indexWrites(all).every(({ name, status }) => name === 'WriteMajority' && status === 'done'),
+      indexWrites(all).every((write) => 2 * confirmationsOf(write) > names.length),
     show: (all) => writesText(indexWrites(all)),
   })
   const writes = indexWrites(flow)
-  const confirmed = Math.min(
-    ...writes.map(({ acknowledgements = [] }) => 1 + acknowledgements.length),
-  )
-  if (writes.length === 0 || 2 * confirmed <= names.length)
-    throw new Error(`no majority has confirmed the removal: ${writesText(writes)}`)
-  await wait({
-    what: `${lone} to serve the paused ad`,
-    read: () => cluster.viewPage(lone),
-    isMet: (campaigns) => campaigns.includes(campaign),
-  })
+  const confirmed = Math.min(...writes.map(confirmationsOf))
   const notServed = await checkNotServed(run, names.slice(0, -1))
   const saw = [
     `${writesText(writes)}, confirmed by ${confirmed} of ${names.length} nodes.`,
@@ -106,38 +114,55 @@ async function heal(run: Run): Promise<Outcome> {
     'to leave every replica',
     (counts) => !counts.some(Boolean),
   )
+  // A node can serve a campaign that is not in its index, until its catalog has the pause too.
+  const lone = cluster.names.at(-1) as string
+  await run.wait({
+    what: `${lone} to learn of the pause`,
+    read: () => cluster.statusOf(run.campaign, lone),
+    isMet: (status) => status === 'Paused',
+    show: String,
+  })
   // The flow of the pause now has the lone node's acknowledgements too.
   const pauses = await run.wait({
-    what: 'the timeline',
+    what: 'the timeline to show the pause',
     read: () => cluster.timeline(PAUSE),
     isMet: ({ length }) => length,
   })
   return {
-    saw: [entries, await checkNotServed(run, cluster.names.slice(-1))],
+    saw: [entries, await checkNotServed(run, [lone])],
     timeline: { flow: String(pauses.at(-1)?.seq) },
   }
 }
 
 async function resume(run: Run): Promise<Outcome> {
   const { cluster, campaign, wait } = run
+  await untilUp(run)
   await readTimeline(run)
-  await wait({ what: 'the resume to be stored', read: () => cluster.resume(), isMet: () => true })
-  const entries = await untilReplicated(run)
+  await wait({ what: 'the resume to be stored', read: () => cluster.resume() })
+  const hasWritten = (all: readonly Entry[]): boolean =>
+    indexWrites(all).some(({ name }) => name === 'WriteLocal')
   const hasAsked = (all: readonly Entry[]): boolean =>
     all.some(({ name, id }) => name === 'CampaignBidRequest' && id === campaign)
   const flow = await wait({
     what: 'an auction that has added winners with WriteLocal',
     // Only a node's first auction asks for the bid, and that one may write nothing. The others reuse the bid.
     read: async () => {
-      const asking = await latestFlow(run, { type: 'auctioneer', name: 'BidsCollected' }, hasAsked)
+      const asking = await latestFlow(
+        run,
+        { type: 'auctioneer', name: 'BidsCollected' },
+        (all) => hasAsked(all) && hasWritten(all),
+      )
       if (asking.length > 0) return asking
-      return latestFlow(run, { type: 'auctioneer', name: 'BidsReused' }, (all) =>
-        all.some(({ name }) => name === 'Append'),
+      return latestFlow(
+        run,
+        { type: 'auctioneer', name: 'BidsReused' },
+        (all) => hasWritten(all) && all.some(({ name }) => name === 'Append'),
       )
     },
-    isMet: (all) => indexWrites(all).some(({ name }) => name === 'WriteLocal'),
+    isMet: hasWritten,
     show: (all) => writesText(indexWrites(all)),
   })
+  const entries = await untilReplicated(run)
   const auction = flow.find(
     ({ name }) => name === 'BidsCollected' || name === 'BidsReused',
   ) as Entry
@@ -158,11 +183,13 @@ async function killOwner(run: Run): Promise<Outcome> {
       what: `the CampaignEntity to run${node ? ` on a node other than ${node}` : ''}`,
       read: async () => (await cluster.nodeOf(campaign)) ?? '',
       isMet: (owner) => owner !== '' && owner !== node,
+      show: (owner) => `it runs on ${owner || 'no node'}`,
     })
+  await untilUp(run)
   const victim = await ownerOtherThan()
   const survivors = cluster.names.filter((name) => name !== victim)
   const readSpend = (): Promise<Spend> => cluster.spendOf(campaign, survivors[0] as string)
-  const before = await wait({ what: "the campaign's spend", read: readSpend, isMet: () => true })
+  const before = await wait({ what: "the campaign's spend", read: readSpend })
   await readTimeline(run)
   await cluster.kill(victim)
   const killedAt = performance.now()
@@ -170,7 +197,8 @@ async function killOwner(run: Run): Promise<Outcome> {
     await wait({
       what: `${node} to serve an ad`,
       read: () => cluster.viewPage(node),
-      isMet: (ads) => ads.length,
+      isMet: ({ campaigns }) => campaigns.length,
+      show: viewText,
     })
   const owner = await ownerOtherThan(victim)
   const movedMs = performance.now() - killedAt
@@ -188,6 +216,7 @@ async function killOwner(run: Run): Promise<Outcome> {
     }),
   )
   await cluster.endFault()
+  await untilUp(run)
   const entries = await untilReplicated(run)
   const saw = [
     `The entity moved from ${victim} to ${owner} in ${secondsText(movedMs)}. Its spend was ${dollarText(before.spentMicros)}, and is ${dollarText(after)}.`,
@@ -202,30 +231,40 @@ async function killOwner(run: Run): Promise<Outcome> {
 
 /** Throws if one of the nodes serves the campaign in `VIEWS` page views. Otherwise describes that check. */
 async function checkNotServed(
-  { cluster, campaign }: Run,
+  { cluster, campaign, wait }: Run,
   nodes: readonly string[],
 ): Promise<string> {
   for (const node of nodes)
-    for (let view = 0; view < VIEWS; view++)
-      if ((await cluster.viewPage(node)).includes(campaign))
-        throw new Error(`${node} has served the paused ad`)
+    for (let view = 0; view < VIEWS; view++) {
+      const page = await wait({ what: `${node} to reply`, read: () => cluster.viewPage(node) })
+      if (page.campaigns.includes(campaign)) throw new Error(`${node} has served the paused ad`)
+    }
   return `On ${LIST.format(nodes)}, none of ${VIEWS * nodes.length} page views had the paused ad.`
 }
 
-/** Waits until all nodes are up, and all replicas have held the same number of the campaign's entries twice in a row. */
-async function untilReplicated(run: Run): Promise<string> {
+async function untilUp(run: Run): Promise<void> {
   await run.wait({
     what: 'all nodes to be up',
     read: () => run.cluster.phases,
     isMet: (phases) => phases.every((phase) => phase === 'up'),
     show: (phases) => phases.map((phase, i) => `${run.cluster.names[i]} ${phase}`).join(', '),
   })
-  let previous = 0
-  return untilEntries(run, 'to reach every replica', (counts) => {
-    const isSteady = previous > 0 && counts.every((count) => count === previous)
-    previous = counts[0] ?? 0
-    return isSteady
+}
+
+/**
+ * Waits until the auctions have filled all replicas: each has held the same number of the campaign's entries for a
+ * while. Fewer entries than before the pause must last much longer, because only a changed bid or budget explains them.
+ */
+async function untilReplicated(run: Run): Promise<string> {
+  let [entries, since] = [0, 0]
+  const text = await untilEntries(run, 'to reach every replica', (counts) => {
+    if (counts.some((count) => count !== entries)) [entries, since] = [counts[0] ?? 0, Infinity]
+    else since = Math.min(since, performance.now())
+    const steadyMs = entries < run.memory.entries ? STEADY_IF_FEWER_MS : STEADY_MS
+    return entries > 0 && performance.now() - since >= steadyMs
   })
+  run.memory.entries = entries
+  return text
 }
 
 /** Waits until the campaign's entries in the replicas meet a condition, and describes them. */
@@ -246,7 +285,7 @@ async function untilEntries(
  * that follows an `await`.
  */
 async function readTimeline({ cluster, wait }: Run): Promise<void> {
-  await wait({ what: 'the timeline', read: () => cluster.timeline({ last: '1' }), isMet: Boolean })
+  await wait({ what: 'the timeline', read: () => cluster.timeline({ last: '1' }) })
 }
 
 /** Returns the flow of the step's latest entry that matches `filter` and has led to writes, or else no entries. */
@@ -263,8 +302,19 @@ async function latestFlow(
   return []
 }
 
+/** Returns the latest write of each index key, since a write that has timed out is repeated. */
 function indexWrites(flow: readonly Entry[]): Entry[] {
-  return flow.filter(({ kind, id }) => kind === 'write' && parseMapKey(id))
+  const writes = flow.filter(({ kind, id }) => kind === 'write' && parseMapKey(id))
+  return [...new Map(writes.map((write) => [write.id, write])).values()]
+}
+
+/** Returns the number of nodes that have confirmed a finished WriteMajority, and 0 for any other write. */
+function confirmationsOf({ name, status, acknowledgements = [] }: Entry): number {
+  return name === 'WriteMajority' && status === 'done' ? 1 + acknowledgements.length : 0
+}
+
+function viewText({ campaigns, reason }: PageView): string {
+  return reason ? `no ad (${reason})` : `ads of ${LIST.format(campaigns.map(campaignIdOf))}`
 }
 
 /** Counts writes by their level, as in `240 WriteMajority writes`. */
@@ -278,4 +328,8 @@ function writesText(writes: readonly Entry[]): string {
 
 const PAUSE = { type: 'catalog-sync', name: 'Pause' }
 const VIEWS = 20
+/** The least remaining life of the lone node's budget lease at the cut. A new lease lasts 30 s. */
+const LEASE_MS = 15_000
+const STEADY_MS = 1_000
+const STEADY_IF_FEWER_MS = 15_000
 const LIST = new Intl.ListFormat('en')

@@ -5,6 +5,7 @@ import type { ServeAnswer } from '../../../serving/routes/ad-answer.ts'
 import { campaignIdOf } from '../../../shared/campaign-record.ts'
 import type { HttpLoad } from '../../load/http-load.ts'
 import type { LocalNodes } from '../local-nodes.ts'
+import type { InjectedFault } from '../node-health.ts'
 
 /** The fields of a timeline entry that the tour reads. */
 export interface Entry {
@@ -19,6 +20,12 @@ export interface Entry {
   /** The number of replicated writes that the entry has led to. */
   readonly writes?: number
   readonly acknowledgements?: readonly { readonly node: string }[]
+}
+
+export interface PageView {
+  readonly campaigns: readonly string[]
+  /** Why the page has got no ad, if it has none. */
+  readonly reason: string | undefined
 }
 
 export interface Spend {
@@ -55,10 +62,19 @@ export class TourCluster {
 
   /** The campaign with the largest budget among those in the index, which is served most often. */
   get largestCampaign(): string | undefined {
-    const stats = this.#nodes.observed.find((node) => node.stats)?.stats
+    const stats = this.#nodes.observed.find(({ phase, stats }) => phase === 'up' && stats)?.stats
     return stats?.campaigns
       .filter(({ campaignId }) => stats.indexEntriesByCampaign[campaignId])
       .toSorted((a, b) => b.budgetMicros - a.budgetMicros)[0]?.campaignId
+  }
+
+  /** Names a fault that the user has injected, and its remedy. No step undoes such a fault, so it would wait in vain. */
+  get obstacle(): string | undefined {
+    for (const node of this.names)
+      for (const fault of this.#nodes.faultsOf(node))
+        if (node !== this.#fault?.node || CURES[fault] !== this.#fault.cure)
+          return `${node} is ${fault}; ${CURES[fault]} it first`
+    return undefined
   }
 
   get hasPaused(): boolean {
@@ -67,13 +83,13 @@ export class TourCluster {
 
   /** Cuts a node off until `endFault`. The hold keeps the majority from evicting it. */
   async isolate(node: string): Promise<void> {
-    await this.#nodes.cluster?.fault('isolate', node, { hold: true })
     this.#fault = { node, cure: 'heal' }
+    await this.#nodes.cluster?.fault('isolate', node, { hold: true })
   }
 
   async kill(node: string): Promise<void> {
-    await this.#nodes.cluster?.fault('kill', node)
     this.#fault = { node, cure: 'restart' }
+    await this.#nodes.cluster?.fault('kill', node)
   }
 
   /** Heals or restarts the node of the latest fault. A run that is stopping needs no restart. */
@@ -86,7 +102,7 @@ export class TourCluster {
 
   async pause(campaign: string, node: string): Promise<void> {
     writeFileSync(this.#pausedFile, campaignIdOf(campaign))
-    await this.#request(node, `/v1/admin/campaigns/${campaignIdOf(campaign)}/pause`, 'POST')
+    await this.#request(node, `${pathOf(campaign)}/pause`, 'POST')
   }
 
   /** Resumes the campaign that a tour has paused, unless it was deleted meanwhile. */
@@ -109,10 +125,24 @@ export class TourCluster {
     )
   }
 
-  /** Requests the ads of a random page from one node, and returns their campaigns. */
-  async viewPage(node: string): Promise<string[]> {
-    const answer = await this.#request<ServeAnswer | undefined>(node, this.#load.nextPath())
-    return answer?.ads.flatMap((ad) => ad?.campaignId ?? []) ?? []
+  /** Requests the ads of a random page from one node. */
+  async viewPage(node: string): Promise<PageView> {
+    const url = this.#urlOf(node) + this.#load.nextPath()
+    const response = await fetch(url, { signal: AbortSignal.timeout(15_000) })
+    if (!response.ok) throw new Error(await response.text())
+    const ads = response.status === 204 ? [] : ((await response.json()) as ServeAnswer).ads
+    const reason = response.headers.get('x-ad-reason') ?? undefined
+    return { campaigns: ads.flatMap((ad) => ad?.campaignId ?? []), reason }
+  }
+
+  async statusOf(campaign: string, node: string): Promise<string> {
+    return (await this.#request<{ status: string }>(node, pathOf(campaign))).status
+  }
+
+  /** Returns how long the node can still pay for the campaign's ads without a new budget lease. */
+  async leaseMsOf(campaign: string, node: string): Promise<number> {
+    const { campaigns } = await this.#request<NodeStats>(node, '/v1/admin/stats')
+    return campaigns.find(({ campaignId }) => campaignId === campaign)?.leaseMs ?? 0
   }
 
   /** Suspends the simulated traffic until `work` has settled. */
@@ -123,7 +153,7 @@ export class TourCluster {
 
   /** Asks the campaign's entity for its spend, through `node`. */
   spendOf(campaign: string, node: string): Promise<Spend> {
-    return this.#request(node, `/v1/admin/campaigns/${campaignIdOf(campaign)}/spend`)
+    return this.#request(node, `${pathOf(campaign)}/spend`)
   }
 
   async nodeOf(campaign: string): Promise<string | undefined> {
@@ -138,8 +168,23 @@ export class TourCluster {
   }
 
   async #request<T>(node: string, path: string, method?: string): Promise<T> {
+    return (await this.#nodes.request(this.#urlOf(node) + path, method)) as T
+  }
+
+  #urlOf(node: string): string {
     const url = this.#nodes.cluster?.nodes.find(({ name }) => name === node)?.url
     if (url === undefined) throw new Error(`${node} is not up`)
-    return (await this.#nodes.request(`${url}${path}`, method)) as T
+    return url
   }
+}
+
+function pathOf(campaign: string): string {
+  return `/v1/admin/campaigns/${encodeURIComponent(campaignIdOf(campaign))}`
+}
+
+const CURES: Readonly<Record<InjectedFault, string>> = {
+  down: 'restart',
+  isolated: 'heal',
+  paused: 'resume',
+  'cut from the store': 'heal',
 }

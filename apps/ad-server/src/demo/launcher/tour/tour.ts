@@ -46,6 +46,7 @@ export class Tour {
   #state: State = { type: 'Closed' }
   #results: StepResult[] = []
   #campaign: string | undefined
+  #memory = { entries: 0 }
   #timer: NodeJS.Timeout | undefined
 
   constructor(settings: Settings) {
@@ -59,7 +60,7 @@ export class Tour {
   view(): TourView {
     const { cluster, unavailable, isAutomatic } = this.#settings
     const ready = this.#state.type === 'Ready' ? this.#state : undefined
-    const campaign = this.#campaign ?? cluster.largestCampaign
+    const campaign = (ready?.next === 0 ? undefined : this.#campaign) ?? cluster.largestCampaign
     const names = [
       campaignIdOf(campaign ?? 'a campaign'),
       cluster.names.at(-1) ?? 'a node',
@@ -84,18 +85,17 @@ export class Tour {
     if (unavailable === undefined) this.#offer(0, isAutomatic ? FIRST_TRAFFIC_MS : undefined)
   }
 
-  /** Starts the step with this index for a button, or returns why it cannot start. */
-  request(index: number): string | undefined {
-    const { unavailable, isAutomatic, next } = this.view()
+  /** Starts the step with this index for a button, or returns why it cannot start. The page has named `named`. */
+  request(index: number, named?: string): string | undefined {
+    const { unavailable, isAutomatic, next, campaign } = this.view()
     if (unavailable !== undefined) return unavailable
     if (isAutomatic) return '--tour is running the steps'
     if (next === undefined) return 'a step is running, or the nodes are not up; retry in a moment'
     if (index !== next) return `the next step is step ${next + 1}`
-    // No step undoes a fault of the nodes' own buttons, so it would only wait until its time is up.
-    const { names, phases } = this.#settings.cluster
-    const [down, isolated] = [names[phases.indexOf('down')], names[phases.indexOf('isolated')]]
-    if (down) return `${down} is down; press its Restart button first`
-    if (isolated && index === 0) return `${isolated} is isolated; press its Heal button first`
+    const { obstacle } = this.#settings.cluster
+    if (obstacle !== undefined) return obstacle
+    if (named !== undefined && named !== campaign)
+      return 'the campaign with the largest budget has just changed; read the step again'
     this.#start(index)
     return undefined
   }
@@ -117,10 +117,9 @@ export class Tour {
     try {
       await cluster.endFault(!this.#stop.signal.aborted)
       if (cluster.hasPaused)
-        await waitWithin(UNDO_MS)({
+        await waitWithin(this.#stop.signal.aborted ? UNDO_AT_EXIT_MS : WAIT_MS)({
           what: 'the resume to be stored',
           read: () => cluster.resume(),
-          isMet: () => true,
         })
     } catch (error) {
       this.#settings.onNotice(
@@ -141,7 +140,10 @@ export class Tour {
 
   #start(index: number): void {
     clearTimeout(this.#timer)
-    if (index === 0) this.#campaign = this.#settings.cluster.largestCampaign
+    if (index === 0) {
+      this.#campaign = this.#settings.cluster.largestCampaign
+      this.#memory = { entries: 0 }
+    }
     this.#results = [...this.#results.slice(0, index), { state: 'running', saw: [] }]
     this.#state = { type: 'Running', ended: this.#run(index) }
     this.#settings.onChange()
@@ -154,7 +156,7 @@ export class Tour {
     if (result.state !== 'passed') await this.undoFaults()
     const next = result.state === 'passed' ? (index + 1) % STEPS.length : 0
     this.hasEnded = isAutomatic && next === 0
-    const idleMs = next === 1 ? HOLD_MS - (result.tookMs ?? 0) : next === 2 ? PAUSE_MS : undefined
+    const idleMs = next === 1 ? HOLD_MS : next === 2 ? PAUSE_MS : undefined
     if (this.hasEnded) this.#state = { type: 'Closed' }
     else this.#offer(next, isAutomatic ? 0 : idleMs)
     this.#settings.onChange()
@@ -165,8 +167,10 @@ export class Tour {
     const [startedAt, since] = [performance.now(), Date.now()]
     try {
       if (campaign === undefined) throw new Error('no campaign has ads in the index; resume one')
-      const wait = waitWithin(step.withinMs, this.#stop.signal)
-      const outcome = await step.run({ cluster, campaign, wait, since })
+      const wait = waitWithin(WAIT_MS, () =>
+        this.#stop.signal.aborted ? 'interrupted' : cluster.obstacle,
+      )
+      const outcome = await step.run({ cluster, campaign, wait, since, memory: this.#memory })
       return { state: 'passed', ...outcome, tookMs: performance.now() - startedAt }
     } catch (error) {
       return {
@@ -180,8 +184,10 @@ export class Tour {
 
 /** How long traffic runs before `--tour` begins, so that the campaigns have leases and spend. */
 const FIRST_TRAFFIC_MS = 2_000
-/** The longest partition. It ends before the lone node has spent its leases. */
+/** How long each condition of a step may take. It is ample on a busy machine. */
+const WAIT_MS = 90_000
+/** How long the partition lasts after its step, if no button is pressed. */
 const HOLD_MS = 20_000
 /** How long the campaign stays paused after the healing, if no button is pressed. */
 const PAUSE_MS = 60_000
-const UNDO_MS = 10_000
+const UNDO_AT_EXIT_MS = 10_000

@@ -6,7 +6,8 @@ export interface Condition<T> {
   readonly what: string
   /** Observes the cluster. A rejection counts as an observation that does not meet the condition. */
   read(): T | Promise<T>
-  isMet(value: T): unknown
+  /** Without it, any observation meets the condition. */
+  isMet?(value: T): unknown
   /** Describes an observation that does not meet the condition. */
   show?(value: T): string
 }
@@ -15,24 +16,24 @@ export interface Condition<T> {
 export type Wait = <T>(condition: Condition<T>) => Promise<T>
 
 /**
- * Returns a `Wait` whose uses share `withinMs`. After that time, or once `stop` aborts, it rejects with what it waited
- * for and what it last saw.
+ * Returns a `Wait` that gives each condition `withinMs`. After that time it rejects with what it waited for and what it
+ * last saw. It rejects at once if `obstacle` returns a reason to give up.
  */
-export function waitWithin(withinMs: number, stop?: AbortSignal): Wait {
-  const deadline = performance.now() + withinMs
+export function waitWithin(withinMs: number, obstacle?: () => string | undefined): Wait {
   return async (condition) => {
     const startedAt = performance.now()
     for (;;) {
-      if (stop?.aborted) throw new Error(`interrupted while waiting for ${condition.what}`)
+      const reason = obstacle?.()
+      if (reason !== undefined) throw new Error(`stopped waiting for ${condition.what}: ${reason}`)
       let seen: string | undefined
       try {
         const value = await condition.read()
-        if (condition.isMet(value)) return value
+        if (condition.isMet === undefined || condition.isMet(value)) return value
         seen = condition.show?.(value)
       } catch (error) {
         seen = (error as Error).message
       }
-      if (performance.now() >= deadline) {
+      if (performance.now() - startedAt >= withinMs) {
         const waited = `waited ${secondsText(performance.now() - startedAt)} for ${condition.what}`
         throw new Error(seen === undefined ? waited : `${waited}; last saw: ${seen}`)
       }
