@@ -205,7 +205,7 @@ describe('the tour on the page', WHOLE_TOURS, () => {
     },
   )
 
-  it("refuses another site's request and a step out of order, ends an abandoned hold, and gives up a step when another node is isolated", async () => {
+  it("refuses another site's request and a step out of order, ends an abandoned hold, and starts no step while another node is isolated", async () => {
     const { command, url, press } = await startDemo()
 
     expect((await press(1, { origin: 'https://other.example' })).status).toBe(403)
@@ -219,7 +219,9 @@ describe('the tour on the page', WHOLE_TOURS, () => {
     await fetch(`${url}_troupe/nodes/isolate?node=node-2`, { method: 'POST' })
     const [output] = await command.says(/[^]*node-2 was evicted/)
     expect(output).not.toMatch(/exit code|node-3 was evicted/)
-    expect(await (await press(1)).text()).toContain('node-2 is isolated; heal it first')
+    // Step 3 has either passed before the cut, or failed at once.
+    const refusals = async () => (await (await press(1)).text()) + (await (await press(4)).text())
+    await expect.poll(refusals, SLOW).toContain('node-2 is isolated; heal it first')
   })
 
   it('names a fault that would fail the step, and its remedy', async () => {

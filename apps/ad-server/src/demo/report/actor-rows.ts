@@ -24,7 +24,9 @@ export function actorRows(summary: Summary): ActorRow[] {
     isKnown ? countText(indexEntries) : 'unknown',
   )
   const held =
-    new Set(entries).size === 1 ? `${entries[0]} entries on each` : `${entries.join(' / ')} entries`
+    new Set(entries).size === 1 && nodes[0]?.isKnown
+      ? `${entries[0]} entries on each`
+      : `${entries.join(' / ')} entries`
   return [
     {
       name: 'AuctioneerEntity',
@@ -33,7 +35,9 @@ export function actorRows(summary: Summary): ActorRow[] {
       activity: auction
         ? `latest: ${auction.site} on ${auction.node}, ${pluralText(auction.bids, 'bid')}` +
           (auction.highest ? `, highest ${campaignIdOf(auction.highest)}` : '')
-        : 'no auction yet',
+        : summary.requests > 0
+          ? 'latest: unknown'
+          : 'no auction yet',
     },
     {
       name: 'CampaignEntity',

@@ -79,6 +79,15 @@ describe("a node's budget lease requests", () => {
     ])
   })
 
+  it('remainingMs counts a lease only until more than half of it is spent', () => {
+    const leases = purseWith(2)
+    leases.spend(PRICE, 20)
+    expect(leases.remainingMs('c', 1_000)).toBe(TTL - settings.marginMs - 1_000)
+
+    leases.spend(PRICE, 30)
+    expect(leases.remainingMs('c', 1_000)).toBe(0)
+  })
+
   it('a request without a reply is repeated unchanged after repeatAfterMs', () => {
     const leases = new OneCampaign()
     leases.prepare('c', PRICE, 0)
