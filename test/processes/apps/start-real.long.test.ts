@@ -69,7 +69,7 @@ describe('npm start', () => {
     expect(report).toMatchObject({ nodesUp: 3, httpErrors: 0, unanswered: 0, replicasAgree: true })
     expect(report['kills']).toBeGreaterThanOrEqual(1)
     expect(report['restarts']).toBe(report['kills'])
-    expect(readdirSync(temporary)).toEqual([])
+    expect(readdirSync(temporary).filter((name) => name !== 'node-compile-cache')).toEqual([])
   })
 })
 
