@@ -15,7 +15,7 @@ import {
   errorIn,
   faultsAfter,
   type InjectedFault,
-  isEviction,
+  endsMembership,
   type NodeStatus,
   phaseOf,
 } from './node-health.ts'
@@ -37,8 +37,8 @@ interface Seen {
   isStale?: boolean
   faults: readonly InjectedFault[]
   earlier?: EarlierCounts
-  /** Whether the node's current process has logged its eviction. */
-  isEvicted?: boolean
+  /** Whether the node's current process has logged the end of its membership. */
+  isRemoved?: boolean
 }
 
 /** The ids of one type's running sharded actors, by the name of their node. */
@@ -230,7 +230,7 @@ export class LocalNodes {
     if (event.event === 'log') {
       appendFile(join(this.#settings.folder, `${event.node}.log`), `${event.line}\n`, () => {})
       const [seen, latest] = [this.#seenOf(event.node), errorIn(event.line)]
-      if (isEviction(event.line)) seen.isEvicted = true
+      if (endsMembership(event.line)) seen.isRemoved = true
       if (latest !== undefined)
         seen.errors = { count: (seen.errors?.count ?? 0) + 1, latest, atMs: performance.now() }
     }
@@ -242,8 +242,11 @@ export class LocalNodes {
     for (const each of node === 'all' ? this.#seen.values() : [seen])
       each.faults = faultsAfter(each.faults, message)
     const isExit = message.startsWith('exited')
-    const text = isExit && seen.isEvicted ? EVICTED : (NOTICES[message] ?? message)
-    if (isExit || message === 'kill') seen.isEvicted = false
+    const text =
+      message.startsWith('exited (exit code 1)') && seen.isRemoved
+        ? EVICTED
+        : (NOTICES[message] ?? message)
+    if (isExit || message === 'kill') seen.isRemoved = false
     if (message !== 'restart') this.#settings.onNotice(`${node} ${text}`)
   }
 }

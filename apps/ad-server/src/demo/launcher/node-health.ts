@@ -56,7 +56,7 @@ export function errorIn(line: string): string | undefined {
   }
 }
 
-/** Returns whether a log line says that the node was downed, after which its process exits with code 1. */
-export function isEviction(line: string): boolean {
-  return line.includes('"reason":"downed","msg":"this node is no longer a cluster member')
+/** Returns whether a log line says that the node's membership has ended. After an eviction, its process exits with code 1. */
+export function endsMembership(line: string): boolean {
+  return line.includes('"msg":"this node is no longer a cluster member')
 }
