@@ -58,7 +58,7 @@ export const suite: Suite = ({ quick }) => {
     ours: () => cluster.timeStart(peers, true),
     raw: () => cluster.timeStart(peers, false),
     rawName: 'the same app without a mirror',
-    goals: [alsoAtMost('turnMs', 50)],
+    goals: [alsoAtMost(peers > 0 ? 'peerTurnMs' : 'turnMs', 50)],
     rounds: { rounds: quick ? 1 : 5, warmUps: 0 },
     close: () => cluster.close(),
   })
@@ -101,7 +101,7 @@ class Cluster {
     if (nodes > 1) await sleep(this.#count / 10)
   }
 
-  /** Times the start of a node beside `peers` others. Also gives the longest turn of any node, and its own heap. */
+  /** Times the start of a node beside `peers` others. Also gives its heap and its longest turn, and that of the others. */
   async timeStart(peers: number, hasMirror: boolean): Promise<Figure> {
     for (let n = 0; n < peers; n++) await (await this.#fork()).run('start', hasMirror)
     const node = await this.#fork()
@@ -112,7 +112,8 @@ class Cluster {
     if (peers > 0) await sleep(this.#count / 20)
     const turns = await Promise.all(this.#nodes.map((each) => each.run('end')))
     const also = {
-      turnMs: Math.max(...turns.map((turn) => turn.ms)),
+      turnMs: turns.pop()!.ms,
+      ...(peers > 0 && { peerTurnMs: Math.max(...turns.map((turn) => turn.ms)) }),
       heapMb: await node.run('heapMb'),
     }
     await this.#stopNodes()

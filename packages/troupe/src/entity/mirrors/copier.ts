@@ -90,7 +90,7 @@ export class Copier {
     }
   }
 
-  /** Copies an entity soon. `onRead` gets the record that was read, unless a later call replaces it. */
+  /** Copies an entity soon. After a confirmed write, `onRead` gets the record, unless a later call replaces it. */
   refresh(id: string, onRead?: Waiting['onRead']): void {
     const now = this.#environment.timers.elapsed()
     const since = this.#waiting.get(id)?.since
@@ -103,7 +103,7 @@ export class Copier {
 
   /** Copies an entity into one mirror. Rejects if the store cannot be read, or the entry cannot be computed. */
   async copyNow(replica: MirrorReplica, id: string): Promise<void> {
-    const read = await this.#read(id).catch((cause: unknown) => {
+    const read = await this.#read(id, false).catch((cause: unknown) => {
       const message = `mirror ${replica.name} was not synced, because the store cannot be read; try again: ${reasonOf(cause)}`
       throw new TroupeError('STORE_UNAVAILABLE', message, { cause })
     })
@@ -115,30 +115,35 @@ export class Copier {
    * if the store stays unreadable.
    */
   async scan(isStarting: boolean): Promise<void> {
-    const { data, persistence, timers } = this.#environment
+    const { data, timers } = this.#environment
     const startedAt = timers.elapsed()
     this.#isStarting = isStarting
-    const unlisted = await this.#idsInMaps()
     // A mirror that no node has declared for a while is deleted, and its name is then unusable for a minute.
     for (const { key } of this.replicas) await this.#retried(() => data.update(key, () => {}))
-    const pageAfter = async (after: string): Promise<readonly string[]> => {
-      const query = { tag: this.definition.name, after, limit: PAGE }
-      return (await this.#retried(() => persistence.ids(query))) ?? []
+    const pages = this.#pagesOfIds()
+    const copyPages = async (): Promise<void> => {
+      for await (const ids of pages) await this.#copy(ids)
     }
-    for (let page = await pageAfter(''); page.length > 0;) {
-      const ids = page.map((storeId) => unqualified(storeId).id)
-      for (const id of ids) unlisted.delete(id)
-      const last = page[PAGE - 1]
-      ;[page] = await Promise.all([last === undefined ? [] : pageAfter(last), this.#copy(ids)])
-    }
-    for (const ids = unlisted.values(); unlisted.size > 0 && !this.isOver;) {
-      const batch = firstOf(ids, PAGE)
-      for (const id of batch) unlisted.delete(id)
-      await this.#copy(batch)
-    }
+    await Promise.all(Array.from({ length: PAGES_AT_ONCE }, copyPages))
     this.#isStarting = false
     this.scans++
     this.scanMs = timers.elapsed() - startedAt
+  }
+
+  /** Yields the ids of the stored entities, and then those that only the maps have. */
+  async *#pagesOfIds(): AsyncGenerator<readonly string[]> {
+    const { persistence } = this.#environment
+    const unlisted = await this.#idsInMaps()
+    for (let after: string | undefined = ''; after !== undefined;) {
+      const query = { tag: this.definition.name, after, limit: PAGE }
+      const page: readonly string[] = (await this.#retried(() => persistence.ids(query))) ?? []
+      const ids = page.map((storeId) => unqualified(storeId).id)
+      for (const id of ids) unlisted.delete(id)
+      yield ids
+      after = page[PAGE - 1]
+    }
+    const rest = unlisted.values()
+    for (let ids; !this.isOver && (ids = firstOf(rest, PAGE)).length > 0;) yield ids
   }
 
   async #idsInMaps(): Promise<Set<string>> {
@@ -166,12 +171,14 @@ export class Copier {
   /** `changed` has the entities that are known to have changed. A scan has none. */
   async #copy(ids: readonly string[], changed?: ReadonlyMap<string, Waiting>): Promise<void> {
     const { timers } = this.#environment
+    // A state that this node has just written has passed the function, so it needs no look at the crash guard's list.
+    const isTried = (id: string): boolean => changed?.get(id)?.onRead !== undefined
     const heads = await this.#retried(() =>
-      Promise.all(ids.map((id) => this.#read(id, HEAD_BYTES))),
+      Promise.all(ids.map((id) => this.#read(id, isTried(id), HEAD_BYTES))),
     )
     for (const [i, head] of (heads ?? []).entries()) {
       // Large records are read one at a time, so that a batch of them cannot fill the heap.
-      const read = head ?? (await this.#retried(() => this.#read(ids[i] as string)))
+      const read = head ?? (await this.#retried(() => this.#read(ids[i] as string, false)))
       if (timers.mustYield()) await timers.pace()
       if (read === undefined || timers.isStopped) return
       changed?.get(read.id)?.onRead?.(read.record)
@@ -209,9 +216,9 @@ export class Copier {
   }
 
   /** With `headBytes`, returns undefined for a record of that size or more. */
-  #read(id: string): Promise<Read>
-  #read(id: string, headBytes: number): Promise<Read | undefined>
-  async #read(id: string, headBytes?: number): Promise<Read | undefined> {
+  #read(id: string, isTried: boolean): Promise<Read>
+  #read(id: string, isTried: boolean, headBytes: number): Promise<Read | undefined>
+  async #read(id: string, isTried: boolean, headBytes?: number): Promise<Read | undefined> {
     const { guard, persistence } = this.#environment
     const storeId = qualified(this.definition.name, id)
     const execution = {
@@ -223,7 +230,7 @@ export class Copier {
     const before = this.replicas.map(({ map }) => map?.versionOf(id))
     const [record, blame] = await Promise.all([
       persistence.peek(storeId, headBytes),
-      guard.blame(execution),
+      isTried ? undefined : guard.blame(execution),
     ])
     const { state } = record
     if (state !== undefined && state.bytes.length === headBytes) return undefined
@@ -277,6 +284,8 @@ function firstOf<T>(items: Iterator<T>, count: number): T[] {
 export const UNCHANGED: unique symbol = Symbol('unchanged')
 
 const PAGE = 256
+/** The store reads one page while this node copies another. */
+const PAGES_AT_ONCE = 3
 const HEAD_BYTES = 32 * 1024
 /** Beyond this number of changed entities, a scan copies them. */
 const WAITING_MAX = 100_000
