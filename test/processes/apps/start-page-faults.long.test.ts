@@ -104,9 +104,18 @@ describe.skipIf(!chromiumPath)("the demo's page", { timeout: 180_000 }, () => {
     await page.getByText('Killed at').waitFor()
     await expectOnScreen(page.getByText('Killed at'))
 
-    await pressAtEdge(page.locator('#tour button[aria-disabled=false]'))
     const refusal = page.locator('#tour output', { hasText: 'node-2 is down; restart it first' })
-    await refusal.waitFor()
+    // Step 2 starts by itself after 20 s. A press at that moment is ignored, or refused for another reason.
+    await expect
+      .poll(
+        async () => {
+          if (await refusal.isVisible()) return true
+          await pressAtEdge(page.locator('#tour button[aria-disabled=false]'))
+          return false
+        },
+        { ...SLOW, interval: 1_000 },
+      )
+      .toBe(true)
     await expectOnScreen(refusal)
   })
 

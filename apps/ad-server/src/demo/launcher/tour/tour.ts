@@ -114,10 +114,20 @@ export class Tour {
   /** Heals the tour's partition, restarts the node that it has killed, and resumes its campaign. Never rejects. */
   async undoFaults(): Promise<void> {
     const { cluster } = this.#settings
+    // The run can be stopped during the wait, and must then end soon although no node is up.
+    let giveUpAt: number | undefined
+    const obstacle = (): string | undefined => {
+      if (!this.#stop.signal.aborted) return undefined
+      giveUpAt ??= performance.now() + UNDO_AT_EXIT_MS
+      return performance.now() >= giveUpAt ? 'the run is ending' : undefined
+    }
     try {
       await cluster.endFault(!this.#stop.signal.aborted)
       if (cluster.hasPaused)
-        await waitWithin(this.#stop.signal.aborted ? UNDO_AT_EXIT_MS : WAIT_MS)({
+        await waitWithin(
+          WAIT_MS,
+          obstacle,
+        )({
           what: 'the resume to be stored',
           read: () => cluster.resume(),
         })
