@@ -4,7 +4,11 @@ import { Behaviors, SupervisorStrategy } from 'troupe/actor'
 import { ShardedDaemonProcess } from 'troupe/sharding'
 import { type Inspection, testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
-import { inspected, verdictOf } from '../../packages/troupe/src/client/actor-reports.ts'
+import {
+  type ActorGroup,
+  inspected,
+  verdictOf,
+} from '../../packages/troupe/src/client/actor-reports.ts'
 import {
   type NodeAnswer,
   type NodeReport,
@@ -82,6 +86,28 @@ describe('actor diagnostics', () => {
     expect(warnings()).toEqual([])
     await t.ask('lost', 'Any').catch(() => {})
     expect(warnings()).toEqual([expect.stringMatching(/^Stopped after a failure on a: lost\./)])
+  })
+
+  it.each([
+    [
+      'masks the password of a URL',
+      new Error('cannot open postgres://shop:hunter2@db/shop'),
+      'cannot open postgres://shop:***@db/shop',
+    ],
+    [
+      'has the reason of a refused connection',
+      new TypeError('fetch failed', { cause: new AggregateError([new Error('ECONNREFUSED')]) }),
+      'fetch failed: ECONNREFUSED',
+    ],
+    ['is the name of an error without a message', new RangeError(), 'RangeError'],
+  ])("an actor's last error %s", async (_, thrown, error) => {
+    const Failing = actor('failing', () => Behaviors.receive(() => Promise.reject(thrown)))
+    await using t = await started({}, { actors: [...sample.actors!, Failing] })
+    await t.ask('failing', 'Any').catch(() => {})
+
+    const [group] = t.monitor.answer({ type: 'Actors', name: 'failing' }) as ActorGroup[]
+    expect(group?.failures).toMatchObject([{ error }])
+    expect(t.errors.splice(0)).toHaveLength(1)
   })
 
   it('inspect shows the activity, mailbox size and timers of a stuck actor', async () => {

@@ -34,7 +34,7 @@ export class RecentFailures {
     const name = actorName(actor)
     if (name === undefined) return
     const restarts = (this.#byName.get(name)?.restarts ?? 0) + Number(isRestarted)
-    const error = reasonOf(cause).slice(0, ERROR_LENGTH_MAX)
+    const error = textOf(cause).slice(0, ERROR_LENGTH_MAX)
     this.#byName.delete(name)
     this.#byName.set(name, { name, restarts, at, messageType, error })
     if (this.#byName.size > ACTORS_MAX)
@@ -42,5 +42,26 @@ export class RecentFailures {
   }
 }
 
+/**
+ * Returns an error's message, followed by those of its causes. A refused connection has its reason only there: its own
+ * message is "fetch failed", or is empty if the host has several addresses.
+ */
+function textOf(thrown: unknown): string {
+  let text = reasonOf(thrown)
+  try {
+    let error = thrown
+    for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth++) {
+      error = error instanceof AggregateError ? error.errors[0] : error.cause
+      const reason = error instanceof Error ? reasonOf(error) : ''
+      if (!text.includes(reason)) text = text === '' ? reason : `${text}: ${reason}`
+    }
+    return text || String(thrown)
+  } catch {
+    // A getter of the app's error has thrown.
+    return text
+  }
+}
+
+const CAUSES_MAX = 8
 const ACTORS_MAX = 200
 const ERROR_LENGTH_MAX = 500

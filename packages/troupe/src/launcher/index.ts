@@ -6,7 +6,7 @@
 import { checkHolders } from '../api/roles.ts'
 import { TroupeError } from '../errors.ts'
 import { listen } from '../server/http-listen.ts'
-import { shortened } from '../terminal.ts'
+import { shortened, withoutPasswords } from '../terminal.ts'
 import { watchEnvFile } from './env-file.ts'
 import { explain } from './explain.ts'
 import { Fleet, NODES_MAX } from './fleet.ts'
@@ -86,7 +86,7 @@ async function serve(
   }
   const report = (error: unknown): void => {
     if (stopping !== undefined) return
-    const message = (fleet.notices.reloadError = explain(error))
+    const message = (fleet.notices.reloadError = withoutPasswords(explain(error)))
     fleet.timeline.note(Date.now(), '', `The reload failed: ${shortened(message, 500)}`)
     onEvent?.({ event: 'error', message })
   }

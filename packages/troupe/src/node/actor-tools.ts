@@ -26,7 +26,7 @@ import {
 import type { ActorQuery, NodeAnswer } from '../client/node-reports.ts'
 import { stateText } from '../entity/state-text.ts'
 import { TroupeError, type TroupeErrorCode } from '../errors.ts'
-import { choices, shortened } from '../terminal.ts'
+import { choices, shortened, withoutPasswords } from '../terminal.ts'
 import { decode } from '../values.ts'
 import type { RunningNode } from './running-node.ts'
 import { shownJson } from './shown-json.ts'
@@ -62,6 +62,7 @@ export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorG
     const failures = failed
       .filter((failure) => `${failure.name}/`.startsWith(prefix))
       .slice(0, name === undefined ? 1 : FAILURES_MAX)
+      .map((failure) => ({ ...failure, error: withoutPasswords(failure.error) }))
     return {
       name: each.name,
       node: node.name,
