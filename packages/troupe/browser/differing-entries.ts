@@ -23,9 +23,12 @@ function entriesOf(value: unknown): Map<string, string> {
   )
 }
 
-/** Sorts nested sets and maps, because each replica lists them in the order in which it received their entries. */
+/**
+ * Sorts nested maps, because each replica lists their entries in the order in which it received them. An array keeps its
+ * order, which is part of the value unless it is a set. The node has sorted those.
+ */
 function textOf(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(textOf).sort().join(', ')}]`
+  if (Array.isArray(value)) return `[${value.map(textOf).join(', ')}]`
   if (!isRecord(value)) return asJson(value)
   const fields = Array.from(entriesOf(value), ([key, text]) => `${JSON.stringify(key)}: ${text}`)
   return `{${fields.sort().join(', ')}}`

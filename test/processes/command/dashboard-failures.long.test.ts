@@ -120,8 +120,8 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', { timeout: 180_000 
     await open('entities?type=lot&id=clock')
     await button('Call').click()
     await shows('Result: 1')
-    await page.mouse.down({ clickCount: 2 })
-    await page.mouse.up({ clickCount: 2 })
+    // The result has moved the button, so a click at the mouse's position would miss it.
+    await button('Call').dispatchEvent('click', { detail: 2 })
     await page.getByLabel('Method').selectOption('get')
     await button('Call').click()
     await shows(/get\(\)\s+→ \d/)
@@ -175,6 +175,15 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', { timeout: 180_000 
     const rows = `roof\\s+${cells('missing', '"red"')}\\s+wall\\s+${cells('"blue"', 'missing')}`
     await expect.poll(differences, PATIENT).toMatch(new RegExp(`differ 2[^]*${rows}`))
 
+    const route = (node: string | undefined, ...stops: string[]) =>
+      post(`actors/ask?target=painter&node=${node}`, { type: 'Route', name: 'tour', stops })
+    await route(owner, 'a', 'b')
+    await route(first, 'b', 'a')
+    await open('data?key=routes')
+    await expect
+      .poll(differences, PATIENT)
+      .toMatch(new RegExp(`differ 1[^]*tour\\s+${cells('."a", "b".', '."b", "a".')}`))
+
     await open('entities?type=lot&id=lamp')
     await shows(new RegExp(`State on ${owner}.*\\s+2`))
     expect(await text()).not.toContain('UNREACHABLE')
@@ -194,11 +203,11 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', { timeout: 180_000 
   it('shows a failed reload on every page until a good save, and keeps the messages from before the reload', async () => {
     const file = join(folder, 'app.ts')
     const source = readFileSync(file, 'utf8')
-    writeFileSync(file, `const = 1\n${source}`)
+    writeFileSync(file, `const = 'postgres://shop:hunter2@db'\n${source}`)
     await shows(/The reload failed[^]*app\.ts:1:7: Expected identifier/)
     await open('timeline')
     await shows(/last good version[^]*The reload failed: app\.ts:1:7/)
-    expect(await text()).not.toContain('reloaded')
+    expect(await text()).not.toMatch(/reloaded|hunter2/)
 
     await open('work')
     await post('actors/ask?target=painter', { type: 'BeforeReload' })

@@ -7,20 +7,23 @@ import { EntityType } from 'troupe/sharding'
 interface Command {
   readonly type: string
   readonly name?: string
+  readonly stops?: string[]
   readonly replyTo?: ActorRef<unknown>
 }
 
 const Colors = LWWMapKey.create<string, string>('colors')
+const Routes = LWWMapKey.create<string, string[]>('routes')
 const Prices = mirror('prices', (cents: number) => cents)
 
 const painter = actor<Command>('painter', ({ data }) =>
   Behaviors.setup<Command>((context) => {
     const gone = context.spawn(Behaviors.stopped, 'gone') as ActorRef<Command>
-    return Behaviors.receive<Command>(async ({ type, name = '', replyTo }) => {
+    return Behaviors.receive<Command>(async ({ type, name = '', stops = [], replyTo }) => {
       const refuse = (): never => {
         throw new Error('<u>out of paint')
       }
       if (type === 'Paint') await data.update(Colors, (colors) => colors.put(name, 'red'))
+      if (type === 'Route') await data.update(Routes, (routes) => routes.put(name, stops))
       if (type === 'Spill') await data.update(Colors, refuse).catch(() => {})
       if (type === 'Everywhere') {
         const consistency = writeAll({ timeoutMs: 200 })

@@ -13,7 +13,7 @@ import { expect, it, vi } from 'vitest'
 import { shownCrdt, shownJson } from './shown-json.ts'
 
 const replica = new HybridClock('a', { wallMs: () => 1_000 })
-const key = (n: number) => `key-${n}`.padEnd(100, '.')
+const key = (n: number) => `key-${String(n).padStart(4, '0')}`.padEnd(100, '.')
 const item = (n: number) => ({ name: key(n), at: new Date(n) })
 
 function check<T extends Crdt>(
@@ -52,3 +52,11 @@ check(
   (map, n) => map.addBinding('all', item(n)),
   (map) => map.get('all')!,
 )
+
+it('shownCrdt sorts a set in a map, and keeps the order within its elements', () => {
+  const map = ORMultiMap.create<string, number[]>(replica)
+  map.addBinding('moves', [2, 1])
+  map.addBinding('moves', [1, 2])
+
+  expect(shownCrdt(map)).toBe('{"moves":[[1,2],[2,1]]}')
+})

@@ -13,7 +13,10 @@ export function shownJson(value: unknown): string {
   return text.length > LENGTH_MAX ? JSON.stringify(shortened(text, LENGTH_MAX)) : text
 }
 
-/** Like `shownJson(crdt.toJSON())`, but reads a large collection only until the text is certain to be truncated. */
+/**
+ * Like `shownJson(crdt.toJSON())`, but reads a large collection only until the text is certain to be truncated. Sorts
+ * the sets inside a map, so that replicas with equal entries show them alike.
+ */
 export function shownCrdt(crdt: Crdt): string {
   // A lower bound of the length of the text so far.
   let length = 0
@@ -32,7 +35,10 @@ export function shownCrdt(crdt: Crdt): string {
   const record = <V>(entries: Iterable<[string, V]>, show: (value: V) => unknown): object =>
     Object.fromEntries(first(entries, ([key, value]) => [counted(key), show(value)]))
   const startOf = (value: Pick<Crdt, 'toJSON'>): unknown => {
-    if (value instanceof GSet || value instanceof ORSet) return first(value.values(), counted)
+    if (value instanceof GSet || value instanceof ORSet) {
+      const elements = first(value.values(), counted)
+      return value === crdt ? elements : sorted(elements)
+    }
     if (value instanceof LWWMap || value instanceof VersionedMap || value instanceof PNCounterMap)
       return record(value.entries(), counted)
     if (value instanceof ORMap || value instanceof ORMultiMap)
@@ -40,6 +46,13 @@ export function shownCrdt(crdt: Crdt): string {
     return value === crdt ? value.toJSON() : counted(value.toJSON())
   }
   return shownJson(startOf(crdt))
+}
+
+function sorted(elements: readonly unknown[]): unknown[] {
+  return elements
+    .map((element) => ({ element, text: shownJson(element) }))
+    .sort((a, b) => (a.text < b.text ? -1 : 1))
+    .map(({ element }) => element)
 }
 
 function encoded(value: () => unknown): string | undefined {
