@@ -124,8 +124,8 @@ export const HELP: string = `Starts an ad server on a cluster of real processes,
   --data DIR      keep the nodes' data in DIR (default: a temporary folder, removed at the end)
   --nodes N       how many nodes, 1 to ${NODES_MAX} (default ${DEFAULTS.nodes})
   --port N        the live page is at http://127.0.0.1:N/, and each node takes two of the next ports
-                  (default: ${DEFAULTS.pagePort} or the next free one, and any free ports for the nodes)
-  --page-port N   move only the page; the nodes' ports then begin at --port
+                  (default: any free ports for the nodes)
+  --page-port N   the page's port (default ${DEFAULTS.pagePort}, or the next free one); the nodes then begin at --port
   --json          print one JSON object with all figures as the last line, and nothing else
   --seed N        the random seed of the visitors (default ${DEFAULTS.seed})
   --help          this text
