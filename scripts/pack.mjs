@@ -78,7 +78,7 @@ function assemble() {
     fs.writeFileSync(target, text)
   }
   // Lets the runtime tell this copy from that of the @troupe/* packages.
-  const marked = join(root, 'lib/packages/actor/dist/system/mixed-installs.js')
+  const marked = join(root, 'lib/packages/actor/dist/runtime/system/mixed-installs.js')
   fs.writeFileSync(
     marked,
     fs.readFileSync(marked, 'utf8').replace("= '@troupe/actor'", "= 'troupe'"),

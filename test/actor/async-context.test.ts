@@ -84,7 +84,7 @@ it('withTrace sends a buffered message in the async context that captureTrace sa
 })
 
 it('a function run by runOutsideAsyncContext() does not inherit the async context of the request that first imported the module', async () => {
-  const freshCopy = '../../packages/actor/src/node/detached.ts?in-request'
+  const freshCopy = '../../packages/actor/src/platform/async-context.ts?in-request'
   const { runOutsideAsyncContext } = await tenant.run('importer', () => import(freshCopy))
   const turn = () => Promise.resolve().then(() => tenant.getStore())
   expect(await tenant.run('caller', () => runOutsideAsyncContext(turn))).toBeUndefined()

@@ -1,12 +1,12 @@
 import type { Mutant } from './mutant.ts'
 
-const question = 'packages/actor/src/refs/promise-ref.ts'
-const dispatcher = 'packages/actor/src/system/dispatcher.ts'
-const adapter = 'packages/actor/src/refs/function-ref.ts'
-const interpreter = 'packages/actor/src/cell/interpreter.ts'
-const around = 'packages/actor/src/cell/handler-wrappers.ts'
-const orElse = 'packages/actor/src/cell/or-else.ts'
-const tap = 'packages/actor/src/system/tap.ts'
+const question = 'packages/actor/src/runtime/ask/promise-ref.ts'
+const dispatcher = 'packages/actor/src/runtime/system/dispatcher.ts'
+const adapter = 'packages/actor/src/runtime/cell/function-ref.ts'
+const interpreter = 'packages/actor/src/runtime/cell/interpreter.ts'
+const around = 'packages/actor/src/runtime/cell/handler-wrappers.ts'
+const orElse = 'packages/actor/src/runtime/cell/or-else.ts'
+const tap = 'packages/actor/src/runtime/system/tap.ts'
 const remoting = 'packages/cluster/src/remote/remoting.ts'
 const between = ['test/cluster/asks']
 const asking = ['test/actor/ask', 'test/actor/edge-cases']
@@ -17,14 +17,14 @@ const intercepting = ['test/actor/interceptors', 'test/actor/built-in']
 export const askingMutants: readonly Mutant[] = [
   {
     name: 'a request expires after the app has forwarded it',
-    file: 'packages/actor/src/refs/attempts.ts',
+    file: 'packages/actor/src/runtime/ask/attempts.ts',
     search: "    this.#endWaiting(attempt, 'Begun')\n",
     replacement: '',
     tests: ['test/actor/attempts'],
   },
   {
     name: 'a repeat is skipped although no attempt has replied',
-    file: 'packages/actor/src/refs/attempts.ts',
+    file: 'packages/actor/src/runtime/ask/attempts.ts',
     search: 'this.hasReply = terms[3]',
     replacement: 'this.hasReply = this.number > 1',
     tests: ['test/simulation/app-attempts'],

@@ -1,12 +1,12 @@
 import type { Mutant } from './mutant.ts'
 
-const cell = 'packages/actor/src/cell/actor-cell.ts'
-const turn = 'packages/actor/src/cell/turn.ts'
-const rare = 'packages/actor/src/mailbox/operations.ts'
-const ring = 'packages/actor/src/mailbox/ring.ts'
-const heap = 'packages/actor/src/mailbox/heap.ts'
-const dispatcher = 'packages/actor/src/system/dispatcher.ts'
-const children = 'packages/actor/src/cell/children.ts'
+const cell = 'packages/actor/src/runtime/cell/actor-cell.ts'
+const turn = 'packages/actor/src/runtime/cell/turn.ts'
+const rare = 'packages/actor/src/runtime/mailbox/operations.ts'
+const ring = 'packages/actor/src/base/ring.ts'
+const heap = 'packages/actor/src/base/heap.ts'
+const dispatcher = 'packages/actor/src/runtime/system/dispatcher.ts'
+const children = 'packages/actor/src/runtime/cell/children.ts'
 const mailbox = ['test/actor/mailbox', 'test/actor/priority-mailbox']
 const fairness = ['test/actor/dispatcher-fairness', 'test/actor/mailbox', 'src/system/dispatcher']
 
@@ -28,21 +28,21 @@ export const mailboxMutants: readonly Mutant[] = [
   },
   {
     name: 'a bounded mailbox takes one message too many',
-    file: 'packages/actor/src/mailbox/bounded-queue.ts',
+    file: 'packages/actor/src/runtime/mailbox/bounded-queue.ts',
     search: 'this.size < this.#capacity',
     replacement: 'this.size <= this.#capacity',
     tests: mailbox,
   },
   {
     name: 'a full mailbox drops what the runtime put there',
-    file: 'packages/actor/src/mailbox/bounded-queue.ts',
+    file: 'packages/actor/src/runtime/mailbox/bounded-queue.ts',
     search: '!isUserMessage(entry) ||',
     replacement: '',
     tests: ['test/actor/edge-cases', ...mailbox],
   },
   {
     name: 'a full mailbox drops the runtime’s oldest entry',
-    file: 'packages/actor/src/mailbox/bounded-queue.ts',
+    file: 'packages/actor/src/runtime/mailbox/bounded-queue.ts',
     search: 'if (!isUserMessage(oldest)) kept.push(oldest)',
     replacement: '',
     tests: mailbox,
@@ -327,14 +327,14 @@ export const mailboxMutants: readonly Mutant[] = [
   },
   {
     name: 'adapted messages have no bound',
-    file: 'packages/actor/src/mailbox/runtime-entry.ts',
+    file: 'packages/actor/src/refs/runtime-entry.ts',
     search: " || entry.type === 'Adapted'",
     replacement: '',
     tests: ['test/actor/adapters', ...mailbox],
   },
   {
     name: 'an observed message is not bounded',
-    file: 'packages/actor/src/mailbox/runtime-entry.ts',
+    file: 'packages/actor/src/refs/runtime-entry.ts',
     search: " || entry.type === 'Observed'",
     replacement: '',
     tests: ['test/actor/tap', 'test/actor/observer'],

@@ -78,7 +78,7 @@ export const reportMutants: readonly Mutant[] = [
   {
     name: 'uids are short',
     report: 'akka #32168',
-    file: 'packages/actor/src/node/random.ts',
+    file: 'packages/actor/src/platform/random.ts',
     search: 'customRandom(urlAlphabet, 21, bytes)',
     replacement: 'customRandom(urlAlphabet, 5, bytes)',
     tests: ['test/cluster/copied-node'],

@@ -1,8 +1,8 @@
 import type { Mutant } from './mutant.ts'
 
-const decision = 'packages/actor/src/fault-tolerance/restart-policy.ts'
-const backoff = 'packages/actor/src/fault-tolerance/backoff.ts'
-const lifecycle = 'packages/actor/src/cell/lifecycle.ts'
+const decision = 'packages/actor/src/runtime/supervision/restart-policy.ts'
+const backoff = 'packages/actor/src/base/backoff.ts'
+const lifecycle = 'packages/actor/src/runtime/cell/lifecycle.ts'
 const supervision = ['test/actor/supervision', 'test/actor/restart']
 
 /** Strategies, restarts, stops and waits. */
@@ -118,7 +118,7 @@ export const supervisionMutants: readonly Mutant[] = [
   },
   {
     name: 'the outermost strategy decides instead of the innermost',
-    file: 'packages/actor/src/cell/failure.ts',
+    file: 'packages/actor/src/runtime/supervision/failure.ts',
     search: 'wrappers?.findLast((each) => supervisesError(each, error))',
     replacement: 'wrappers?.find((each) => supervisesError(each, error))',
     tests: supervision,
@@ -266,14 +266,14 @@ export const supervisionMutants: readonly Mutant[] = [
   },
   {
     name: 'a logger that throws stops a stop',
-    file: 'packages/actor/src/logger.ts',
+    file: 'packages/actor/src/base/logger.ts',
     search: '        onFailure(error)\n      }\n',
     replacement: '        throw error\n      }\n',
     tests: ['test/actor/supervision-layers'],
   },
   {
     name: 'an observer that throws stops a stop',
-    file: 'packages/actor/src/cell/lifecycle.ts',
+    file: 'packages/actor/src/runtime/cell/lifecycle.ts',
     search: '    report(error)\n',
     replacement: '    throw error\n',
     tests: ['test/actor/tap'],
@@ -301,21 +301,21 @@ export const supervisionMutants: readonly Mutant[] = [
   },
   {
     name: 'same may be supervised',
-    file: 'packages/actor/src/cell/interpreter.ts',
+    file: 'packages/actor/src/runtime/cell/interpreter.ts',
     search: "if (tag !== 'same' && tag !== 'unhandled') return",
     replacement: 'if (tag.length > 0) return',
     tests: ['test/actor/behaviors'],
   },
   {
     name: 'the actors of packages are stopped with those of users',
-    file: 'packages/actor/src/system/system-core.ts',
+    file: 'packages/actor/src/runtime/system/system-core.ts',
     search: '    await this.#stopAndWait(this.#guardian)\n',
     replacement: '',
     tests: ['test/actor/guardian', 'test/actor/system'],
   },
   {
     name: 'a system stays when its guardian has stopped',
-    file: 'packages/actor/src/system/system-core.ts',
+    file: 'packages/actor/src/runtime/system/system-core.ts',
     search: 'if (signal.ref.equals(this.#guardian)) {',
     replacement: 'if (signal.ref.equals(this.#root)) {',
     tests: ['test/actor/guardian', 'test/actor/system'],

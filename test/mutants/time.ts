@@ -1,9 +1,9 @@
 import type { Mutant } from './mutant.ts'
 
-const timers = 'packages/actor/src/timers/actor-timers.ts'
-const wheel = 'packages/actor/src/timers/timer-wheel.ts'
-const silence = 'packages/actor/src/timers/receive-timeout.ts'
-const facilities = 'packages/actor/src/cell/actor-cell.ts'
+const timers = 'packages/actor/src/runtime/timers/actor-timers.ts'
+const wheel = 'packages/actor/src/platform/timer-wheel.ts'
+const silence = 'packages/actor/src/runtime/timers/receive-timeout.ts'
+const facilities = 'packages/actor/src/runtime/cell/actor-cell.ts'
 const ofActors = ['test/actor/timers.test', 'test/actor/timers-over', 'test/actor/edge-cases']
 const ofWheel = ['src/timers/timer-wheel']
 
@@ -130,14 +130,14 @@ export const timeMutants: readonly Mutant[] = [
   },
   {
     name: 'each receive timeout that is set stands around the one before',
-    file: 'packages/actor/src/cell/handler-wrappers.ts',
+    file: 'packages/actor/src/runtime/cell/handler-wrappers.ts',
     search: '    extras.unwrapped = unwrapped\n',
     replacement: '',
     tests: ['test/actor/receive-timeout'],
   },
   {
     name: 'a receive timeout that a handler sets does not hear of messages',
-    file: 'packages/actor/src/cell/handler-wrappers.ts',
+    file: 'packages/actor/src/runtime/cell/handler-wrappers.ts',
     search:
       '  installHandlers(cell, onMessage, onSignal)\n}\n\n/** Builds the wrapped message handler',
     replacement: '  void [onMessage, onSignal]\n}\n\n/** Builds the wrapped message handler',

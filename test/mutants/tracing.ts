@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const KIT = ['test/testkit/messages.test']
 const DEV = ['packages/troupe/src/entity/timeline/message-recorder.test']
-const TRACER = 'actor/src/telemetry/message-tracer'
+const TRACER = 'actor/src/diagnostics/message-tracer'
 const LOG = 'testkit/src/cluster/message-log'
 const TIMELINE = 'troupe/src/entity/timeline/timeline'
 

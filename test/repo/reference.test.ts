@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { defaultActorSettings } from '../../packages/actor/src/settings.ts'
+import { defaultActorSettings } from '../../packages/actor/src/api/settings.ts'
 import {
   defaultConsumerControllerSettings,
   defaultProducerControllerSettings,

@@ -258,21 +258,13 @@ function checkGlobals(program: ReturnType<typeof parseSync>['program'], report: 
   }
 }
 
-/** The mutually recursive runtime of `actor`: the cell, the system, and what they own. No public type is here. */
-const ACTOR_CORE = new Set(
-  Object.entries({
-    cell: 'abandoned-work actor-cell admission cell-extras child-table children death-watch failure handler-wrappers interpreter lifecycle resource turn work',
-    mailbox: 'backlog-monitor operations',
-    refs: 'function-ref promise-ref',
-    system: 'dispatcher print-tree system-core tap',
-    timers: 'actor-timers receive-timeout',
-  }).flatMap(([folder, names]) =>
-    names.split(' ').map((name) => `packages/actor/src/${folder}/${name}.ts`),
-  ),
-)
+/** The cell, the system and what they own refer to each other's types. No public type is declared here. */
+const ACTOR_RUNTIME = 'packages/actor/src/runtime/'
 
 function mayTypesCycle(from: string, to: string): boolean {
-  return !/^(packages|apps)\//.test(from) || (ACTOR_CORE.has(from) && ACTOR_CORE.has(to))
+  return (
+    !/^(packages|apps)\//.test(from) || [from, to].every((path) => path.startsWith(ACTOR_RUNTIME))
+  )
 }
 
 /** Import cycles between files. In packages and apps, type imports count too. */

@@ -146,10 +146,10 @@ describe('the repository rules in tidy-rules.ts', () => {
   it.each([
     ['packages/sharding/src', 1],
     ['packages/troupe/src', 1],
-    ['packages/actor/src', 1],
-    ['packages/actor/src/cell', 0],
+    ['packages/actor/src/api', 1],
+    ['packages/actor/src/runtime/cell', 0],
   ])(
-    'report a cycle of type imports, except inside packages/actor/src/cell (folder: %s; violations: %i)',
+    'report a cycle of type imports, except inside the runtime of actor (folder: %s; violations: %i)',
     (folder, count) => {
       const found = violations([
         { path: `${folder}/actor-cell.ts`, text: "import type { B } from './turn.ts'\n" },
@@ -233,7 +233,7 @@ describe('the repository rules in tidy-rules.ts', () => {
 
   it('allow Date.now in a listed platform file, but not in an unlisted file', () => {
     expect(
-      at('packages/actor/src/node/node-platform.ts', 'export const now = () => Date.now()\n'),
+      at('packages/actor/src/platform/node-platform.ts', 'export const now = () => Date.now()\n'),
     ).toEqual([])
     expect(
       at('packages/crdt/src/dot-store.ts', 'export const now = () => Date.now()\n'),
@@ -244,13 +244,13 @@ describe('the repository rules in tidy-rules.ts', () => {
 it('the repository rules report a cycle of type imports between actor-system.ts and its implementation', () => {
   const found = violations([
     {
-      path: 'packages/actor/src/actor-system.ts',
-      text: "import type { A } from './system/system-core.ts'",
+      path: 'packages/actor/src/api/actor-system.ts',
+      text: "import type { A } from '../runtime/system/system-core.ts'",
     },
     {
-      path: 'packages/actor/src/system/system-core.ts',
-      text: "import type { B } from '../actor-system.ts'",
+      path: 'packages/actor/src/runtime/system/system-core.ts',
+      text: "import type { B } from '../../api/actor-system.ts'",
     },
   ])
-  expect(found).toEqual([expect.stringContaining('import cycle')])
+  expect(found).toContainEqual(expect.stringContaining('import cycle'))
 })

@@ -1,21 +1,17 @@
-export { ActorError, type ActorErrorCode } from './errors.ts'
-export { type ActorRef, type AskOptions } from './actor-ref.ts'
-export { ActorSystem } from './system/create-system.ts'
+export { ActorError, type ActorErrorCode } from './base/errors.ts'
+export { type ActorRef, type AskOptions } from './refs/actor-ref.ts'
+export { ActorSystem } from './runtime/system/create-system.ts'
 export {
   // The type of `context.system`: without a name here, users' declaration files could not infer it.
   type ActorSystem as ActorSystemBase,
   type ActorSystemOptions,
   type Extension,
   type SystemMetrics,
-} from './actor-system.ts'
-export type { ActorContext, Askable, ReceiveTimeoutOptions } from './actor-context.ts'
-export {
-  type ActorFailed,
-  ActorFailedEvents,
-  type FailureDecision,
-} from './telemetry/actor-failed.ts'
+} from './api/actor-system.ts'
+export type { ActorContext, Askable, ReceiveTimeoutOptions } from './api/actor-context.ts'
+export { type ActorFailed, ActorFailedEvents, type FailureDecision } from './api/actor-failed.ts'
 export { askAgain, type AskAgainOptions } from './patterns/retry.ts'
-export { type Behavior, type Next, type SpawnOptions } from './behavior.ts'
+export { type Behavior, type Next, type SpawnOptions } from './api/behavior.ts'
 export {
   Behaviors,
   type LogFieldsOptions,
@@ -23,7 +19,7 @@ export {
   type OnMessage,
   type OnSignal,
   type Supervise,
-} from './behaviors.ts'
+} from './api/behaviors.ts'
 export {
   CoordinatedShutdown,
   type PhaseReport,
@@ -32,7 +28,7 @@ export {
   type ShutdownReason,
   type ShutdownTask,
   type ShutdownTurn,
-} from './coordinated-shutdown.ts'
+} from './api/coordinated-shutdown.ts'
 export {
   type DeadLetter,
   DeadLetterEvents,
@@ -42,11 +38,11 @@ export {
   SuppressedDeadLetterEvents,
   type UnhandledMessage,
   UnhandledMessageEvents,
-} from './dead-letters.ts'
-export { type AnyKind, type EventKind, eventKind, EventStream } from './event-stream.ts'
-export type { HandlerForEachType } from './handlers.ts'
-export { type Interceptor } from './interceptor.ts'
-export { terminateOnSignals } from './node/host-process.ts'
+} from './api/dead-letters.ts'
+export { type AnyKind, type EventKind, eventKind, EventStream } from './api/event-stream.ts'
+export type { HandlerForEachType } from './api/handlers.ts'
+export { type Interceptor } from './api/interceptor.ts'
+export { terminateOnSignals } from './process/terminate-on-signals.ts'
 export {
   closeWithSystem,
   type CloseWithSystemOptions,
@@ -54,10 +50,10 @@ export {
   type HttpServer,
   type UpgradedSocket,
   type UpgradeRequest,
-} from './node/http-shutdown.ts'
-export { type ErrorClass } from './cell/behavior-kind.ts'
-export { type Logger } from './logger.ts'
-export { nodePlatform, type NodePlatformOptions } from './node/node-platform.ts'
+} from './process/http-shutdown.ts'
+export { type ErrorClass } from './api/behavior-kind.ts'
+export { type Logger } from './base/logger.ts'
+export { nodePlatform, type NodePlatformOptions } from './platform/node-platform.ts'
 export type {
   Clock,
   Disk,
@@ -70,10 +66,10 @@ export type {
   Random,
   TimerService,
   TimerTask,
-} from './platform.ts'
+} from './platform/platform.ts'
 export { request, type RequestOptions } from './patterns/request.ts'
 export { retry, type RetryOptions } from './patterns/retry.ts'
-export { type ActorSettings } from './settings.ts'
+export { type ActorSettings } from './api/settings.ts'
 export type {
   ChildFailed,
   MessageAdaptionFailure,
@@ -81,9 +77,9 @@ export type {
   PreRestart,
   Signal,
   Terminated,
-} from './signal.ts'
-export { type StashBuffer } from './stash.ts'
-export { SupervisorStrategy } from './supervision.ts'
+} from './api/signal.ts'
+export { type StashBuffer } from './api/stash.ts'
+export { SupervisorStrategy } from './api/supervision.ts'
 export type {
   BackoffOptions,
   BackoffStrategy,
@@ -92,11 +88,11 @@ export type {
   RestartStrategy,
   ResumeStrategy,
   StopStrategy,
-} from './supervision.ts'
-export { type TimerScheduler } from './timers.ts'
-export type { Observer } from './telemetry/observer.ts'
+} from './api/supervision.ts'
+export { type TimerScheduler } from './api/timers.ts'
+export type { Observer } from './api/observer.ts'
 export type { AnyServiceKey, Deregistered, Listing, Registered } from './receptionist/messages.ts'
-export { Receptionist } from './receptionist.ts'
+export { Receptionist } from './receptionist/receptionist.ts'
 export { ReceptionistCommand, ServiceKey } from './receptionist/messages.ts'
 export { type GroupRouterOptions } from './routing/group-router.ts'
 export { type PoolRouterOptions } from './routing/pool-router.ts'

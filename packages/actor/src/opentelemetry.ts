@@ -16,10 +16,10 @@ import {
   trace,
   type Tracer,
 } from '@opentelemetry/api'
-import type { ActorRef } from './actor-ref.ts'
-import { typeOf } from './dead-letters.ts'
-import { reasonOf, unsuppressed } from './errors.ts'
-import { type CatchingObserver, CAUGHT, type Observer } from './telemetry/observer.ts'
+import type { ActorRef } from './refs/actor-ref.ts'
+import { typeOf } from './api/dead-letters.ts'
+import { reasonOf, unsuppressed } from './base/errors.ts'
+import { type CatchingObserver, CAUGHT, type Observer } from './api/observer.ts'
 
 /** Options for `openTelemetryObserver`. */
 export interface OpenTelemetryOptions {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { ActorRef } from '../actor-ref.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
 import { type ConsumerEffect, ConsumerWindow } from './consumer-window.ts'
 import type { Sequenced, SequencedMessage } from './messages.ts'
 import { type ConsumerControllerSettings, consumerControllerSettings } from './settings.ts'

@@ -1,5 +1,5 @@
-import { ActorError, reasonOf } from '../errors.ts'
-import type { Disk } from '../platform.ts'
+import { ActorError, reasonOf } from '../base/errors.ts'
+import type { Disk } from '../platform/platform.ts'
 import type { DurableProducerQueue } from './durable-producer-queue.ts'
 import { type MessageCodec, requireBytes } from './message-codec.ts'
 import type { Entry, Restored } from './producer-window.ts'

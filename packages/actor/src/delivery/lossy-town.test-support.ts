@@ -1,4 +1,4 @@
-import type { ActorRef } from '../actor-ref.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
 import { ConsumerWindow, type ConsumerEffect } from './consumer-window.ts'
 import { type Sequenced, toSequenced } from './messages.ts'
 import {

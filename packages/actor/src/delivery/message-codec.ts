@@ -1,5 +1,5 @@
-import { wrongType } from '../errors.ts'
-import { jsonProblem } from '../storage/json-check.ts'
+import { wrongType } from '../base/errors.ts'
+import { jsonProblem } from '../base/json-check.ts'
 import type { Payload } from './producer-window.ts'
 
 /** Turns messages into bytes and back. Both throw when they cannot. */

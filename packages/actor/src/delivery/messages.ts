@@ -1,4 +1,4 @@
-import type { ActorRef } from '../actor-ref.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
 import type { Send } from './producer-window.ts'
 
 // ---- between a producer and its controller ----

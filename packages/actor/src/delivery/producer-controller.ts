@@ -1,8 +1,8 @@
-import type { ActorRef } from '../actor-ref.ts'
-import type { Behavior } from '../behavior.ts'
-import { Behaviors } from '../behaviors.ts'
-import { ActorError } from '../errors.ts'
-import { checkKnownOptions } from '../system/unknown-name.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
+import type { Behavior } from '../api/behavior.ts'
+import { Behaviors } from '../api/behaviors.ts'
+import { ActorError } from '../base/errors.ts'
+import { checkKnownOptions } from '../base/unknown-name.ts'
 import type {
   ConsumerControllerCommand,
   RegisterConsumer,

@@ -1,11 +1,11 @@
-import type { ActorContext } from '../actor-context.ts'
-import type { ActorRef } from '../actor-ref.ts'
-import type { Behavior } from '../behavior.ts'
-import { Behaviors } from '../behaviors.ts'
-import { reasonOf } from '../errors.ts'
+import type { ActorContext } from '../api/actor-context.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
+import type { Behavior } from '../api/behavior.ts'
+import { Behaviors } from '../api/behaviors.ts'
+import { reasonOf } from '../base/errors.ts'
 import { failAsk } from '../refs/undelivered.ts'
-import type { Signal } from '../signal.ts'
-import { captureTrace, withTrace } from '../system/tap.ts'
+import type { Signal } from '../api/signal.ts'
+import { captureTrace, withTrace } from '../runtime/system/tap.ts'
 import type { DurableProducerQueue } from './durable-producer-queue.ts'
 import { type Chunking, payloadsOf } from './message-codec.ts'
 import {
@@ -19,7 +19,7 @@ import {
 import type { Entry, Payload, Send, Restored } from './producer-window.ts'
 import { QueueClient, type QueueEvent } from './queue-client.ts'
 import type { ProducerControllerSettings } from './settings.ts'
-import { ValueAudit } from '../telemetry/value-audit.ts'
+import { ValueAudit } from '../diagnostics/value-audit.ts'
 
 /** Options for a producer controller. */
 export interface ProducerControllerOptions<in out A> {

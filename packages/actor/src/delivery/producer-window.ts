@@ -1,4 +1,4 @@
-import { assert } from '../errors.ts'
+import { assert } from '../base/errors.ts'
 
 /** A whole message, or one chunk of a large message. */
 export type Payload<A> =

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { ActorError } from '../errors.ts'
+import { ActorError } from '../base/errors.ts'
 
 /** A message as bytes, or a part of one. */
 export interface StoredEntry {

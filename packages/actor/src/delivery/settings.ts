@@ -1,4 +1,4 @@
-import { ActorError } from '../errors.ts'
+import { ActorError } from '../base/errors.ts'
 
 /** Settings of a producer controller. Invalid values throw INVALID_SETTING. */
 export interface ProducerControllerSettings {

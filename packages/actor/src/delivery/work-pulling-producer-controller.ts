@@ -1,11 +1,11 @@
-import type { ActorContext } from '../actor-context.ts'
-import type { ActorRef } from '../actor-ref.ts'
-import type { Behavior } from '../behavior.ts'
-import { Behaviors } from '../behaviors.ts'
-import { Receptionist } from '../receptionist.ts'
+import type { ActorContext } from '../api/actor-context.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
+import type { Behavior } from '../api/behavior.ts'
+import { Behaviors } from '../api/behaviors.ts'
+import { Receptionist } from '../receptionist/receptionist.ts'
 import type { Listing, ServiceKey } from '../receptionist/messages.ts'
 import { internal } from '../refs/internal-ref.ts'
-import { checkKnownOptions } from '../system/unknown-name.ts'
+import { checkKnownOptions } from '../base/unknown-name.ts'
 import type {
   ConsumerControllerCommand,
   RegisterConsumer,

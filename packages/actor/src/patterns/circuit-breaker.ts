@@ -1,8 +1,8 @@
-import type { ActorSystem } from '../actor-system.ts'
-import { ActorError, catchIfPromise } from '../errors.ts'
-import { type EventKind, eventKind } from '../event-stream.ts'
-import { type BreakerLimits, BreakerMachine } from '../fault-tolerance/breaker-machine.ts'
-import { timerTask, type TimerTask } from '../platform.ts'
+import type { ActorSystem } from '../api/actor-system.ts'
+import { ActorError, catchIfPromise } from '../base/errors.ts'
+import { type EventKind, eventKind } from '../api/event-stream.ts'
+import { type BreakerLimits, BreakerMachine } from './breaker-machine.ts'
+import { timerTask, type TimerTask } from '../platform/platform.ts'
 
 /** When a circuit breaker opens, and for how long. */
 export interface CircuitBreakerSettings {

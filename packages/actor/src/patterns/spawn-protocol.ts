@@ -1,9 +1,9 @@
-import type { ActorContext, Askable } from '../actor-context.ts'
+import type { ActorContext, Askable } from '../api/actor-context.ts'
 import { checkName } from '../refs/actor-path.ts'
-import type { ActorRef, AskOptions } from '../actor-ref.ts'
-import type { Behavior, SpawnOptions } from '../behavior.ts'
-import { Behaviors } from '../behaviors.ts'
-import { reasonOf } from '../errors.ts'
+import type { ActorRef, AskOptions } from '../refs/actor-ref.ts'
+import type { Behavior, SpawnOptions } from '../api/behavior.ts'
+import { Behaviors } from '../api/behaviors.ts'
+import { reasonOf } from '../base/errors.ts'
 
 /**
  * A request to start an actor. Create it with `SpawnProtocol.spawn`, which checks that the types of `behavior` and

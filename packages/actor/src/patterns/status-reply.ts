@@ -1,6 +1,6 @@
-import type { Askable } from '../actor-context.ts'
-import type { ActorRef, AskOptions } from '../actor-ref.ts'
-import { ActorError, reasonOf } from '../errors.ts'
+import type { Askable } from '../api/actor-context.ts'
+import type { ActorRef, AskOptions } from '../refs/actor-ref.ts'
+import { ActorError, reasonOf } from '../base/errors.ts'
 
 /**
  * A reply that holds either a value or an error message. It is plain data, so it can cross nodes. An error's stack and

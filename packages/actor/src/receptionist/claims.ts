@@ -1,6 +1,6 @@
-import type { ActorRef } from '../actor-ref.ts'
-import type { ActorSystem } from '../actor-system.ts'
-import { Behaviors } from '../behaviors.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
+import type { ActorSystem } from '../api/actor-system.ts'
+import { Behaviors } from '../api/behaviors.ts'
 import { type Claim, SubscriptionClaims } from './subscription-claims.ts'
 import { type Listing, ReceptionistCommand, ServiceKey } from './messages.ts'
 

@@ -1,5 +1,5 @@
-import type { ActorRef } from '../actor-ref.ts'
-import { ActorError } from '../errors.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
+import { ActorError } from '../base/errors.ts'
 
 declare const madeByServiceKey: unique symbol
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { ActorRef } from '../actor-ref.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
 import { ServiceRegistry } from './service-registry.ts'
 
 /** The registry looks at nothing of a ref but its identity. */

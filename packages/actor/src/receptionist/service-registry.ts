@@ -1,4 +1,4 @@
-import type { ActorRef } from '../actor-ref.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
 import { internal } from '../refs/internal-ref.ts'
 import type { Listing, ServiceKey } from './messages.ts'
 

@@ -1,4 +1,4 @@
-import { ActorError } from '../errors.ts'
+import { ActorError } from '../base/errors.ts'
 
 const VALID_NAME =
   /^(?:[A-Za-z0-9\-_.*+:@&=,!~';]|%[0-9A-Fa-f]{2})(?:[A-Za-z0-9\-_.*$+:@&=,!~';]|%[0-9A-Fa-f]{2})*$/

@@ -1,6 +1,6 @@
-import type { ActorRef } from '../actor-ref.ts'
-import { ActorError } from '../errors.ts'
-import type { Gate } from '../mailbox/runtime-entry.ts'
+import type { ActorRef } from './actor-ref.ts'
+import { ActorError } from '../base/errors.ts'
+import type { Gate } from './runtime-entry.ts'
 
 /** The internal interface shared by all kinds of refs: cells, reply refs, message adapters and remote refs. */
 export interface InternalRef extends ActorRef<unknown> {

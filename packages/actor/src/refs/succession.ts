@@ -4,7 +4,7 @@
  * The name of an adapter from a supervised `setup` encodes the number of enclosing supervisors and the actor's restart
  * count. The publisher therefore needs no state, and may be on another node.
  */
-import type { ActorRef } from '../actor-ref.ts'
+import type { ActorRef } from './actor-ref.ts'
 import { internal } from './internal-ref.ts'
 
 export function adapterName(number: number, depth: number, restarts: number): string {

@@ -1,5 +1,5 @@
-import type { ActorRef, AskOptions } from '../actor-ref.ts'
-import { ActorError } from '../errors.ts'
+import type { ActorRef, AskOptions } from './actor-ref.ts'
+import { ActorError } from '../base/errors.ts'
 import { internal, type LocalRef, setCustomInspect, type SystemMessage } from './internal-ref.ts'
 
 /** A local ref under `/temp` that is not an actor. It equals only itself, and prints as its path. */

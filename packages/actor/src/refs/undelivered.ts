@@ -1,4 +1,4 @@
-import type { ActorRef } from '../actor-ref.ts'
+import type { ActorRef } from './actor-ref.ts'
 import { internal, type InternalRef } from './internal-ref.ts'
 
 /**

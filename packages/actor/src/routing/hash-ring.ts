@@ -1,4 +1,4 @@
-import { outOfRange } from '../errors.ts'
+import { outOfRange } from '../base/errors.ts'
 
 /**
  * A consistent hash ring (Karger et al. 1997) of 32-bit numbers, with `virtualNodes` points per owner. A hash belongs

@@ -1,7 +1,7 @@
-import type { ActorRef } from '../actor-ref.ts'
-import type { ActorContext } from '../actor-context.ts'
-import type { ActorCell } from '../cell/actor-cell.ts'
-import type { Attempts } from '../refs/attempts.ts'
+import type { ActorRef } from '../refs/actor-ref.ts'
+import type { ActorContext } from '../api/actor-context.ts'
+import type { ActorCell } from '../runtime/cell/actor-cell.ts'
+import type { Attempts } from '../runtime/ask/attempts.ts'
 import {
   compareRoutees,
   ConsistentHashingLogic,

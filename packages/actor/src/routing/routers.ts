@@ -1,4 +1,4 @@
-import type { Behavior } from '../behavior.ts'
+import type { Behavior } from '../api/behavior.ts'
 import type { ServiceKey } from '../receptionist/messages.ts'
 import { groupRouter, type GroupRouterOptions } from './group-router.ts'
 import { poolRouter, type PoolRouterOptions } from './pool-router.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Xoshiro128 } from '../node/random.ts'
+import { Xoshiro128 } from '../platform/random.ts'
 import {
   compareRoutees,
   ConsistentHashingLogic,

@@ -1,4 +1,4 @@
-import type { Random } from '../platform.ts'
+import type { Random } from '../platform/platform.ts'
 import { HashRing, hashOf } from './hash-ring.ts'
 
 /** The name of a routee: the same on every node of a cluster. */

@@ -1,5 +1,5 @@
-import { ActorError } from '../errors.ts'
-import type { Random } from '../platform.ts'
+import { ActorError } from '../base/errors.ts'
+import type { Random } from '../platform/platform.ts'
 import {
   ConsistentHashingLogic,
   RandomLogic,

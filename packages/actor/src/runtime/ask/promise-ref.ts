@@ -1,0 +1,597 @@
+import { addAbortListener, removeAbortListener } from '../../base/abort-listeners.ts'
+import type { ActorRef, AskOptions } from '../../refs/actor-ref.ts'
+import type { ActorCell } from '../cell/actor-cell.ts'
+import { typeOf } from '../../api/dead-letters.ts'
+import { ActorError, type ActorErrorCode, outOfRange } from '../../base/errors.ts'
+import type { TimerTask } from '../../platform/platform.ts'
+import type { PendingAsk } from '../system/dispatcher.ts'
+import type { SystemCore } from '../system/system-core.ts'
+import type { MessageTap } from '../system/tap.ts'
+import type { SystemTimer } from '../timers/system-timer.ts'
+import type { Attempt } from './attempts.ts'
+import { addCallSite } from './call-sites.ts'
+import {
+  internal,
+  type InternalRef,
+  type LocalRef,
+  setCustomInspect,
+  SystemMessage,
+} from '../../refs/internal-ref.ts'
+import { Undelivered } from '../../refs/undelivered.ts'
+
+export interface OwnAskOptions extends AskOptions {
+  /** Skips recording the call site, for asks whose stack holds no application code. */
+  readonly omitsCallSite?: boolean
+  /** The system that sends the message, if the reply ref belongs to another. */
+  readonly sentBy?: SystemCore
+}
+
+/**
+ * The reply ref of one ask, which also holds its state and acts as its timer. It is registered under a path only if it
+ * leaves the process.
+ *
+ * It settles exactly once: on the first reply, a failure such as a timeout, or an abort. Later replies are dead letters
+ * (LateReply).
+ *
+ * Members are `private`, because `#private` ones are added to each instance one by one, which would slow every ask.
+ */
+export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
+  deadlineMs = 0
+  previous: TimerTask | null = null
+  next: TimerTask | null = null
+  slot = -1
+  /** Lazily allocated fields that most asks never need. */
+  askExtras: AskExtras | null = null
+  readonly system: SystemCore
+  readonly target: ActorRef<never>
+  private readonly timeoutMs: number
+  private request: unknown = undefined
+  private callSite: Error | undefined = undefined
+  /**
+   * The asking actor, if known. With `askerSuspensionId`, which identifies its handler's suspension, it detects
+   * deadlocks.
+   */
+  private asker: ActorCell | null = null
+  private askerSuspensionId = 0
+  /** False once the ask has settled. */
+  isPending = true
+  /**
+   * Resolves the ask's own promise, if it has one. Failures resolve it with a rejected promise, so no `reject` is
+   * stored.
+   */
+  private resolve: ((outcome: unknown) => void) | null = null
+  /** The result, if the ask settled before it had a promise. */
+  private outcome: unknown = undefined
+
+  private constructor(system: SystemCore, target: ActorRef<never>, timeoutMs: number) {
+    this.system = system
+    this.target = target
+    this.timeoutMs = timeoutMs
+  }
+
+  static ask<M, Reply>(
+    system: SystemCore,
+    target: ActorRef<M>,
+    create: (replyTo: ActorRef<Reply>) => M,
+    options: OwnAskOptions,
+  ): Promise<Reply> {
+    const { timeoutMs, signal, omitsCallSite, startWithinMs } = options
+    if (!(timeoutMs > 0)) {
+      return Promise.reject(outOfRange(`an ask's timeoutMs must be > 0, got ${timeoutMs}`))
+    }
+    if (startWithinMs !== undefined && !(typeof startWithinMs === 'number' && startWithinMs > 0))
+      return Promise.reject(invalidStartWithinError(startWithinMs))
+    if (internal(target).isTerminated) return Promise.reject(targetTerminatedError(target))
+    if (system.isTerminated) return Promise.reject(systemTerminatedError(system, target))
+    if (signal?.aborted === true) return Promise.reject(signal.reason)
+    const ref = new PromiseRef(system, target, timeoutMs)
+    system.tap?.tracer?.onRefCreated(ref, target)
+    const asker = system.dispatcher.current ?? system.tap?.tracer?.runningActor
+    if (asker) ref.setAsker(asker as ActorCell)
+    if (omitsCallSite !== true) ref.callSite = system.callSites.capture(system.platform.clock)
+    const promise = (system.dispatcher.wakeForAsk(ref) ?? ref.createPromise()) as Promise<Reply>
+    try {
+      // Attach the signal first, because `create` may already reply or abort.
+      if (signal !== undefined) abortOnSignal(signal, ref)
+      const message = create(ref)
+      ref.request = message
+      if (startWithinMs === undefined && ref.askExtras === null) target.tell(message)
+      else ref.sendAttempt(message, options)
+    } catch (error) {
+      if (ref.isPending) ref.settle(Promise.reject(error))
+    }
+    return promise
+  }
+
+  private setAsker(cell: ActorCell): void {
+    const { extras } = (this.asker = cell)
+    this.askerSuspensionId =
+      extras?.suspension === 'Awaiting' ? extras.suspensionId : (extras?.suspensionId ?? 0) + 1
+  }
+
+  /** Whether an actor has asked itself, and the handler that did so is still running. */
+  private get isDeadlocked(): boolean {
+    const { asker } = this
+    if (
+      asker?.extras?.suspension !== 'Awaiting' ||
+      asker.extras.suspensionId !== this.askerSuspensionId
+    )
+      return false
+    const isTarget = asker === this.target || asker.path === this.targetLocation.actorPath
+    return isTarget && asker.extras.awaitedMessage !== this.request
+  }
+
+  /**
+   * Calls `listener` synchronously when the reply is sent, before the promise resolves. Failures go only to the
+   * promise.
+   */
+  onReply(listener: (reply: unknown) => void): void {
+    if (this.isPending) (this.askExtras ??= new AskExtras()).onReply = listener
+  }
+
+  /** Makes this ask an attempt of the request with the id `request`. To be called while its message is created. */
+  markAsAttempt(request: string, number: number, retriesTimeouts: boolean): void {
+    const askExtras = (this.askExtras ??= new AskExtras())
+    askExtras.requestId = request
+    askExtras.attemptNumber = number
+    askExtras.retriesTimeouts = retriesTimeouts
+  }
+
+  private sendAttempt(message: unknown, options: OwnAskOptions): void {
+    const { startWithinMs = Infinity, sentBy = this.system } = options
+    const { requestId, attemptNumber } = (this.askExtras ??= new AskExtras())
+    const { attempts } = sentBy.dispatcher
+    if (requestId !== '' || startWithinMs !== Infinity)
+      attempts.add(message, this, [requestId, attemptNumber, startWithinMs, false])
+    attempts.tell(this.target, message as never)
+  }
+
+  get attempt(): Attempt | undefined {
+    return this.askExtras?.attempt
+  }
+
+  set attempt(attempt: Attempt | undefined) {
+    ;(this.askExtras ??= new AskExtras()).attempt = attempt
+  }
+
+  /** Creates the ask's own promise, and starts its timeout. */
+  private createPromise(): Promise<unknown> {
+    // V8 optimizes this executor away. `Promise.withResolvers` would add 3 % to a sharded ask.
+    let resolve!: (outcome: unknown) => void
+    const promise = new Promise<unknown>((settle) => (resolve = settle))
+    this.resolve = resolve
+    this.system.platform.timers.start(this, this.timeoutMs)
+    return promise
+  }
+
+  takeOutcome(): unknown {
+    // Termination finds pending asks through their timers, and this ask has none yet.
+    if (this.system.isTerminated) this.onSystemTerminated()
+    if (this.isPending) return this.createPromise()
+    const { outcome } = this
+    this.outcome = undefined
+    return outcome
+  }
+
+  tell(message: unknown): void {
+    if (message instanceof Undelivered) {
+      this.onUndelivered(message)
+      return
+    }
+    if (this.askExtras !== null) this.askExtras.attempt?.onReply(message)
+    if (!this.isPending) {
+      this.system.tap?.earlyReplies.onLateReply(message, this)
+      this.system.deadLetters.drop(message, this, 'LateReply')
+      return
+    }
+    const { tap, failingAsks } = this.system
+    if (failingAsks.sampledOutcomes !== null) failingAsks.onAskEnded(this.target, 'replied')
+    if (tap === null) this.settle(message)
+    else this.tellThroughTap(tap, message)
+  }
+
+  /** Checks and traces a reply. It is separate so that V8 can inline `tell`. */
+  private tellThroughTap(tap: MessageTap, message: unknown): void {
+    const reply = tap.applyMessageCheck(this, message)
+    if (reply === undefined && message !== undefined) return
+    if (tap.tracer?.intercept(this, reply) === true) return
+    tap.tracer?.onReply(this, reply)
+    if (reply === undefined) tap.earlyReplies.onUndefinedReply(this)
+    this.settle(reply)
+  }
+
+  /**
+   * Handles a failed delivery. A drop ends the ask only if it concerns the original target, because a forwarded request
+   * may have other recipients that reply.
+   */
+  private onUndelivered(notice: Undelivered): void {
+    const { target, request } = this
+    if (!this.isPending) return
+    const { path, reason, failure } = notice
+    if (failure !== undefined) {
+      const cause = failure instanceof Error ? failure : failure.cause
+      const options = cause === undefined ? undefined : { cause }
+      this.failAfterIo(errorWithoutStack(failure.code as ActorErrorCode, failure.message, options))
+      return
+    }
+    if (reason === 'Expired') {
+      this.system.failingAsks.onAskEnded(target, 'expired')
+      const text = `${typeOf(request)} was not delivered to ${target.path} (Expired): the actor did not begin it within startWithinMs`
+      this.failAfterIo(errorWithoutStack('NOT_DELIVERED', text))
+      return
+    }
+    const lostReply = LOST_REPLIES.get(reason)
+    if (lostReply !== undefined) {
+      const text = `${target.path} handled ${typeOf(request)}, but its reply ${lostReply.text}`
+      const error = errorWithoutStack(lostReply.code, text)
+      if (reason === 'ReplyDropped') overloadErrors.add(error)
+      this.failAfterIo(error)
+      return
+    }
+    const { localPath, actorPath } = this.targetLocation
+    const isAboutTarget = path === target.path || path === localPath || path === actorPath
+    // An entity or singleton soon moves to another node. Failing fast until then would make immediate retries spin.
+    const isNodeGone = reason === 'NodeRemoved' || reason === 'NodeRestarted'
+    // With `retryTimeouts: false`, the caller must see the loss to retry, and adds its own delay.
+    if (isNodeGone && actorPath !== undefined && this.askExtras?.retriesTimeouts !== false) return
+    // A retry would meet the same new process. The removal of the old one calls `failIfNodeLost`, but only on published
+    // asks.
+    if (reason === 'NodeRestarted' && actorPath !== undefined) {
+      if (isAboutTarget)
+        (this.askExtras ??= new AskExtras()).lossError = undeliveredError(
+          target,
+          request,
+          reason,
+          true,
+        )
+      return this.publish()
+    }
+    // A node that rejects a message's content does not name the recipient, and other nodes would reject it too.
+    const isUnread = reason === 'InvalidMessage' || reason === 'UnknownMessageType'
+    if (!isAboutTarget && !isUnread) {
+      ;(this.askExtras ??= new AskExtras()).undeliveredNotice = notice
+      return
+    }
+    this.failAfterIo(undeliveredError(target, request, reason, actorPath !== undefined))
+  }
+
+  private failAfterIo(error: ActorError): void {
+    const { executor } = this.system.platform
+    // Reject after I/O, so that a tight retry loop cannot starve the I/O that would fix the failure.
+    this.settle(
+      rejectionWithStack(this.callSite, error, new Promise((resolve) => executor.afterIo(resolve))),
+    )
+  }
+
+  /** Fails the ask with OUTCOME_UNKNOWN if `isLost` matches the target's node. */
+  failIfNodeLost(isLost: (node: NodeName) => boolean): void {
+    const { target, request } = this
+    const { node } = this.targetLocation
+    if (!this.isPending || node === undefined || !isLost(node)) return
+    this.settle(rejectionWithStack(this.callSite, outcomeUnknownError(target, request)))
+  }
+
+  private get targetLocation(): TargetLocation {
+    return this.system.proxyTargets.get(this.target) ?? (this.target as TargetLocation)
+  }
+
+  get whenSkipped(): 'Forbid' {
+    return 'Forbid'
+  }
+
+  get isReplyRef(): true {
+    return true
+  }
+
+  onSystemTerminated(): void {
+    this.settle(rejectionWithStack(this.callSite, systemTerminatedError(this.system, this.target)))
+  }
+
+  fire(lateMs = 0): void {
+    if (!this.isPending) return
+    if (this.askExtras?.lossError !== undefined) return this.failAfterIo(this.askExtras.lossError)
+    this.system.asksTimedOut++
+    this.system.failingAsks.onAskEnded(this.target, 'timedOut')
+    this.settle(rejectionWithStack(this.callSite, this.timeoutError(lateMs)))
+  }
+
+  private timeoutError(lateMs: number): ActorError {
+    const { target, timeoutMs, askExtras } = this
+    const notice = askExtras?.undeliveredNotice
+    const hint = this.isDeadlocked ? DEADLOCK : timeoutHints.get(this.system)?.(target.path)
+    const text =
+      `${target.path} did not answer ${typeOf(this.request)} within ${timeoutMs} ms ` +
+      `(waited ${timeoutMs + lateMs} ms)` +
+      (internal(target).isTerminated ? '; it has stopped meanwhile' : '') +
+      (notice ? `; it was forwarded to ${notice.path}, and lost there (${notice.reason})` : '') +
+      (hint === undefined ? '' : `; ${hint}`)
+    return errorWithoutStack('ASK_TIMED_OUT', text)
+  }
+
+  /** Settles the ask with a reply or a thenable. Later calls do nothing. */
+  settle(outcome: unknown): void {
+    if (!this.isPending) return
+    this.isPending = false
+    this.request = this.callSite = undefined
+    this.asker = null
+    if (this.askExtras !== null) settleExtras(this.system, this, this.askExtras, outcome)
+    const { resolve } = this
+    if (resolve === null) {
+      this.outcome = outcome
+      return
+    }
+    this.resolve = null
+    this.system.platform.timers.cancel(this)
+    resolve(outcome)
+  }
+
+  tellSystem(message: SystemMessage): void {
+    const watcher = message.ref
+    if (watcher === undefined) return
+    if (message.type === 'Unwatch') this.askExtras?.watchers?.delete(watcher.identity)
+    else if (message.type === 'Watch') {
+      if (this.isTerminated) watcher.tellSystem(new SystemMessage('DeathNotice', this))
+      else
+        ((this.askExtras ??= new AskExtras()).watchers ??= new Map()).set(watcher.identity, watcher)
+    }
+  }
+
+  publish(): void {
+    if (this.isPublished || this.isTerminated) return
+    ;(this.askExtras ??= new AskExtras()).publishedAs = this.system.publishedRefs.addAsk(this)
+  }
+
+  get isPublished(): boolean {
+    return this.askExtras !== null && this.askExtras.publishedAs > 0
+  }
+
+  get path(): string {
+    return this.isPublished ? `/temp/q${this.askExtras?.publishedAs}` : '/temp/$ask'
+  }
+
+  get identity(): unknown {
+    return this
+  }
+
+  get uid(): number {
+    return 0
+  }
+
+  get isLocal(): true {
+    return true
+  }
+
+  get isTerminated(): boolean {
+    return !this.isPending
+  }
+
+  ask<Reply>(create: (replyTo: ActorRef<Reply>) => unknown, options: AskOptions): Promise<Reply> {
+    return PromiseRef.ask(this.system, this, create, options)
+  }
+
+  equals(other: ActorRef<never>): boolean {
+    return internal(other).identity === this
+  }
+
+  toString(): string {
+    return this.path
+  }
+
+  toJSON(): string {
+    return this.path
+  }
+}
+
+setCustomInspect(PromiseRef)
+
+const DEADLOCK =
+  'deadlock: the actor has asked itself, and handles no message while its handler awaits. Call a function instead, or use context.ask'
+
+const LOST_REPLIES = new Map<string, { readonly code: ActorErrorCode; readonly text: string }>([
+  [
+    'ReplyTooLarge',
+    {
+      code: 'MESSAGE_TOO_LARGE',
+      text: 'is too large to send; reply with less data or raise messageBytesMax',
+    },
+  ],
+  [
+    'ReplyNotSerializable',
+    { code: 'NOT_SERIALIZABLE', text: "is not serializable; see the replying node's log" },
+  ],
+  [
+    'ReplyDropped',
+    {
+      code: 'OUTCOME_UNKNOWN',
+      text: 'did not fit into the full link; reply with less data, ask less at once, or raise linkBytesMax or linkQueueMax on its node',
+    },
+  ],
+  [
+    'ReplyRefused',
+    { code: 'INVALID_MESSAGE', text: "failed decoding or schema validation; see this node's log" },
+  ],
+])
+
+/** Extra state for asks that are remote, watched, abortable, retried, expiring, or lost after forwarding. */
+class AskExtras {
+  /** Set once the request is known to be lost. It replaces ASK_TIMED_OUT, which `retryTimeouts: false` would not retry. */
+  lossError: ActorError | undefined
+  requestId = ''
+  attemptNumber = 1
+  retriesTimeouts = true
+  attempt: Attempt | undefined = undefined
+  /** The ask's number in `PublishedRefs`, or 0. */
+  publishedAs = 0
+  watchers: Map<unknown, InternalRef> | undefined = undefined
+  removeAbortListener: (() => void) | undefined = undefined
+  onReply: ((reply: unknown) => void) | undefined = undefined
+  /** The notice that a forwarded copy was dropped, for the timeout's error message. */
+  undeliveredNotice: Undelivered | undefined = undefined
+}
+
+/** One incarnation of a node, as the cluster names it. */
+export interface NodeName {
+  readonly address: string
+  readonly uid: string
+}
+
+/** Optional location details of an ask's target. */
+export interface TargetLocation {
+  /** The node of a remote target. */
+  readonly node?: NodeName | undefined
+  /** A remote actor's path on its own node. */
+  readonly localPath?: string
+  /** The actor path of an entity or singleton, which outlives that actor. */
+  readonly actorPath?: string
+}
+
+function abortOnSignal(signal: AbortSignal, ref: PromiseRef): void {
+  const abort = (): void => {
+    const rejected = Promise.reject(signal.reason)
+    // The ask's promise may adopt this rejection only later, so prevent an unhandled rejection meanwhile.
+    rejected.catch(() => {})
+    ref.settle(rejected)
+  }
+  addAbortListener(signal, abort)
+  ;(ref.askExtras ??= new AskExtras()).removeAbortListener = () =>
+    removeAbortListener(signal, abort)
+}
+
+function settleExtras(
+  system: SystemCore,
+  ref: PromiseRef,
+  askExtras: AskExtras,
+  outcome: unknown,
+): void {
+  // Failures are always thenables, so this passes only replies.
+  if (askExtras.onReply && typeof (outcome as PromiseLike<unknown> | null)?.then !== 'function')
+    askExtras.onReply(outcome)
+  askExtras.onReply = undefined
+  askExtras.removeAbortListener?.()
+  if (askExtras.publishedAs > 0) system.publishedRefs.deleteAsk(askExtras.publishedAs)
+  const { watchers } = askExtras
+  if (watchers === undefined) return
+  for (const watcher of watchers.values()) {
+    watcher.tellSystem(new SystemMessage('DeathNotice', ref))
+  }
+  watchers.clear()
+}
+
+function invalidStartWithinError(value: unknown): Error {
+  const got = typeof value === 'string' ? `the string '${value}'` : String(value)
+  return outOfRange(`an ask's startWithinMs must be a number of milliseconds > 0, got ${got}`)
+}
+
+function targetTerminatedError(target: ActorRef<never>): ActorError {
+  return new ActorError('TARGET_TERMINATED', `${target.path} has stopped and cannot be asked`)
+}
+
+function systemTerminatedError(system: SystemCore, target: ActorRef<never>): ActorError {
+  const text = `the system ${system.name} has terminated; no reply of ${target.path} can reach it`
+  return new ActorError('SYSTEM_TERMINATED', text)
+}
+
+function outcomeUnknownError({ path }: ActorRef<never>, request: unknown): ActorError {
+  return errorWithoutStack(
+    'OUTCOME_UNKNOWN',
+    `the node of ${path} is down or unreachable; it may or may not have handled ${typeOf(request)}. Retry only if the request is idempotent`,
+  )
+}
+
+/**
+ * Builds an ask's error from the dead letter's reason. `returns` means that the target is an entity or singleton, which
+ * starts again.
+ */
+function undeliveredError(
+  { path }: ActorRef<never>,
+  request: unknown,
+  reason: string,
+  returns: boolean,
+): ActorError {
+  const type = typeOf(request)
+  switch (reason) {
+    case 'MailboxFull':
+      return errorWithoutStack(
+        'MAILBOX_FULL',
+        `the mailbox of ${path} is full, so ${type} was dropped; slow the senders or raise mailboxCapacity`,
+      )
+    case 'NoRoutees':
+      return errorWithoutStack(
+        'NO_ROUTEES',
+        `${path} has no routees, so ${type} was dropped; retry once one has registered`,
+      )
+    case 'InvalidMessage':
+      return errorWithoutStack(
+        'INVALID_MESSAGE',
+        `${type} sent to ${path} failed schema validation; see the receiving node's log`,
+      )
+    case 'NotSerializable':
+      return errorWithoutStack(
+        'NOT_SERIALIZABLE',
+        `${type} is not serializable and was not sent to ${path}; see the sending node's log`,
+      )
+    case 'MessageTooLarge':
+      return errorWithoutStack(
+        'MESSAGE_TOO_LARGE',
+        `${type} is too large to be sent to ${path}, which is on another node; see messageBytesMax`,
+      )
+    case 'ActorFailed':
+      return errorWithoutStack(
+        'TARGET_TERMINATED',
+        `${path} failed at ${type}, and has stopped; see its node's log`,
+      )
+    case 'ActorStopped':
+    case 'NoSuchActor':
+    case 'NodeRemoved':
+    case 'NodeRestarted':
+      if (returns) break
+      return errorWithoutStack(
+        'TARGET_TERMINATED',
+        `${path} has stopped, and did not handle ${type} (${reason})`,
+      )
+  }
+  return errorWithoutStack('NOT_DELIVERED', `${type} was not delivered to ${path} (${reason})`)
+}
+
+/**
+ * Creates an error without a stack, which would only show a timer or socket. `rejectionWithStack` adds the
+ * caller's stack.
+ */
+function errorWithoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions): ActorError {
+  const { stackTraceLimit } = Error
+  Error.stackTraceLimit = 0
+  const error = new ActorError(code, text, options)
+  Error.stackTraceLimit = stackTraceLimit
+  return error
+}
+
+/**
+ * A thenable that rejects the promise resolved with it, once `ready` has resolved, and gives `error` the
+ * stack of the functions that await that promise, followed by `site`.
+ *
+ * V8 builds an async stack trace by following the chain of promises from the running reaction. The
+ * final `then(resolve)` settles nothing: it links that reaction to the caller's promise.
+ */
+function rejectionWithStack(
+  site: Error | undefined,
+  error: ActorError,
+  ready: Promise<void> = Promise.resolve(),
+): unknown {
+  return {
+    // oxlint-disable-next-line unicorn/no-thenable
+    then(resolve: () => void, reject: (error: unknown) => void): void {
+      const askFailed = (): void => {
+        Error.captureStackTrace(error)
+        addCallSite(error, site)
+        reject(error)
+      }
+      void ready.then(askFailed).then(resolve)
+    },
+  }
+}
+
+/** The errors of asks whose reply a full link has dropped. Like a timeout, that is a sign of overload. */
+export const overloadErrors: WeakSet<Error> = new WeakSet()
+
+/** Each system's function that explains why the actor at a path cannot reply, for timeout errors. */
+export const timeoutHints: WeakMap<object, (path: string) => string | undefined> = new WeakMap()
