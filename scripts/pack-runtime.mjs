@@ -8,7 +8,7 @@ import { build } from './lib/build.mjs'
 import { root } from './lib/run.mjs'
 import { setUp } from './setup.mjs'
 
-const RUNTIME = ['actor', 'crdt', 'cluster', 'replicator', 'sharding', 'testkit']
+const RUNTIME = ['actor', 'crdt', 'cluster', 'storage', 'replicator', 'sharding', 'testkit']
 
 const args = process.argv.slice(2)
 if (args.length !== 1 || /^(-|$)/.test(args[0]))

@@ -90,7 +90,7 @@ function assemble() {
   })
   // Node.js decodes the exports of the nearest manifest for each import, so a short one makes a node start sooner.
   // It also lets bundlers drop the CRDTs that a page does not use.
-  const runtime = ['actor', 'cluster', 'crdt', 'persistence', 'replicator', 'sharding']
+  const runtime = ['actor', 'cluster', 'crdt', 'persistence', 'replicator', 'sharding', 'storage']
   const ofTroupe = ['client', 'entity', 'node', 'record', 'server'].map(
     (name) => `troupe/dist/${name}`,
   )

@@ -91,7 +91,7 @@ export const askingMutants: readonly Mutant[] = [
     file: dispatcher,
     search: '    executor.afterIo(this.#drainAfterIo)\n    return undefined',
     replacement: '    this.#isRunScheduled = false\n    return undefined',
-    tests: ['src/system/dispatcher'],
+    tests: ['src/runtime/system/dispatcher'],
   },
   {
     name: 'a question that outlasts its turn may take for ever',

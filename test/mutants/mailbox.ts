@@ -8,7 +8,7 @@ const heap = 'packages/actor/src/base/heap.ts'
 const dispatcher = 'packages/actor/src/runtime/system/dispatcher.ts'
 const children = 'packages/actor/src/runtime/cell/children.ts'
 const mailbox = ['test/actor/mailbox', 'test/actor/priority-mailbox']
-const fairness = ['test/actor/dispatcher-fairness', 'test/actor/mailbox', 'src/system/dispatcher']
+const fairness = ['test/actor/dispatcher-fairness', 'test/actor/mailbox', 'src/runtime/system/dispatcher']
 
 /** Mailboxes, queues, and who runs next. */
 export const mailboxMutants: readonly Mutant[] = [
@@ -131,14 +131,14 @@ export const mailboxMutants: readonly Mutant[] = [
     file: ring,
     search: 'slots[i] = old[(this.#head + i) & this.#mask]',
     replacement: 'slots[i] = old[i]',
-    tests: ['test/actor/mailbox', 'src/mailbox/ring'],
+    tests: ['test/actor/mailbox', 'src/base/ring'],
   },
   {
     name: 'a queue keeps what was taken from it in memory',
     file: ring,
     search: '    this.#slots[head] = undefined\n',
     replacement: '',
-    tests: ['test/actor/mailbox', 'src/mailbox/ring'],
+    tests: ['test/actor/mailbox', 'src/base/ring'],
   },
   {
     name: 'equal priorities come in reverse',

@@ -132,7 +132,7 @@ export const persistenceMutants: readonly Mutant[] = [
   },
   {
     name: 'PostgreSQL makes its tables in all nodes at once',
-    file: 'packages/actor/src/storage/postgres-schema.ts',
+    file: 'packages/storage/src/postgres-schema.ts',
     search: 'pg_advisory_xact_lock',
     replacement: '',
     tests: postgres,

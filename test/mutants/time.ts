@@ -5,7 +5,7 @@ const wheel = 'packages/actor/src/platform/timer-wheel.ts'
 const silence = 'packages/actor/src/runtime/timers/receive-timeout.ts'
 const facilities = 'packages/actor/src/runtime/cell/actor-cell.ts'
 const ofActors = ['test/actor/timers.test', 'test/actor/timers-over', 'test/actor/edge-cases']
-const ofWheel = ['src/timers/timer-wheel']
+const ofWheel = ['src/platform/timer-wheel']
 
 /** Timers of actors, the wheel they lie in, and receive timeouts. */
 export const timeMutants: readonly Mutant[] = [

@@ -6,7 +6,15 @@ import { filesIn, root } from './repository.ts'
 
 const packages = (...names: string[]) => names.map((name) => `packages/${name}`)
 const PARTS = {
-  'The runtime': packages('actor', 'cluster', 'crdt', 'replicator', 'sharding', 'testkit'),
+  'The runtime': packages(
+    'actor',
+    'cluster',
+    'crdt',
+    'replicator',
+    'sharding',
+    'storage',
+    'testkit',
+  ),
   'The app layer': packages('persistence', 'troupe'),
   'Two apps': ['apps/ad-counter', 'apps/ad-server'],
 }

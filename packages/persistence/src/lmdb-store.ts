@@ -7,14 +7,8 @@
 import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
 import { reasonOf } from '@troupe/actor/spi'
-import {
-  checkLmdbFile,
-  checkKnownOptions,
-  runOutsideAsyncContext,
-  explainLmdbPidClash,
-  flushLmdbFile,
-  lmdbCheckSteps,
-} from '@troupe/actor/spi'
+import { checkKnownOptions, runOutsideAsyncContext } from '@troupe/actor/spi'
+import { checkLmdbFile, explainLmdbPidClash, flushLmdbFile, lmdbCheckSteps } from '@troupe/storage'
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { Batcher } from './batcher.ts'
 import { PersistenceError } from './errors.ts'

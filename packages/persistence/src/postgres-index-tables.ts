@@ -3,7 +3,7 @@
  * then maintains the index tables whenever that column changes. This includes writes by release 0.2.0, which knows no
  * indexes and so drops the entries.
  */
-import { postgresFunction } from '@troupe/actor/spi'
+import { postgresFunction } from '@troupe/storage'
 import { ENTRIES_MARK, type IndexEntry } from './indexes.ts'
 import { CHANGE_TAGS } from './postgres-tags.ts'
 

@@ -1,4 +1,4 @@
-import { postgresFunction, type PostgresLayout } from '@troupe/actor/spi'
+import { postgresFunction, type PostgresLayout } from '@troupe/storage'
 import { INDEX_MIGRATION, INDEX_TABLES } from './postgres-index-tables.ts'
 import { CHANGE_TAGS, hashOf } from './postgres-tags.ts'
 import { VIEW_PRIVILEGES, VIEWS } from './postgres-views.ts'

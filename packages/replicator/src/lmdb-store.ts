@@ -1,9 +1,5 @@
-import {
-  checkLmdbFile,
-  checkKnownOptions,
-  explainLmdbPidClash,
-  flushLmdbFile,
-} from '@troupe/actor/spi'
+import { checkKnownOptions } from '@troupe/actor/spi'
+import { checkLmdbFile, explainLmdbPidClash, flushLmdbFile } from '@troupe/storage'
 import { open, type RootDatabase } from 'lmdb'
 import type { DurableStore } from './durable-store.ts'
 import { ReplicatorError } from './errors.ts'

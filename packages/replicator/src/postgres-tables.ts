@@ -1,4 +1,4 @@
-import { postgresFunction, type PostgresLayout } from '@troupe/actor/spi'
+import { postgresFunction, type PostgresLayout } from '@troupe/storage'
 
 /** Returns a row on success, or none if a later load or write has superseded this write. */
 const WRITE = postgresFunction(

@@ -34,6 +34,7 @@ it('the runtime-only install totals at most 25 packages and 13 MB, and has the s
     'crdt',
     'replicator',
     'sharding',
+    'storage',
     'testkit',
   ])
   expect(Object.keys(packages).length, Object.keys(packages).join('\n')).toBeLessThanOrEqual(25)

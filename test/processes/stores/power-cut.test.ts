@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { LmdbPages } from '@troupe/actor/spi'
+import { LmdbPages } from '@troupe/storage'
 import { lmdbStore as stateStore } from '@troupe/persistence/lmdb'
 import { lmdbStore as keyStore } from '@troupe/replicator/lmdb'
 import { DamagedCopy } from '@troupe/replicator/spi'

@@ -7,7 +7,7 @@ import {
   type Logger,
   type Signal,
 } from '@troupe/actor'
-import { type EpochRefused, EpochRefusedEvents } from '@troupe/actor/spi'
+import { type EpochRefused, EpochRefusedEvents } from '@troupe/storage'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
 import { type Isolated, Isolation, type LeaseAnswered, nodeKey } from '@troupe/cluster/spi'
 import { replicatorOf } from '@troupe/replicator/spi'

@@ -2,7 +2,7 @@
  * Gives a `troupe dev` cluster exclusive use of its database. A reload evicts all local nodes at once, and an outside
  * node could not link to the cluster.
  */
-import { postgresClientClass, PostgresDatabase } from '@troupe/actor/spi'
+import { postgresClientClass, PostgresDatabase } from '@troupe/storage'
 import { setTimeout as sleep } from 'node:timers/promises'
 import pg from 'pg'
 import { TroupeError } from '../../errors.ts'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { checkLmdbFile, type LmdbPages, type LmdbTree } from '@troupe/actor/spi'
+import { checkLmdbFile, type LmdbPages, type LmdbTree } from '@troupe/storage'
 import { lmdbLayout } from '@troupe/persistence/lmdb/spi'
 import { open, type RootDatabase } from 'lmdb'
 

@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
-import { explainLmdbPidClash, lmdbCheckSteps, LmdbPages, type LmdbTree } from '@troupe/actor/spi'
+import { explainLmdbPidClash, lmdbCheckSteps, LmdbPages, type LmdbTree } from '@troupe/storage'
 import type { IndexEntry, IndexRound } from '@troupe/persistence'
 import { lmdbLayout } from '@troupe/persistence/lmdb/spi'
 import { open, type RootDatabase, type Transaction } from 'lmdb'

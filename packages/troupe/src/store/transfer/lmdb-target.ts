@@ -1,7 +1,7 @@
 import { hash, randomUUID } from 'node:crypto'
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { checkLmdbFile, LmdbPages } from '@troupe/actor/spi'
+import { checkLmdbFile, LmdbPages } from '@troupe/storage'
 import { lmdbLayout } from '@troupe/persistence/lmdb/spi'
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { FolderRecords } from '../coordination/folder-store.ts'

@@ -1,4 +1,4 @@
-import { PostgresDatabase, type PostgresLayout } from '@troupe/actor/spi'
+import { PostgresDatabase, type PostgresLayout } from '@troupe/storage'
 import {
   postgresLayout as entityLayout,
   postgresRowsLayout,

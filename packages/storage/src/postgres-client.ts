@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs'
-import { reasonOf } from '../base/errors.ts'
-import { decodeText } from '../text.ts'
+import { reasonOf } from '@troupe/actor/spi'
+import { decodeText } from '@troupe/actor/text'
 
 /** The part of `pg.Client` that logs in. */
 export type PostgresClientClass = new (config: object) => {

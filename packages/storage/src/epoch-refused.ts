@@ -1,4 +1,4 @@
-import { type EventKind, eventKind } from '../api/event-stream.ts'
+import { type EventKind, eventKind } from '@troupe/actor'
 
 /**
  * A store has rejected an actor, because it knows an owner with a higher epoch. The component that assigns epochs may

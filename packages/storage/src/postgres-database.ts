@@ -1,4 +1,4 @@
-import { reasonOf } from '../base/errors.ts'
+import { reasonOf } from '@troupe/actor/spi'
 import { postgresClientClass, type PostgresClientClass } from './postgres-client.ts'
 import {
   DURABLE_COMMIT,
