@@ -189,6 +189,17 @@ describe('the repository rules in tidy-rules.ts', () => {
     ).toEqual([expect.stringContaining('quorum is not below exchange')])
   })
 
+  it.each([
+    ['api/planted.ts', "import type { A } from '../runtime/cell/turn.ts'", 'runtime is not below api'],
+    ['runtime/cell/planted.ts', "import { a } from '../../routing/a.ts'", 'routing is not below runtime'],
+    ['base/planted.ts', "import { a } from '../index.ts'", 'entries is not below base'],
+  ])(
+    'report an import that violates the layering inside the actor package (importing file: %s)',
+    (file, text, sentence) => {
+      expect(at(`packages/actor/src/${file}`, text)).toEqual([expect.stringContaining(sentence)])
+    },
+  )
+
   it("report an app that imports a package's internal spi entry", () => {
     const found = at(
       'apps/ad-server/src/planted.ts',

@@ -42,6 +42,18 @@ const REPLICATOR_LAYERS: readonly (readonly string[])[] = [
   ['table'],
 ]
 
+/** The folders of `actor`, under the same rule. `docs/internals/architecture.md` has the same table. */
+const ACTOR_LAYERS: readonly (readonly string[])[] = [
+  ['entries'],
+  ['delivery', 'patterns', 'routing', 'process'],
+  ['receptionist'],
+  ['runtime'],
+  ['diagnostics'],
+  ['api'],
+  ['refs', 'platform'],
+  ['base'],
+]
+
 interface Layered {
   readonly source: string
   readonly layers: readonly (readonly string[])[]
@@ -77,11 +89,18 @@ const REPLICATOR: Layered = {
     ),
   },
 }
+const ACTOR: Layered = {
+  source: 'packages/actor/src/',
+  layers: ACTOR_LAYERS,
+  entries: Object.fromEntries(
+    ['index', 'spi', 'opentelemetry', 'prometheus', 'text'].map((name) => [`${name}.ts`, 'entries']),
+  ),
+}
 const ROOT = 'the root'
 
 /** Why `from` must not import `to`, if the layers forbid it. Both are paths from the root of the repository. */
 export function layerViolation(from: string, to: string): string | undefined {
-  const project = [AD_SERVER, REPLICATOR].find(({ source }) => from.startsWith(source)) ?? TROUPE
+  const project = [ACTOR, AD_SERVER, REPLICATOR].find(({ source }) => from.startsWith(source)) ?? TROUPE
   const [own, other] = [folderOf(project, from), folderOf(project, to)]
   if (own === undefined || other === undefined || own === other) return undefined
   const unknown = [own, other].find((folder) => rowOf(project, folder) < 0)
