@@ -1,7 +1,7 @@
 import type { Mutant } from './mutant.ts'
 
 const watch = 'packages/actor/src/runtime/cell/death-watch.ts'
-const stash = 'packages/actor/src/api/stash.ts'
+const stash = 'packages/actor/src/runtime/mailbox/cell-stash.ts'
 const watching = ['test/actor/death-watch', 'test/actor/watches']
 const stashing = ['test/actor/stash', 'test/actor/restart']
 

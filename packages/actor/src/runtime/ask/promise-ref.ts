@@ -2,29 +2,33 @@ import { addAbortListener, removeAbortListener } from '../../base/abort-listener
 import type { ActorRef, AskOptions } from '../../refs/actor-ref.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { typeOf } from '../../api/dead-letters.ts'
-import { ActorError, type ActorErrorCode, outOfRange } from '../../base/errors.ts'
+import { type ActorError, type ActorErrorCode, outOfRange } from '../../base/errors.ts'
 import type { TimerTask } from '../../platform/platform.ts'
 import type { PendingAsk } from '../system/dispatcher.ts'
 import type { SystemCore } from '../system/system-core.ts'
 import type { MessageTap } from '../system/tap.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
 import type { Attempt } from './attempts.ts'
-import { addCallSite } from './call-sites.ts'
+import {
+  DEADLOCK,
+  invalidStartWithinError,
+  LOST_REPLIES,
+  outcomeUnknownError,
+  systemTerminatedError,
+  targetTerminatedError,
+  undeliveredError,
+} from './ask-errors.ts'
+import { AskExtras } from './ask-extras.ts'
+import type { OwnAskOptions } from './ask-options.ts'
+import { errorWithoutStack, rejectionWithStack } from './ask-stack.ts'
+import type { NodeName, TargetLocation } from './target-location.ts'
 import {
   internal,
-  type InternalRef,
   type LocalRef,
   setCustomInspect,
   SystemMessage,
 } from '../../refs/internal-ref.ts'
 import { Undelivered } from '../../refs/undelivered.ts'
-
-export interface OwnAskOptions extends AskOptions {
-  /** Skips recording the call site, for asks whose stack holds no application code. */
-  readonly omitsCallSite?: boolean
-  /** The system that sends the message, if the reply ref belongs to another. */
-  readonly sentBy?: SystemCore
-}
 
 /**
  * The reply ref of one ask, which also holds its state and acts as its timer. It is registered under a path only if it
@@ -384,67 +388,6 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
 
 setCustomInspect(PromiseRef)
 
-const DEADLOCK =
-  'deadlock: the actor has asked itself, and handles no message while its handler awaits. Call a function instead, or use context.ask'
-
-const LOST_REPLIES = new Map<string, { readonly code: ActorErrorCode; readonly text: string }>([
-  [
-    'ReplyTooLarge',
-    {
-      code: 'MESSAGE_TOO_LARGE',
-      text: 'is too large to send; reply with less data or raise messageBytesMax',
-    },
-  ],
-  [
-    'ReplyNotSerializable',
-    { code: 'NOT_SERIALIZABLE', text: "is not serializable; see the replying node's log" },
-  ],
-  [
-    'ReplyDropped',
-    {
-      code: 'OUTCOME_UNKNOWN',
-      text: 'did not fit into the full link; reply with less data, ask less at once, or raise linkBytesMax or linkQueueMax on its node',
-    },
-  ],
-  [
-    'ReplyRefused',
-    { code: 'INVALID_MESSAGE', text: "failed decoding or schema validation; see this node's log" },
-  ],
-])
-
-/** Extra state for asks that are remote, watched, abortable, retried, expiring, or lost after forwarding. */
-class AskExtras {
-  /** Set once the request is known to be lost. It replaces ASK_TIMED_OUT, which `retryTimeouts: false` would not retry. */
-  lossError: ActorError | undefined
-  requestId = ''
-  attemptNumber = 1
-  retriesTimeouts = true
-  attempt: Attempt | undefined = undefined
-  /** The ask's number in `PublishedRefs`, or 0. */
-  publishedAs = 0
-  watchers: Map<unknown, InternalRef> | undefined = undefined
-  removeAbortListener: (() => void) | undefined = undefined
-  onReply: ((reply: unknown) => void) | undefined = undefined
-  /** The notice that a forwarded copy was dropped, for the timeout's error message. */
-  undeliveredNotice: Undelivered | undefined = undefined
-}
-
-/** One incarnation of a node, as the cluster names it. */
-export interface NodeName {
-  readonly address: string
-  readonly uid: string
-}
-
-/** Optional location details of an ask's target. */
-export interface TargetLocation {
-  /** The node of a remote target. */
-  readonly node?: NodeName | undefined
-  /** A remote actor's path on its own node. */
-  readonly localPath?: string
-  /** The actor path of an entity or singleton, which outlives that actor. */
-  readonly actorPath?: string
-}
-
 function abortOnSignal(signal: AbortSignal, ref: PromiseRef): void {
   const abort = (): void => {
     const rejected = Promise.reject(signal.reason)
@@ -475,119 +418,6 @@ function settleExtras(
     watcher.tellSystem(new SystemMessage('DeathNotice', ref))
   }
   watchers.clear()
-}
-
-function invalidStartWithinError(value: unknown): Error {
-  const got = typeof value === 'string' ? `the string '${value}'` : String(value)
-  return outOfRange(`an ask's startWithinMs must be a number of milliseconds > 0, got ${got}`)
-}
-
-function targetTerminatedError(target: ActorRef<never>): ActorError {
-  return new ActorError('TARGET_TERMINATED', `${target.path} has stopped and cannot be asked`)
-}
-
-function systemTerminatedError(system: SystemCore, target: ActorRef<never>): ActorError {
-  const text = `the system ${system.name} has terminated; no reply of ${target.path} can reach it`
-  return new ActorError('SYSTEM_TERMINATED', text)
-}
-
-function outcomeUnknownError({ path }: ActorRef<never>, request: unknown): ActorError {
-  return errorWithoutStack(
-    'OUTCOME_UNKNOWN',
-    `the node of ${path} is down or unreachable; it may or may not have handled ${typeOf(request)}. Retry only if the request is idempotent`,
-  )
-}
-
-/**
- * Builds an ask's error from the dead letter's reason. `returns` means that the target is an entity or singleton, which
- * starts again.
- */
-function undeliveredError(
-  { path }: ActorRef<never>,
-  request: unknown,
-  reason: string,
-  returns: boolean,
-): ActorError {
-  const type = typeOf(request)
-  switch (reason) {
-    case 'MailboxFull':
-      return errorWithoutStack(
-        'MAILBOX_FULL',
-        `the mailbox of ${path} is full, so ${type} was dropped; slow the senders or raise mailboxCapacity`,
-      )
-    case 'NoRoutees':
-      return errorWithoutStack(
-        'NO_ROUTEES',
-        `${path} has no routees, so ${type} was dropped; retry once one has registered`,
-      )
-    case 'InvalidMessage':
-      return errorWithoutStack(
-        'INVALID_MESSAGE',
-        `${type} sent to ${path} failed schema validation; see the receiving node's log`,
-      )
-    case 'NotSerializable':
-      return errorWithoutStack(
-        'NOT_SERIALIZABLE',
-        `${type} is not serializable and was not sent to ${path}; see the sending node's log`,
-      )
-    case 'MessageTooLarge':
-      return errorWithoutStack(
-        'MESSAGE_TOO_LARGE',
-        `${type} is too large to be sent to ${path}, which is on another node; see messageBytesMax`,
-      )
-    case 'ActorFailed':
-      return errorWithoutStack(
-        'TARGET_TERMINATED',
-        `${path} failed at ${type}, and has stopped; see its node's log`,
-      )
-    case 'ActorStopped':
-    case 'NoSuchActor':
-    case 'NodeRemoved':
-    case 'NodeRestarted':
-      if (returns) break
-      return errorWithoutStack(
-        'TARGET_TERMINATED',
-        `${path} has stopped, and did not handle ${type} (${reason})`,
-      )
-  }
-  return errorWithoutStack('NOT_DELIVERED', `${type} was not delivered to ${path} (${reason})`)
-}
-
-/**
- * Creates an error without a stack, which would only show a timer or socket. `rejectionWithStack` adds the
- * caller's stack.
- */
-function errorWithoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions): ActorError {
-  const { stackTraceLimit } = Error
-  Error.stackTraceLimit = 0
-  const error = new ActorError(code, text, options)
-  Error.stackTraceLimit = stackTraceLimit
-  return error
-}
-
-/**
- * A thenable that rejects the promise resolved with it, once `ready` has resolved, and gives `error` the
- * stack of the functions that await that promise, followed by `site`.
- *
- * V8 builds an async stack trace by following the chain of promises from the running reaction. The
- * final `then(resolve)` settles nothing: it links that reaction to the caller's promise.
- */
-function rejectionWithStack(
-  site: Error | undefined,
-  error: ActorError,
-  ready: Promise<void> = Promise.resolve(),
-): unknown {
-  return {
-    // oxlint-disable-next-line unicorn/no-thenable
-    then(resolve: () => void, reject: (error: unknown) => void): void {
-      const askFailed = (): void => {
-        Error.captureStackTrace(error)
-        addCallSite(error, site)
-        reject(error)
-      }
-      void ready.then(askFailed).then(resolve)
-    },
-  }
 }
 
 /** The errors of asks whose reply a full link has dropped. Like a timeout, that is a sign of overload. */

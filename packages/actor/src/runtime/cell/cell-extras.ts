@@ -1,6 +1,6 @@
 import type { Logger } from '../../base/logger.ts'
 import type { TimerTask } from '../../platform/platform.ts'
-import type { CellStash } from '../../api/stash.ts'
+import type { CellStash } from '../mailbox/cell-stash.ts'
 import type { Interceptor } from '../../api/interceptor.ts'
 import type {
   ErrorClass,
