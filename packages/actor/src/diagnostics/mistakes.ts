@@ -1,5 +1,5 @@
 /** Log lines that report a mistake in the application's code. A test prints them, and can fail on them. */
-import type { ActorSystem } from '../api/actor-system.ts'
+import type { ActorSystem, Extension } from '../api/actor-system.ts'
 import type { Logger } from '../base/logger.ts'
 
 export type MistakeLog = Pick<Logger, 'warn' | 'error'>
@@ -32,10 +32,13 @@ export function mistakeLog(system: ActorSystem, options: MistakeOptions = {}): M
     (level: keyof MistakeLog) =>
     (fields: object, phrase: string): void => {
       log?.[level](fields, phrase)
-      mistakeListeners.get(system)?.({ ...marks, fields, phrase })
+      system.extension(MistakeReports).listener?.({ ...marks, fields, phrase })
     }
   return { warn: at('warn'), error: at('error') }
 }
 
-/** Each system's listener for mistakes, set by the test kit. */
-export const mistakeListeners: WeakMap<ActorSystem, (mistake: Mistake) => void> = new WeakMap()
+/** Holds a system's listener for mistakes, which the test kit sets. */
+export const MistakeReports: Extension<{ listener?: (mistake: Mistake) => void }> = {
+  name: 'troupe-mistake-reports',
+  create: () => ({}),
+}

@@ -4,7 +4,7 @@ import { typeOf } from '../api/dead-letters.ts'
 import { MetricSources } from './metrics.ts'
 import { observeJson } from '../base/json-check.ts'
 import { RateLimitedLog } from './log-limit.ts'
-import { mistakeListeners, mistakeLog } from './mistakes.ts'
+import { mistakeLog, MistakeReports } from './mistakes.ts'
 
 type Channel = 'message' | 'replicated' | 'stored' | 'queue'
 
@@ -68,7 +68,7 @@ export class ValueAudit {
 
   /** Warns a test if the message contains an instance whose methods or getters would not reach another node. */
   warnOfLostMethods(message: unknown, isCarried: Walk['isCarried']): void {
-    if (!mistakeListeners.has(this.#system)) return
+    if (this.#system.extension(MistakeReports).listener === undefined) return
     const loss = firstLoss(message, { steps: 0, seen: new Set(), isCarried, onlyMethods: true })
     if (loss === undefined) return
     const messageType = typeOf(message)

@@ -5,7 +5,8 @@ import type { ActorSystem } from '../api/actor-system.ts'
 import { ActorError, catchIfPromise } from '../base/errors.ts'
 import { backoffMs, checkBackoff } from '../base/backoff.ts'
 import { timerTask } from '../platform/platform.ts'
-import { overloadErrors, PromiseRef } from '../runtime/ask/promise-ref.ts'
+import type { LostReplyError } from '../runtime/ask/ask-errors.ts'
+import { PromiseRef } from '../runtime/ask/promise-ref.ts'
 import type { SystemCore } from '../runtime/system/system-core.ts'
 import { checkKnownOptions } from '../base/unknown-name.ts'
 import type { SystemTimer } from '../runtime/timers/system-timer.ts'
@@ -195,8 +196,8 @@ export function askInAttempts<T, Reply>(
   }
   const shouldContinue = async (error: unknown): Promise<boolean> => {
     if (!isTransient(error)) return false
-    if (!retryTimeouts && (error.code === 'ASK_TIMED_OUT' || overloadErrors.has(error)))
-      return false
+    const { code, isOverload }: LostReplyError = error
+    if (!retryTimeouts && (code === 'ASK_TIMED_OUT' || isOverload === true)) return false
     mayHaveRun ||= mayHaveBeenHandled(error)
     if (system === undefined) return true
     const ageMs = system.platform.clock.monotonicMs() - beganMs

@@ -6,6 +6,7 @@ import { BEFORE_LISTING_MAX, Receptionist } from '../receptionist/receptionist.t
 import { type Listing, ServiceKey } from '../receptionist/messages.ts'
 import { internal, isSharded } from '../refs/internal-ref.ts'
 import { predecessorsOf } from '../refs/succession.ts'
+import type { ActorCell } from '../runtime/cell/actor-cell.ts'
 import { PublicationFilter } from './publication-filter.ts'
 
 /** The messages of a topic actor. */
@@ -110,7 +111,8 @@ class TopicInstance<M> {
   constructor(context: ActorContext<InstanceCommand<M>>, key: ServiceKey<MessagePublished<M>>) {
     this.#context = context
     this.#key = key
-    topicSubscribers.set(context.self, () => this.#subscriberCount)
+    const cell = context.self as ActorCell
+    cell.ensureTraits().countSubscribers = () => this.#subscriberCount
     this.#restarts = internal(context.self).restartCount ?? 0
     this.#receptionist = Receptionist.get(context.system)
     this.#listingAdapter = context.messageAdapter((listing) => ({
@@ -271,6 +273,3 @@ class TopicInstance<M> {
 /** Keeps a `ShardedSubscribers` reply far below the message size limit, even with the longest ids. */
 const REPLY_SUBSCRIBERS_MAX = 100
 const SWEEP_MS = 60_000
-
-/** Maps each topic actor to a function that counts its subscribers. */
-export const topicSubscribers: WeakMap<object, () => number> = new WeakMap()

@@ -5,7 +5,6 @@ import {
   topLevelNameOf,
   mailboxSize,
   type SystemCore,
-  topicSubscribers,
 } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { isRuntimeKey, MIRROR_PREFIX, replicatorOf, tombstoneCountOf } from '@troupe/replicator/spi'
@@ -105,7 +104,7 @@ function countRunning({ system, hub, data }: RunningNode, add: Add): void {
     if (group === undefined) continue
     add(`running actors ${group}`)
     add(`waiting messages of ${group}`, mailboxSize(cell) + (cell.extras?.stash?.size ?? 0))
-    add(`subscriptions to the topic ${group}`, topicSubscribers.get(cell)?.() ?? 0)
+    add(`subscriptions to the topic ${group}`, cell.extras?.traits?.countSubscribers?.() ?? 0)
     add(`watches of ${group}`, cell.extras?.watching?.size ?? 0)
     add(`watchers of ${group}`, cell.extras?.watchers?.size ?? 0)
     add(`message adapters of ${group}`, cell.extras?.adapters?.size ?? 0)

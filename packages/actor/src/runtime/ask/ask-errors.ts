@@ -8,33 +8,54 @@ import { errorWithoutStack } from './ask-stack.ts'
 export const DEADLOCK =
   'deadlock: the actor has asked itself, and handles no message while its handler awaits. Call a function instead, or use context.ask'
 
-export const LOST_REPLIES: ReadonlyMap<
-  string,
-  { readonly code: ActorErrorCode; readonly text: string }
-> = new Map([
-  [
-    'ReplyTooLarge',
-    {
-      code: 'MESSAGE_TOO_LARGE',
-      text: 'is too large to send; reply with less data or raise messageBytesMax',
-    },
-  ],
-  [
-    'ReplyNotSerializable',
-    { code: 'NOT_SERIALIZABLE', text: "is not serializable; see the replying node's log" },
-  ],
-  [
-    'ReplyDropped',
-    {
-      code: 'OUTCOME_UNKNOWN',
-      text: 'did not fit into the full link; reply with less data, ask less at once, or raise linkBytesMax or linkQueueMax on its node',
-    },
-  ],
-  [
-    'ReplyRefused',
-    { code: 'INVALID_MESSAGE', text: "failed decoding or schema validation; see this node's log" },
-  ],
-])
+const LOST_REPLIES: ReadonlyMap<string, { readonly code: ActorErrorCode; readonly text: string }> =
+  new Map([
+    [
+      'ReplyTooLarge',
+      {
+        code: 'MESSAGE_TOO_LARGE',
+        text: 'is too large to send; reply with less data or raise messageBytesMax',
+      },
+    ],
+    [
+      'ReplyNotSerializable',
+      { code: 'NOT_SERIALIZABLE', text: "is not serializable; see the replying node's log" },
+    ],
+    [
+      'ReplyDropped',
+      {
+        code: 'OUTCOME_UNKNOWN',
+        text: 'did not fit into the full link; reply with less data, ask less at once, or raise linkBytesMax or linkQueueMax on its node',
+      },
+    ],
+    [
+      'ReplyRefused',
+      {
+        code: 'INVALID_MESSAGE',
+        text: "failed decoding or schema validation; see this node's log",
+      },
+    ],
+  ])
+
+/** The error of an ask whose request was handled, and whose reply was lost. */
+export interface LostReplyError extends ActorError {
+  /** Whether a full link has dropped the reply. Like a timeout, that is a sign of overload. Logs omit the field. */
+  readonly isOverload?: boolean
+}
+
+/** Returns undefined unless the dead letter's `reason` concerns the reply. */
+export function lostReplyError(
+  { path }: ActorRef<never>,
+  request: unknown,
+  reason: string,
+): LostReplyError | undefined {
+  const loss = LOST_REPLIES.get(reason)
+  if (loss === undefined) return undefined
+  const text = `${path} handled ${typeOf(request)}, but its reply ${loss.text}`
+  return Object.defineProperty(errorWithoutStack(loss.code, text), 'isOverload', {
+    value: reason === 'ReplyDropped',
+  })
+}
 
 export function invalidStartWithinError(value: unknown): Error {
   const got = typeof value === 'string' ? `the string '${value}'` : String(value)

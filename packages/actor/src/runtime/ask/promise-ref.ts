@@ -12,7 +12,7 @@ import type { Attempt } from './attempts.ts'
 import {
   DEADLOCK,
   invalidStartWithinError,
-  LOST_REPLIES,
+  lostReplyError,
   outcomeUnknownError,
   systemTerminatedError,
   targetTerminatedError,
@@ -224,12 +224,9 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
       this.failAfterIo(errorWithoutStack('NOT_DELIVERED', text))
       return
     }
-    const lostReply = LOST_REPLIES.get(reason)
+    const lostReply = lostReplyError(target, request, reason)
     if (lostReply !== undefined) {
-      const text = `${target.path} handled ${typeOf(request)}, but its reply ${lostReply.text}`
-      const error = errorWithoutStack(lostReply.code, text)
-      if (reason === 'ReplyDropped') overloadErrors.add(error)
-      this.failAfterIo(error)
+      this.failAfterIo(lostReply)
       return
     }
     const { localPath, actorPath } = this.targetLocation
@@ -302,7 +299,7 @@ export class PromiseRef implements LocalRef, SystemTimer, PendingAsk {
   private timeoutError(lateMs: number): ActorError {
     const { target, timeoutMs, askExtras } = this
     const notice = askExtras?.undeliveredNotice
-    const hint = this.isDeadlocked ? DEADLOCK : timeoutHints.get(this.system)?.(target.path)
+    const hint = this.isDeadlocked ? DEADLOCK : this.system.timeoutHint?.(target.path)
     const text =
       `${target.path} did not answer ${typeOf(this.request)} within ${timeoutMs} ms ` +
       `(waited ${timeoutMs + lateMs} ms)` +
@@ -419,9 +416,3 @@ function settleExtras(
   }
   watchers.clear()
 }
-
-/** The errors of asks whose reply a full link has dropped. Like a timeout, that is a sign of overload. */
-export const overloadErrors: WeakSet<Error> = new WeakSet()
-
-/** Each system's function that explains why the actor at a path cannot reply, for timeout errors. */
-export const timeoutHints: WeakMap<object, (path: string) => string | undefined> = new WeakMap()

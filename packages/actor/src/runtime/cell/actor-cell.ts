@@ -30,6 +30,7 @@ import { CellTimers, ScheduledMessage } from '../timers/actor-timers.ts'
 import { ReceiveTimeout } from '../timers/receive-timeout.ts'
 import { rewrapHandlers } from './handler-wrappers.ts'
 import { type Handler, type Kind, kindOf } from '../../api/behavior-kind.ts'
+import { CellTraits } from './cell-traits.ts'
 import { CellExtras } from './cell-extras.ts'
 import { DEAD, HELD, HELD_READY, IDLE, NOT_STARTED, READY } from './cell-status.ts'
 import { spawnChild, stopChild } from './children.ts'
@@ -108,7 +109,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
   private dropUndeliverable(message: unknown): void {
     const { system } = this
     if (this.status === DEAD) return system.deadLetters.drop(message, this, 'ActorStopped')
-    if (refsAcceptingUndefined.has(this))
+    if (this.extras?.traits?.acceptsUndefined === true)
       return this.enqueueObserved(system.tap?.contextForMessage(this, message), message)
     system.deadLetters.drop(message, this, 'UndefinedMessage')
     mistakeLog(system, { log: null }).warn(
@@ -277,6 +278,10 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     return (this.extras ??= new CellExtras())
   }
 
+  ensureTraits(): CellTraits {
+    return (this.ensureExtras().traits ??= new CellTraits())
+  }
+
   // ---- the context ----
 
   get self(): ActorRef<unknown> {
@@ -290,7 +295,8 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
   get log(): Logger {
     const extras = this.ensureExtras()
     if (extras.log === undefined) {
-      const name = extras.loggerName === undefined ? {} : { logger: extras.loggerName }
+      const logger = extras.traits?.loggerName
+      const name = logger === undefined ? {} : { logger }
       extras.log = this.system.log.child({ actor: this.path, ...name, ...extras.logFields })
     }
     return extras.log
@@ -298,7 +304,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
 
   setLoggerName(name: string): void {
     const extras = this.ensureExtras()
-    extras.loggerName = name
+    this.ensureTraits().loggerName = name
     extras.log = undefined
   }
 
@@ -510,9 +516,6 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
 }
 
 setCustomInspect(ActorCell)
-
-/** The actors that may receive `undefined`: a test's probes, which stand in for the reply ref of an ask. */
-export const refsAcceptingUndefined: WeakSet<object> = new WeakSet()
 
 type Create = (replyTo: ActorRef<unknown>) => unknown
 

@@ -9,6 +9,7 @@ import type {
   Kind,
   SignalHandler,
 } from '../../api/behavior-kind.ts'
+import type { CellTraits } from './cell-traits.ts'
 import type { ChildTable } from './child-table.ts'
 import type { ResourceLayer } from './resource.ts'
 import type { FunctionRef } from './function-ref.ts'
@@ -112,7 +113,7 @@ export class CellExtras {
   stash: CellStash | undefined = undefined
   adapters: Set<FunctionRef> | undefined = undefined
   log: Logger | undefined = undefined
-  loggerName: string | undefined = undefined
+  traits: CellTraits | undefined = undefined
   /** The fields currently added by `withLogFields`. */
   logFields: object | undefined = undefined
   /** Set by a behavior that keeps its state in a store. */

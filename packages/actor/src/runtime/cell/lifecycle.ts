@@ -26,7 +26,6 @@ import {
   decideOnFailure,
   failAskOnThrow,
   reportPermanentStop,
-  restartingParents,
   type Verdict,
 } from '../supervision/failure.ts'
 import { innermostResource } from './resource.ts'
@@ -277,7 +276,7 @@ function reportFailure(
   const messageType = message === undefined ? 'Start' : typeOf(message)
   const isRestarted =
     decision.type === 'Restart' ||
-    (layer === undefined && restartingParents.has(cell.parent as object))
+    (layer === undefined && cell.parent?.extras?.traits?.restartsChildren === true)
   const at = system.platform.clock.wallMs()
   system.recentFailures.record(cell, cause, { at, messageType, isRestarted })
   if (decision.logLevel !== 'off') {

@@ -25,15 +25,6 @@ export interface Verdict {
 
 type PacedLayer = SupervisionLayer & { readonly pace: RestartPace }
 
-/** The pools that are failing because no routee is left. Like an actor that cannot start, they cannot resume. */
-export const emptyPools: WeakSet<ActorCell> = new WeakSet()
-
-/** Each pool's last error in routing a message. The pool resumes, because a restart would drop its routees' mailboxes. */
-export const routingErrors: WeakMap<ActorCell, unknown> = new WeakMap()
-
-/** The actors that start a child again after its unsupervised failure, such as shard regions. */
-export const restartingParents: WeakSet<object> = new WeakSet()
-
 /** Lets the innermost matching supervisor decide. `entry` is the mailbox entry that failed, if any. */
 export function decideOnFailure(
   cell: ActorCell,
@@ -41,9 +32,10 @@ export function decideOnFailure(
   entry: unknown,
   isAsk: boolean,
 ): Verdict {
-  const isStarting = emptyPools.delete(cell) || cell.handler === NOT_STARTED
+  const poolFailure = takePoolFailure(cell, error)
+  const isStarting = poolFailure === 'Empty' || cell.handler === NOT_STARTED
   const layer = cell.extras?.wrappers?.findLast((each) => supervisesError(each, error))
-  const isRouting = routingErrors.get(cell) === error && routingErrors.delete(cell) && !isStarting
+  const isRouting = poolFailure === 'Routing' && !isStarting
   if (isRouting && layer?.decision.alwaysStops !== true)
     return { layer, decision: { type: 'Resume', logLevel: layer?.decision.logLevel ?? 'error' } }
   if (layer === undefined) return { layer, decision: { type: 'Stop', logLevel: 'error' } }
@@ -62,6 +54,18 @@ export function decideOnFailure(
   return hasGivenUp && fallback?.decision.takesOver === true
     ? { layer: fallback, decision: decideByPace(cell, fallback, undefined, false) }
     : { layer, decision }
+}
+
+/** Returns why a pool has thrown `error`, and resets the pool's marks. */
+function takePoolFailure(cell: ActorCell, error: unknown): 'Empty' | 'Routing' | undefined {
+  const traits = cell.extras?.traits
+  if (traits === undefined) return undefined
+  const { isEmptyPool, routingFailure } = traits
+  const isRouting = routingFailure !== undefined && routingFailure.cause === error
+  traits.isEmptyPool = false
+  if (isRouting) traits.routingFailure = undefined
+  if (isEmptyPool) return 'Empty'
+  return isRouting ? 'Routing' : undefined
 }
 
 /** Without an `entry`, the actor backs off. */

@@ -82,6 +82,8 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly unhandledTypes: Set<string> = new Set()
   asksTimedOut = 0
   readonly failingAsks: FailingAskMonitor
+  /** Explains why the actor at `path` cannot reply, for the error of an ask that has timed out. */
+  timeoutHint: ((path: string) => string | undefined) | undefined = undefined
   /** Numbers the requests that have several attempts. */
   requestCounter = 0
   readonly callSites: CallSites = new CallSites()

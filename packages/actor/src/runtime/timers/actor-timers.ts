@@ -86,6 +86,8 @@ export class ActorTimer implements TimerTask {
   previous: TimerTask | null = null
   next: TimerTask | null = null
   slot = -1
+  /** Whether an earlier incarnation of a sharded actor started the timer. */
+  isInherited = false
 
   constructor(cell: ActorCell, key: string, message: unknown) {
     this.cell = cell
