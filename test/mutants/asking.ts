@@ -212,7 +212,7 @@ export const askingMutants: readonly Mutant[] = [
   },
   {
     name: 'an entity that could not start counts as gone for good',
-    file: question,
+    file: 'packages/actor/src/runtime/ask/ask-errors.ts',
     search: '      if (returns) break\n',
     replacement: '',
     tests: ['test/sharding/entity-refs'],

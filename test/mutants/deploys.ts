@@ -9,7 +9,7 @@ export const deployMutants: readonly Mutant[] = [
   {
     name: 'app actors: a node declines a singleton during its setup',
     file: 'packages/cluster/src/singleton/cluster-singleton.ts',
-    search: "else if (known !== undefined || appSetups.get(cluster.system) === 'Ended')",
+    search: "else if (known !== undefined || NodeStart.get(cluster.system).appSetup === 'Ended')",
     replacement: 'else',
     tests: ['test/troupe/app/actors'],
   },
@@ -30,7 +30,7 @@ export const deployMutants: readonly Mutant[] = [
   {
     name: 'app actors: behaviors do not wait for setup',
     file: 'packages/sharding/src/cluster-sharding.ts',
-    search: "appSetups.get(this.#cluster.system) === 'Running'",
+    search: "NodeStart.get(this.#cluster.system).appSetup === 'Running'",
     replacement: 'false',
     tests: ['test/troupe/app/actors'],
   },

@@ -8,7 +8,11 @@ const heap = 'packages/actor/src/base/heap.ts'
 const dispatcher = 'packages/actor/src/runtime/system/dispatcher.ts'
 const children = 'packages/actor/src/runtime/cell/children.ts'
 const mailbox = ['test/actor/mailbox', 'test/actor/priority-mailbox']
-const fairness = ['test/actor/dispatcher-fairness', 'test/actor/mailbox', 'src/runtime/system/dispatcher']
+const fairness = [
+  'test/actor/dispatcher-fairness',
+  'test/actor/mailbox',
+  'src/runtime/system/dispatcher',
+]
 
 /** Mailboxes, queues, and who runs next. */
 export const mailboxMutants: readonly Mutant[] = [

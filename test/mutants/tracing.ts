@@ -33,7 +33,7 @@ const TABLE = [
   [
     'a simulated link loses the sender',
     'cluster/src/links/inbound-link',
-    'sendersByFrame.get(frame)',
+    '(frame as TracedFrame).senders',
     'undefined',
     KIT,
   ],

@@ -6,7 +6,9 @@ import { root, sourcesIn } from './repository.ts'
 const sections = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8').split(/^## /m)
 const unions = sourcesIn(['packages', 'apps']).flatMap(({ path, text }) => {
   const union = /export type \w+ErrorCode =(.*(?:\n\s+\|.*)*)/.exec(text)?.[1]
-  const heading = path.replace(/^packages(\/troupe)?/, 'troupe').replace(/\/src|\/[^/]+$/g, '')
+  const heading = path
+    .replace(/^packages(\/troupe)?/, 'troupe')
+    .replace(/\/src|\/base|\/[^/]+$/g, '')
   return union === undefined ? [] : { heading, codes: union.match(/[A-Z_]+/g) ?? [] }
 })
 

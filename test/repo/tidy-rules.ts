@@ -81,6 +81,8 @@ const FORBIDDEN_MEMBERS: ReadonlyMap<string, ReadonlySet<string>> = new Map([
   ['process', new Set(['hrtime', 'nextTick'])],
 ])
 
+const EXPORTED_WEAK_TABLE = /^export (const|let) \w+: Weak(Map|Set)\b/gm
+
 const RANDOM_IMPORTS = new Set([
   'randomBytes',
   'randomUUID',
@@ -111,6 +113,8 @@ function violationsIn(file: SourceFile): string[] {
         report(start, 'default export; give it a name')
     }
   }
+  for (const { index } of isShipped(file) ? file.text.matchAll(EXPORTED_WEAK_TABLE) : [])
+    report(index, 'an exported WeakMap or WeakSet hides state; use a field, parameter or extension')
   if (isShipped(file) && !isEdge(file.path)) checkGlobals(program, report)
   return found
 }

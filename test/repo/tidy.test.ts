@@ -122,6 +122,7 @@ describe('the repository rules in tidy-rules.ts', () => {
       "import { readFile } from 'fs'",
       'fs is the outside world',
     ],
+    ['an exported WeakSet', 'export const seen: WeakSet<object> = new WeakSet()', 'hides state'],
   ])('report a forbidden construct: %s', (_, text, sentence) => {
     const found = at('packages/actor/src/planted.ts', `${text}\n`)
     expect(found).toHaveLength(1)
@@ -190,8 +191,16 @@ describe('the repository rules in tidy-rules.ts', () => {
   })
 
   it.each([
-    ['api/planted.ts', "import type { A } from '../runtime/cell/turn.ts'", 'runtime is not below api'],
-    ['runtime/cell/planted.ts', "import { a } from '../../routing/a.ts'", 'routing is not below runtime'],
+    [
+      'api/planted.ts',
+      "import type { A } from '../runtime/cell/turn.ts'",
+      'runtime is not below api',
+    ],
+    [
+      'runtime/cell/planted.ts',
+      "import { a } from '../../routing/a.ts'",
+      'routing is not below runtime',
+    ],
     ['base/planted.ts', "import { a } from '../index.ts'", 'entries is not below base'],
   ])(
     'report an import that violates the layering inside the actor package (importing file: %s)',

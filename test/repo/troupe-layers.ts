@@ -93,14 +93,18 @@ const ACTOR: Layered = {
   source: 'packages/actor/src/',
   layers: ACTOR_LAYERS,
   entries: Object.fromEntries(
-    ['index', 'spi', 'opentelemetry', 'prometheus', 'text'].map((name) => [`${name}.ts`, 'entries']),
+    ['index', 'spi', 'opentelemetry', 'prometheus', 'text'].map((name) => [
+      `${name}.ts`,
+      'entries',
+    ]),
   ),
 }
 const ROOT = 'the root'
 
 /** Why `from` must not import `to`, if the layers forbid it. Both are paths from the root of the repository. */
 export function layerViolation(from: string, to: string): string | undefined {
-  const project = [ACTOR, AD_SERVER, REPLICATOR].find(({ source }) => from.startsWith(source)) ?? TROUPE
+  const project =
+    [ACTOR, AD_SERVER, REPLICATOR].find(({ source }) => from.startsWith(source)) ?? TROUPE
   const [own, other] = [folderOf(project, from), folderOf(project, to)]
   if (own === undefined || other === undefined || own === other) return undefined
   const unknown = [own, other].find((folder) => rowOf(project, folder) < 0)

@@ -2,7 +2,7 @@ import { type ActorRef, Behaviors } from '@troupe/actor'
 import { DistributedData, LWWMapKey, writeAll } from '@troupe/replicator'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
-import { appSetups } from '@troupe/cluster/spi'
+import { NodeStart } from '@troupe/cluster/spi'
 import { describe, expect, it } from 'vitest'
 import { sized } from '../repo/sized.ts'
 
@@ -28,7 +28,7 @@ function fleet(nodes: string[], seed = 1) {
         return Behaviors.same
       })
     })
-    if (name.startsWith('setup')) appSetups.set(system, 'Running')
+    if (name.startsWith('setup')) NodeStart.get(system).appSetup = 'Running'
     return ClusterSharding.get(system).start(type, { role: 'host' })
   }
   const cluster = new TestCluster({

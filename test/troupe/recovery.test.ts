@@ -1,5 +1,5 @@
 import { TestCluster } from '@troupe/testkit/cluster'
-import { rosters } from '@troupe/testkit/spi'
+import { internalsOf } from '@troupe/testkit/spi'
 import { pino } from 'pino'
 import { actor, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, type Logger, request } from 'troupe/actor'
@@ -156,7 +156,7 @@ it.each([
     })
     onTestFinished(() => cluster.stop())
     cluster.network.partition(['a'], ['b'])
-    rosters.get(cluster.world)!.serve = () => new Promise(() => {})
+    internalsOf(cluster.world).roster!.serve = () => new Promise(() => {})
     for (let i = 0; i < 6; i++) {
       const resume = cluster.nodes[0].pause()
       await cluster.clock.advance(turnMs)

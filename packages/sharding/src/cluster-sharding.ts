@@ -1,7 +1,7 @@
 import type { ActorSystem, Extension } from '@troupe/actor'
 import { checkKnownOptions, MetricSources } from '@troupe/actor/spi'
 import { Cluster, type Lease, type UniqueAddress } from '@troupe/cluster'
-import { appSetups, DeadRef, differingOptions, registerWireValue } from '@troupe/cluster/spi'
+import { DeadRef, differingOptions, NodeStart, registerWireValue } from '@troupe/cluster/spi'
 import { DistributedData } from '@troupe/replicator'
 import { leastShards } from './allocation/least-shards.ts'
 import type { AllocationStrategy } from './allocation/shard-allocation.ts'
@@ -170,7 +170,8 @@ export class ClusterSharding {
       settings,
       role,
       isHosting,
-      awaitsSetup: appSetups.get(this.#cluster.system) === 'Running' || options.standby === true,
+      awaitsSetup:
+        NodeStart.get(this.#cluster.system).appSetup === 'Running' || options.standby === true,
       givesBackShards: options.standby === true,
       finishing: options.finishing,
       coordinatorRole,

@@ -1,6 +1,6 @@
 /** Internal API for the `troupe` package. It may change in any release. */
 export { MemoryLeases } from './cluster/memory-lease.ts'
-export { MemoryRoster, rosters } from './cluster/memory-roster.ts'
+export { MemoryRoster } from './cluster/memory-roster.ts'
 export { matcherOf, MessageLog } from './cluster/message-log.ts'
 export { startOutsideSystem } from './cluster/outside-system.ts'
 export { nameOf } from './cluster/message-text.ts'

@@ -1,4 +1,3 @@
-import { injectedDelayMs } from '@troupe/cluster/spi'
 import { pino } from 'pino'
 import { actor, type AppSettings, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
@@ -314,7 +313,8 @@ it.each([false, true])(
 
 it('a new shard coordinator takes over even if the injected network delay exceeds the sharding retry interval', async () => {
   await using t = await testApp(app, { sharding: { retryMs: 100 } })
-  for (const { system } of t.nodes) injectedDelayMs.set(system.platform.network!, 400)
+  for (const { system } of t.nodes)
+    Object.assign(system.platform.network!, { injectedDelayMs: 400 })
   t.network.delay(400)
   await t.nodes[0].leave()
   expect(await t.client.counter('x').add()).toBe(1)

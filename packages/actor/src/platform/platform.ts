@@ -137,6 +137,12 @@ export interface Network {
    * @internal
    */
   readonly isPrivate?: boolean
+  /**
+   * The longest delay that `troupe node slow` has put on any link of a local cluster, in milliseconds.
+   *
+   * @internal
+   */
+  readonly injectedDelayMs?: number
 }
 
 /** Accepts links until it is closed. */

@@ -4,7 +4,7 @@ import { clusterError } from '../errors.ts'
 import { isAddress } from '../node-address.ts'
 import { ContactPoints } from './contact-points.ts'
 import type { Discovery } from './discovery.ts'
-import { ipv6Lookups } from './dual-stack.ts'
+import { type Addresses, withIpv6 } from './dual-stack.ts'
 
 /** Options of {@link bootstrapSeeds}. Times are in milliseconds. */
 export interface BootstrapOptions {
@@ -47,11 +47,7 @@ export async function bootstrapSeeds(
     } else {
       failure = ''
       const seeds = contacts.onLookupResult(addresses, clock.monotonicMs())
-      if (seeds !== undefined) {
-        const ipv6 = ipv6Lookups.get(addresses)
-        if (ipv6 !== undefined) ipv6Lookups.set(seeds, ipv6)
-        return seeds
-      }
+      if (seeds !== undefined) return withIpv6(seeds, addresses.ipv6)
     }
     await sleep(system, intervalMs)
   }
@@ -82,7 +78,7 @@ function lookupWithTimeout(
   system: ActorSystem,
   discovery: Discovery,
   timeoutMs: number,
-): Promise<readonly string[] | string> {
+): Promise<Addresses | string> {
   return new Promise((resolve) => {
     const { timers } = system.platform
     const timer = timerTask(() => resolve(`no response within ${timeoutMs} ms`))

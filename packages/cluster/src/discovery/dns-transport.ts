@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { clusterError } from '../errors.ts'
 import { formatAddress } from '../node-address.ts'
 import type { Discovery } from './discovery.ts'
-import { ipv6Lookups } from './dual-stack.ts'
+import { withIpv6 } from './dual-stack.ts'
 import { searchList } from './search-list.ts'
 
 /** The DNS queries that {@link dnsDiscovery} makes. */
@@ -54,8 +54,7 @@ export function dnsDiscovery(options: DnsDiscoveryOptions): Discovery {
     const found = await addressesOf(servers.resolve4(fullName))
     if (family === 4) return found
     if (found.length === 0) return lookupIpv6()
-    ipv6Lookups.set(found, { subject: `the AAAA records of ${fullName}`, lookup: lookupIpv6 })
-    return found
+    return withIpv6(found, { subject: `the AAAA records of ${fullName}`, lookup: lookupIpv6 })
   }
   return {
     subject: `the DNS name ${name}${port === undefined ? ' (SRV)' : ''}`,

@@ -1,11 +1,14 @@
 import { TracedContext } from '@troupe/actor/spi'
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
 
-/** A message's metadata: bytes in its frame or, in a simulation, its traced sender (see `sendersByFrame`). */
+/** A message's metadata: bytes in its frame or, in a simulation, its traced sender (see `TracedFrame`). */
 export type MessageContext = Uint8Array | TracedContext
 
-/** The senders of the messages in a frame, by position. A simulated link delivers the very object that was sent. */
-export const sendersByFrame: WeakMap<Uint8Array, readonly TracedContext[]> = new WeakMap()
+/** A frame's bytes. A simulated link delivers the very object that was sent, so the field arrives too. */
+export interface TracedFrame extends Uint8Array {
+  /** The senders of the frame's messages, by position. Set only while messages are traced. */
+  senders?: readonly TracedContext[]
+}
 
 /**
  * Packs many messages into one frame.
@@ -18,7 +21,7 @@ export class BatchWriter {
   #targetNumbers = new Map<string, number>()
   /** Messages in the batch so far. */
   count = 0
-  /** Each message's traced sender, for `sendersByFrame`. */
+  /** Each message's traced sender, for `TracedFrame`. */
   senders: TracedContext[] | undefined = undefined
 
   get bytes(): number {

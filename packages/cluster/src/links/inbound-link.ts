@@ -13,7 +13,7 @@ import {
 import { FrameVerifier } from '../security/secure-frames.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
 import { mayClaimAddress } from '../transport/attested-link.ts'
-import { BatchReader, sendersByFrame } from './batch.ts'
+import { BatchReader, type TracedFrame } from './batch.ts'
 import { type LinkEnvironment, reportRefusedLink } from './environment.ts'
 import { DecodeFailureLimit } from './decode-failure-limit.ts'
 import {
@@ -198,7 +198,7 @@ export class InboundLink {
       // On a loaded link, waiting for the other frames of this event loop iteration gives larger batches.
       if (this.#wasSingleMessageFrame) this.#delivery.onIo()
       const before = reader.count
-      reader.read(opened, sendersByFrame.get(frame))
+      reader.read(opened, (frame as TracedFrame).senders)
       this.#wasSingleMessageFrame = reader.count === before + 1
     } catch (error) {
       this.#refuseMalformed(error)

@@ -1,9 +1,5 @@
-import type { ActorSystem } from '@troupe/actor'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import type { KnownServices, ServicesVersion } from './known-services.ts'
-
-/** The systems that have not yet learned the other members' service registrations, and so are not ready. */
-export const lacksServices: WeakSet<ActorSystem> = new WeakSet()
 
 /**
  * A pure state machine that decides when a new member has all the service registrations known to the peers that it

@@ -1,6 +1,6 @@
 import type { ActorRef, ActorSystem, Behavior, Extension } from '@troupe/actor'
 import { addShutdownStep, captureTrace, checkName, checkKnownOptions } from '@troupe/actor/spi'
-import { appSetups, startWhenAppReady } from '../app-setups.ts'
+import { NodeStart } from '../node-start.ts'
 import { Cluster } from '../cluster.ts'
 import { differingOptions } from '../differing-options.ts'
 import { clusterError, ClusterError } from '../errors.ts'
@@ -77,7 +77,7 @@ export class ClusterSingleton {
     cluster.remoting.register(searchProtocol, (from, name) => {
       const known = this.#singletons.get(name)
       if (known?.manager !== undefined) this.#dispatch(from, { name, message: { type: 'WhereIs' } })
-      else if (known !== undefined || appSetups.get(cluster.system) === 'Ended')
+      else if (known !== undefined || NodeStart.get(cluster.system).appSetup === 'Ended')
         this.#declineToHost(from, name)
     })
   }
@@ -174,7 +174,9 @@ export class ClusterSingleton {
       location,
     })
     if (manager !== undefined)
-      startWhenAppReady(system, manager, () => this.#handOverAtExit(name, manager, stopTimeoutMs))
+      NodeStart.get(system).startWhenAppReady(manager, () =>
+        this.#handOverAtExit(name, manager, stopTimeoutMs),
+      )
     this.#flushAtExit(name, proxy as ActorRef<FlushRequest>)
     return proxy as ActorRef<M>
   }

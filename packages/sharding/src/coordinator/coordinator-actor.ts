@@ -1,12 +1,11 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
 import {
-  appSetups,
   configDifferences,
   describeDifferences,
   isOutsideRoster,
   nodeKey,
-  injectedDelayMs,
+  NodeStart,
 } from '@troupe/cluster/spi'
 import { guardedAllocation } from '../allocation/guarded-allocation.ts'
 import type { Environment } from '../environment.ts'
@@ -117,8 +116,7 @@ class CoordinatorDriver {
     this.#status = status
     const { network } = context.system.platform
     // Add the network delay that `troupe dev` injects, which can exceed `retryMs`.
-    const timeoutMs = (): number =>
-      2 * (settings.retryMs + ((network && injectedDelayMs.get(network)) ?? 0))
+    const timeoutMs = (): number => 2 * (settings.retryMs + (network?.injectedDelayMs ?? 0))
     this.#homesStore = new ReplicatedHomes(data, type.name, timeoutMs)
     this.#removedNodes = new RemovedNodes(cluster.settings.stableAfterMs)
     this.#election = new CoordinatorElection(cluster.self, (node) => isMember(cluster.state, node))
@@ -296,7 +294,7 @@ class CoordinatorDriver {
   }
 
   get #isInSetup(): boolean {
-    return appSetups.get(this.#env.cluster.system) === 'Running'
+    return NodeStart.get(this.#env.cluster.system).appSetup === 'Running'
   }
 
   /** Ends the margin one retry after `setup`. By then, other nodes in `setup` know of a ready host, and take no shards. */

@@ -4,13 +4,12 @@ import { Cluster, type ClusterSettings } from '@troupe/cluster'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
 import type { TestProbe } from '../test-probe.ts'
-import { rosters } from './memory-roster.ts'
 import { type DiskTrouble, SimulatedDisk } from './simulated-disk.ts'
 import type { Undo } from './simulated-network.ts'
 import type { Machine, SimulatedPlatform } from './simulated-platform.ts'
 import { messageTrace, traceLogger } from './trace.ts'
 import { WALL_START_MS, WallClock } from './wall-clock.ts'
-import { type World } from './world.ts'
+import { internalsOf, type World } from './world.ts'
 
 /** The configuration of simulated nodes. */
 export interface SimulatedNodeOptions {
@@ -168,7 +167,7 @@ export class SimulatedNode implements Machine {
     const travel = (): Promise<void> =>
       new Promise((resolve) => platform.timers.start(timerTask(resolve), this.#storeMs))
     const cluster = await Cluster.start(system, {
-      arbiter: rosters.get(this.#world)?.arbiterOf(this.name, travel),
+      arbiter: internalsOf(this.#world).roster?.arbiterOf(this.name, travel),
       ...(typeof settings === 'function' ? settings(this) : settings),
       host: this.name,
       port: PORT,

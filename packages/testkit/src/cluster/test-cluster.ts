@@ -4,7 +4,7 @@ import { types } from 'node:util'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
 import { hasArbiterByDefault } from './default-arbiter.ts'
-import { MemoryRoster, rosters } from './memory-roster.ts'
+import { MemoryRoster } from './memory-roster.ts'
 import type { MessageTools } from './message-types.ts'
 import { setupOf, type SimulatedNetwork } from './simulated-network.ts'
 import { addressOf, SimulatedNode, type SimulatedNodeOptions } from './simulated-node.ts'
@@ -124,7 +124,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     ) as unknown as Nodes
     const { arbiter = hasArbiterByDefault(this.nodes, options) } = options
     if (typeof arbiter === 'function' ? arbiter(seed) : arbiter === true) {
-      rosters.set(world, new MemoryRoster())
+      internalsOf(world).roster = new MemoryRoster()
       setupOf(world.network).retransmits = true
     } else seeds.push(...names.slice(0, SEEDS_MAX).map(addressOf))
     const tools = world.messages.tools(

@@ -14,7 +14,7 @@ import {
   SystemMessage,
 } from '@troupe/actor/spi'
 import { ClusterSingleton } from '@troupe/cluster'
-import { startWhenAppReady } from '@troupe/cluster/spi'
+import { NodeStart } from '@troupe/cluster/spi'
 import type { ActorDefinition } from '../api/actor.ts'
 import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
@@ -70,7 +70,7 @@ export function startActors(
     actor.dispatcher.appActors.add(actor)
     // Messages can arrive while the actor waits for its start.
     if (mailboxCapacity !== undefined) limitMailbox(actor, mailboxCapacity)
-    startWhenAppReady(system, ref, () => local.push(actor))
+    NodeStart.get(system).startWhenAppReady(ref, () => local.push(actor))
   }
   const { coordinatedShutdown: shutdown } = system
   // Shutdown step 1 runs after singletons stop (step 0) and before the replicator's last writes (step 2).

@@ -2,7 +2,7 @@ import type { ActorRef, ActorSystem } from '@troupe/actor'
 import type { EntityRef, EntityType } from '@troupe/sharding'
 import { type ActorDefinition, isActorDefinition } from '../api/actor.ts'
 import { type App, type AppNode, type EntityClient, listingsOf, typeOfEntry } from '../api/app.ts'
-import { depsBySystem } from '../api/deps.ts'
+import { AppDeps } from '../api/deps.ts'
 import {
   type CallOptions,
   Definition,
@@ -85,7 +85,7 @@ export function refOf(
   options?: CallOptions,
 ): unknown {
   const find = directoryAt(where)
-  if (find === undefined && where?.system instanceof Object && !depsBySystem.has(where.system))
+  if (find === undefined && where?.system instanceof Object && depsAt(where) === undefined)
     throw new TroupeError(
       'INVALID_SETTING',
       `refOf needs an app, and the actor system ${where.system.name} runs none, as under ActorTestKit. Test this actor with testApp, which can list a stub in place of ${definition?.name}, or pass the ref to the behavior as an argument`,
@@ -116,13 +116,28 @@ interface Named {
 
 export type Directory = (definition: Named, id?: string, options?: CallOptions) => object
 
+const DIRECTORY: unique symbol = Symbol('directory')
+
+interface DirectoryHolder {
+  readonly [DIRECTORY]?: Directory
+}
+
 /**
- * Each node's `Directory` (its implementation of `refOf`), keyed by its actor system, `deps` object or `testApp` node.
+ * Stores a node's `Directory` (its implementation of `refOf`) in a field of its `deps` object, which contexts, entities
+ * and tasks all reach. A `testApp` node holds its own. The field is not enumerable, because the app sees the object.
  */
-export const directories: WeakMap<object, Directory> = new WeakMap()
+export function setDirectory(holder: object, directory: Directory): void {
+  Object.defineProperty(holder, DIRECTORY, { value: directory })
+}
 
 export function directoryAt(where: Where): Directory | undefined {
-  return directories.get(where) ?? directories.get(where?.system ?? (where?.deps as object))
+  return (where as DirectoryHolder | undefined)?.[DIRECTORY] ?? depsAt(where)?.[DIRECTORY]
+}
+
+/** `where` comes from the app, and may be anything in JavaScript. */
+function depsAt(where: Where | undefined): DirectoryHolder | undefined {
+  const system = where?.system ?? (where as Partial<ActorSystem> | undefined)
+  return (system?.extension?.(AppDeps) ?? where?.deps) as DirectoryHolder | undefined
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { ActorSystem } from '@troupe/actor'
+import type { ActorSystem, Extension } from '@troupe/actor'
 import { TroupeError } from '../errors.ts'
 
 /**
@@ -7,10 +7,14 @@ import { TroupeError } from '../errors.ts'
  * @typeParam Deps - The app's dependency types, unchecked.
  */
 export function depsOf<Deps>(system: ActorSystem): Deps {
-  const deps = depsBySystem.get(system)
+  const deps = system.extension?.(AppDeps)
   if (deps !== undefined) return deps as Deps
   const message = `actor system ${system.name} runs no app; start it with start, testApp or the troupe command`
   throw new TroupeError('INVALID_SETTING', message)
 }
 
-export const depsBySystem: WeakMap<ActorSystem, object> = new WeakMap()
+/** The `deps` object that a node registers when it starts its app. Undefined in a system without an app. */
+export const AppDeps: Extension<object | undefined> = {
+  name: 'troupe-app-deps',
+  create: () => undefined,
+}

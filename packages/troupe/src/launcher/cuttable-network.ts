@@ -7,6 +7,7 @@ import { DelayedLink } from './delayed-link.ts'
  * partition needs a `cut` on both sides.
  */
 export class CuttableNetwork implements Network {
+  injectedDelayMs = 0
   readonly #network = webSocketNetwork()
   readonly #dialled = new Map<DelayedLink, number>()
   #isCut: (port: number) => boolean = () => false

@@ -3,7 +3,7 @@ import { addShutdownStep, checkKnownOptions } from '@troupe/actor/spi'
 import type { ShutdownTurn } from '@troupe/actor'
 import { replicatorOf } from '@troupe/replicator/spi'
 import type { App } from '../api/app.ts'
-import { depsBySystem } from '../api/deps.ts'
+import { AppDeps } from '../api/deps.ts'
 import type { NodeContext } from '../api/node-context.ts'
 import { STOP_GRACE_MS, type TaskRuns } from '../entity/tasks/task-runs.ts'
 import { TroupeError } from '../errors.ts'
@@ -33,7 +33,7 @@ export async function createDeps(
   const { system, deps } = node
   const factories = (node.app.deps ?? {}) as Record<string, (node: NodeContext) => unknown>
   checkKnownOptions(replaced, factories, TroupeError)
-  depsBySystem.set(system, Object.assign(deps, replaced))
+  system.registerExtension(AppDeps, Object.assign(deps, replaced))
   const addDisposer = disposersOf(node, Object.keys(factories).length)
   for (const [index, [name, create]] of Object.entries(factories).entries()) {
     if (Object.hasOwn(replaced, name)) continue

@@ -1,6 +1,6 @@
 /** The wait of a starting node for its cluster, and the reports of what a start is missing. */
 import { type Cluster, ClusterError } from '@troupe/cluster'
-import { joinProblem, lacksServices } from '@troupe/cluster/spi'
+import { joinProblem, NodeStart } from '@troupe/cluster/spi'
 import type { Persistence } from '@troupe/persistence'
 import type { DistributedData } from '@troupe/replicator'
 import { replicatorOf } from '@troupe/replicator/spi'
@@ -28,7 +28,9 @@ function missingForApp({ cluster, data }: Node): Missing | undefined {
   const problem = joinProblem(cluster)
   if (problem !== undefined) return { what: JOIN, reason: problem }
   if (data.isComplete)
-    return lacksServices.has(cluster.system) ? { what: 'the services of its peers' } : undefined
+    return NodeStart.get(cluster.system).lacksServices
+      ? { what: 'the services of its peers' }
+      : undefined
   const awaited = replicatorOf(data).members.awaitedPeers.join(', ') || 'its stored copy'
   const reason = data.health.reason ?? `the state of ${awaited} has not arrived`
   return { what: 'the replicated data', reason }

@@ -3,7 +3,7 @@ import { timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { TestKitError } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
-import { internalsOf, MemoryStore, rosters } from '@troupe/testkit/spi'
+import { internalsOf, MemoryStore } from '@troupe/testkit/spi'
 import type { App } from '../api/app.ts'
 import { type NodeOptions, RunningNode } from '../node/running-node.ts'
 import { isClusterMissed } from '../node/start-wait.ts'
@@ -60,7 +60,7 @@ export async function virtualBackend(
   const { world, network } = cluster
   internalsOf(world).sockets.blockedMs = BLOCKED_MS
   const random = cluster.random('store')
-  const roster = rosters.get(world)
+  const { roster } = internalsOf(world)
   const store = new TestStore(opened, random, roster)
   store.after = (ms, happen) => world.after(ms, happen)
   const slots = roster && new SlotKeys()
