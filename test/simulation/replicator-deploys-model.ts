@@ -1,5 +1,5 @@
 import type { Random } from '@troupe/actor'
-import { type Crdt, encodeState, type LWWMap } from '@troupe/crdt'
+import { type Crdt, encodeState, GCounter, type LWWMap, mergeState } from '@troupe/crdt'
 import {
   BoundedCounterKey,
   DistributedData,
@@ -43,6 +43,7 @@ export class ShopModel {
   #views = 0
   #deviceViews = 0
   #sold = 0
+  #hasRestoredBlindly = false
 
   /** `other`: a further model, which works and is checked together with this one. */
   constructor(cluster: TestCluster, other: Model) {
@@ -127,7 +128,19 @@ export class ShopModel {
    * expire again.
    */
   restoredBlindly(node: SimulatedNode): void {
+    this.#hasRestoredBlindly = true
     for (const name of dataOf(node).keys()) this.#expired.delete(name)
+  }
+
+  /**
+   * A cluster that runs on a stale copy can take over counts that another leader has taken over too. The counter then
+   * keeps both transfers, and so the ids in them, to cancel the duplicate.
+   */
+  #mustKeep(value: Crdt | undefined, id: string): boolean {
+    if (!this.#hasRestoredBlindly || !(value instanceof GCounter)) return false
+    const copy = new GCounter({ id: 'copy' })
+    mergeState(copy, encodeState(value))
+    return !copy.activeReplicas().includes(id) && !copy.forget(id)
   }
 
   richest(nodes: readonly SimulatedNode[]): SimulatedNode {
@@ -178,7 +191,7 @@ export class ShopModel {
         const key = { name, type }
         const state = new TextDecoder().decode(encodeState(data.read<Crdt>(key) as Crdt))
         expect(
-          departed.filter((id) => state.includes(id)),
+          departed.filter((id) => state.includes(id) && !this.#mustKeep(data.read<Crdt>(key), id)),
           `departed replicas in ${name}`,
         ).toEqual([])
       }
