@@ -81,6 +81,35 @@ describe('the recipes in docs/recipes, under injected faults', async () => {
     },
   )
 
+  const hold = await manualApp('recipes/', 'async endHold(self')
+  survives(
+    'the hold recipe sells a confirmed hold, and releases every other',
+    hold.app,
+    {},
+    async (t: Untyped, faults) => {
+      const order = (id: string) => t.client.order(id, PATIENT)
+      const stock = t.client.stock('mug', PATIENT)
+      await stock.add(7)
+      await faults.pause()
+      await order('sold').place('mug', 1)
+      await t.clock.until(async () => (await order('sold').status()) === 'held', '10m')
+      await order('sold').confirm()
+      await faults.pause()
+      await order('refused').place('mug', 8)
+      await order('expired').place('mug', 2)
+      faults.enough()
+      await order('cancelled').place('mug', 4)
+      await order('cancelled').cancel()
+      await faults.end()
+      expect(await stock.get()).toEqual({ available: 4, held: 2 })
+
+      await t.clock.advance('16m')
+      for (const id of ['sold', 'refused', 'expired', 'cancelled'])
+        expect(await order(id).status()).toBe(id)
+      expect(await stock.get()).toEqual({ available: 6, held: 0 })
+    },
+  )
+
   const limiter = await manualApp('recipes/', "entity('bucket'")
   survives(
     'the rate limiter recipe enforces its limit and deletes an idle key',
