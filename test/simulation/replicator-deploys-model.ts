@@ -138,7 +138,7 @@ export class ShopModel {
    */
   #mustKeep(value: Crdt | undefined, id: string): boolean {
     if (!this.#hasRestoredBlindly || !(value instanceof GCounter)) return false
-    const copy = new GCounter({ id: 'copy' })
+    const copy = GCounter.create({ id: 'copy' })
     mergeState(copy, encodeState(value))
     return !copy.activeReplicas().includes(id) && !copy.forget(id)
   }
