@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import { pageOf } from '../pages.mjs'
+import './search-term.mjs'
 
 const index = readFileSync(new URL('../../../docs/README.md', import.meta.url), 'utf8')
 /** Each section of docs/README.md, with the first link of each row of its table. */
@@ -17,11 +18,26 @@ const sidebar = index
     })),
   }))
 
-/** Ranks the guides above look-up pages, and those above pages for contributors. The browser gets only its text. */
+/** Ranks the guides above look-up pages, and those above pages for contributors. */
 function boostDocument(id) {
+  if (/^\/docs\/(README|upgrading|recipes\/recipes)\./.test(id)) return 0.5
   if (/^\/docs\/[^/]+$/.test(id)) return 1.5
   if (/^\/(docs\/reference\/|api-names)/.test(id)) return 0.7
   return /^\/(docs\/(?!internals\/)|#|index)/.test(id) ? 1 : 0.1
+}
+
+/** The browser gets only the text of these functions, so they cannot use an import. */
+const miniSearch = {
+  options: { processTerm: (word) => globalThis.searchTermOf(word) },
+  searchOptions: {
+    boostDocument,
+    boost: { title: 4, text: 2, titles: 2 },
+    // Only the word that is being typed is incomplete, and a short word is one typing error away from many others.
+    prefix: (_, i, terms) => i === terms.length - 1,
+    fuzzy: (term) => term.length > 5 && 0.15,
+    // By default, a section of one sentence outranks the guide that explains its subject.
+    bm25: { k: 1.2, b: 0.4, d: 0.5 },
+  },
 }
 
 export default {
@@ -70,7 +86,7 @@ export default {
     ],
     search: {
       provider: 'local',
-      options: { detailedView: true, miniSearch: { searchOptions: { boostDocument } } },
+      options: { detailedView: true, miniSearch },
     },
   },
   vite: { build: { chunkSizeWarningLimit: 3_000 } },

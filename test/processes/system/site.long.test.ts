@@ -4,6 +4,7 @@ import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { root } from '../../repo/repository.ts'
 import { chromiumPath, launchChromium } from '../support/chromium.ts'
+import { QUESTIONS } from './site-questions.ts'
 import { program } from '../support/troupe-command.ts'
 
 const dist = join(root, 'scripts/site/dist')
@@ -79,6 +80,27 @@ describe.skipIf(chromiumPath === undefined)('the site of npm run docs', () => {
       expect(first.filter((link) => !/^\/(docs\/(?!internals)|api-names|#)/.test(link))).toEqual([])
     },
   )
+
+  it("puts a right page first for at least 17 of a newcomer's 20 questions", async () => {
+    const missed: string[] = []
+    for (const [question, ...pages] of QUESTIONS) {
+      const [first] = await search(question)
+      if (!pages.some((name) => first!.startsWith(`/docs/${name}.html`)))
+        missed.push(`${question}: ${first}`)
+    }
+    expect(QUESTIONS.length - missed.length, missed.join('\n')).toBeGreaterThanOrEqual(17)
+  }, 240_000)
+
+  it.each([390, 1280, 1920])('hides no code in a window of %i pixels', async (width) => {
+    await page.setViewportSize({ width, height: 800 })
+    await page.goto(`${url}/docs/one-page.html`)
+    const hidden = await page
+      .locator('.vp-doc pre')
+      .evaluateAll((all) => all.map((pre) => pre.scrollWidth - pre.clientWidth))
+    await page.setViewportSize({ width: 1280, height: 720 })
+
+    expect(new Set(hidden)).toEqual(new Set([0]))
+  })
 
   it('finds an exported name, and leads to its API page and back', async () => {
     expect(await search('writeMajorityPlus')).toContain('/api-names.html#writemajorityplus')

@@ -1,5 +1,7 @@
 import DefaultTheme from 'vitepress/theme'
+import '../search-term.mjs'
 import Diagram from './Diagram.vue'
+import './wide-code.css'
 
 export default {
   extends: DefaultTheme,

@@ -1,0 +1,23 @@
+/** Questions of a newcomer, each with the pages under `docs/` that answer it. Model-labelled. */
+export const QUESTIONS: readonly (readonly [question: string, ...pages: string[]])[] = [
+  ['how do I install troupe', 'install'],
+  ['how do I start three nodes on my laptop', 'one-page', 'local-cluster'],
+  ['how to test a network partition', 'one-page', 'testing-apps'],
+  ['run a job every night', 'recipes/scheduling'],
+  ['how do I add a field to an existing entity', 'entities/changing'],
+  ['deploy to kubernetes', 'operating/deployment'],
+  ['what happens when an actor throws an error', 'runtime/supervision', 'actors', 'sharding'],
+  ['how do I call an entity from another entity', 'entities'],
+  ['avoid charging a customer twice', 'recipes/payments', 'entities/idempotency-keys'],
+  ['push updates to the browser', 'entities/live', 'recipes/clients'],
+  ['how can I search entities by a field', 'entities/indexes'],
+  ['back up and restore the data', 'operating/backup'],
+  ['use it with express', 'http', 'one-page', 'operating/hosts'],
+  ['mock a dependency in a test', 'testing-apps', 'recipes/tests'],
+  ['rate limiting', 'recipes/scheduling'],
+  ['what is the difference between an actor and an entity', 'choosing'],
+  ['prometheus metrics and alerts', 'operating/monitoring', 'reference/metrics'],
+  ['long running background job', 'entities/tasks', 'recipes/background-work'],
+  ['share a counter between all nodes', 'replicated-data'],
+  ['authenticate users and check permissions', 'entities/live', 'http'],
+]
