@@ -1,3 +1,4 @@
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { encodeState, formatDigest, type Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
@@ -234,6 +235,30 @@ describe('an LWWMap of growing size', () => {
       expect(seen).toEqual(['k0', 'k2', 'new'])
     },
   )
+
+  it('iterates in the order of a Map, with random writes before and between the steps', async () => {
+    const write = fc.tuple(fc.constantFrom('put', 'put', 'remove'), fc.nat({ max: 7 }))
+    const turns = fc.array(fc.array(write, { maxLength: 4 }), { minLength: 2 })
+
+    await fc.assert(
+      fc.asyncProperty(turns, async (all) => {
+        const { a } = fixture()
+        const model = new Map<string, number>()
+        const [entries, expected] = [a.entries(), model.entries()]
+        for (const [turn, writes] of all.entries()) {
+          for (const [type, key] of writes) {
+            if (type === 'put') a.put(`k${key}`, turn)
+            else a.remove(`k${key}`)
+            if (type === 'put') model.set(`k${key}`, turn)
+            else model.delete(`k${key}`)
+          }
+          expect(entries.next()).toEqual(expected.next())
+          expect([...a.entries()]).toEqual([...model])
+        }
+      }),
+      { seed: 1, numRuns: 300 },
+    )
+  })
 
   it('visits each entry once when entries are added during the iteration', () => {
     const { a } = fixture()
