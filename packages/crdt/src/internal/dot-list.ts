@@ -25,7 +25,9 @@ export abstract class DotList extends Dotted {
   protected get own(): readonly Dot[] {
     const [only] = this.dots
     if (this.dots.length === 1 && only !== undefined && this.store.isOwn(only)) return this.dots
-    return this.dots.filter((dot) => this.store.isOwn(dot)).sort((a, b) => a.from - b.from)
+    const own = this.dots.filter((dot) => this.store.isOwn(dot))
+    // Sorting is slow even for one element, which is the usual case.
+    return own.length > 1 ? own.sort((a, b) => a.from - b.from) : own
   }
 
   /** Adds `value` and removes `superseded`. */
