@@ -221,3 +221,21 @@ it('ReplicaTable merges a state written by a standalone GCounter', () => {
   expect(table.merge('views', 'GCounter', writer.finish(), 0)).toBe('Changed')
   expect(table.find('views')?.value?.toJSON()).toBe(5)
 })
+
+describe('ReplicaTable.entriesWithPrefix', () => {
+  it('follows the keys that are added, deleted, dropped and created again in a large table', () => {
+    const { table } = tableOf('A')
+    const add = (name: string) =>
+      table.update(GCounterKey.create(name), (n: GCounter) => n.increment(), 0)
+    const found = () => table.entriesWithPrefix('room-7/').map(({ name }) => name.slice(7))
+    for (let i = 0; i < 1_500; i++) add(`room-${i % 500}/${1_500 - i}`)
+    expect(found()).toEqual(['1493', '993', '493'])
+
+    table.expire(table.find('room-7/1493') as Entry)
+    table.remove('room-7/493')
+    table.delete('room-7/unseen', 0)
+    add('room-7/1493')
+
+    expect(found()).toEqual(['993', 'unseen', '1493'])
+  })
+})
