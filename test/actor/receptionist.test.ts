@@ -400,17 +400,15 @@ describe('a receptionist linked to a cluster', () => {
     await kit.settle()
 
     const { receptionist, observer } = await linked(kit)
-    await observer.expectMessage({ type: 'LocalServices', name: 'ping', instances: [first] })
+    const expectChange = (added: ActorRef<never>[], removed: ActorRef<never>[]) =>
+      observer.expectMessage({ type: 'LocalServices', name: 'ping', added, removed })
+    await expectChange([first], [])
     receptionist.register(pingKey, second)
-    await observer.expectMessage({
-      type: 'LocalServices',
-      name: 'ping',
-      instances: [first, second],
-    })
+    await expectChange([second], [])
     first.tell({ type: 'Stop' })
-    await observer.expectMessage({ type: 'LocalServices', name: 'ping', instances: [second] })
+    await expectChange([], [first])
     receptionist.deregister(pingKey, second)
-    await observer.expectMessage({ type: 'LocalServices', name: 'ping', instances: [] })
+    await expectChange([], [second])
   })
 
   it('lists remote services, and indicates when only their reachability has changed', async () => {

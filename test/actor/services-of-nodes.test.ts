@@ -31,14 +31,15 @@ type LinkMessage =
 const link = (node: SimulatedNode): Behavior<LinkMessage> =>
   Behaviors.setup((context) => {
     let peers: readonly ActorRef<LinkMessage>[] = []
-    const own = new Map<string, LocalServices>()
+    const own = new Map<string, readonly ActorRef<never>[]>()
     const theirs = new Map<string, Map<string, readonly ActorRef<never>[]>>()
     const receptionist = ReceptionistCore.of(context.system).linkToCluster(
       node.address,
       context.self,
     )
 
-    const tellPeers = ({ name, instances }: LocalServices): void => {
+    const tellPeers = (name: string): void => {
+      const instances = own.get(name) ?? []
       for (const peer of peers)
         peer.tell({ type: 'TheirServices', name, instances, from: context.self })
     }
@@ -53,12 +54,15 @@ const link = (node: SimulatedNode): Behavior<LinkMessage> =>
           case 'Meet':
             peers = message.peers
             for (const peer of peers) context.watch(peer)
-            for (const services of own.values()) tellPeers(services)
+            for (const name of own.keys()) tellPeers(name)
             break
-          case 'LocalServices':
-            own.set(message.name, message)
-            tellPeers(message)
+          case 'LocalServices': {
+            const { name, added, removed } = message
+            const kept = own.get(name)?.filter((ref) => !removed.some((each) => each.equals(ref)))
+            own.set(name, [...(kept ?? []), ...added])
+            tellPeers(name)
             break
+          }
           case 'TheirServices': {
             const { name, from, instances } = message
             const known = theirs.get(name) ?? new Map<string, readonly ActorRef<never>[]>()

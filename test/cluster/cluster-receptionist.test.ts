@@ -84,6 +84,23 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     expect(heard).toEqual(['+', '+a', '+aa', '+a', '+'])
   })
 
+  it('is listed on all nodes in the order of registration, after hundreds of actors have come and gone at once', async () => {
+    await using cluster = await TestCluster.start({ nodes: 3 })
+    const [a] = cluster.nodes
+    const names = Array.from({ length: 300 }, (_, i) => `server-${i}`)
+    const refs = names.map((name) => serveOn(a, name))
+    for (const ref of refs.slice(0, 100)) Receptionist.get(a.system).deregister(pings, ref)
+    for (const ref of refs.slice(200)) ref.tell({ type: 'Stop' })
+    Receptionist.get(a.system).register(pings, refs[0] as ActorRef<Ping>)
+    await cluster.clock.advance('100ms')
+
+    for (const { system } of cluster.nodes) {
+      const listing = await cluster.run(Receptionist.get(system).find(pings, { timeoutMs: 1_000 }))
+      const listed = listing.serviceInstances.map(({ path }) => path.split('/').at(-1))
+      expect(listed).toEqual([...names.slice(100, 200), names[0]])
+    }
+  })
+
   it('is found on a node that joins after the registration', async () => {
     await using cluster = new TestCluster({ nodes: 3 })
     const [a, b, c] = cluster.nodes

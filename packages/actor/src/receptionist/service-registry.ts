@@ -147,17 +147,30 @@ export class ServiceRegistry {
 class Entry {
   readonly localInstances = new Map<unknown, ActorRef<never>>()
   readonly subscribers = new Map<unknown, ActorRef<never>>()
-  remoteInstances: readonly RemoteInstance[] = []
+  #remoteInstances: readonly RemoteInstance[] = []
+  #remoteLists: Lists = NO_LISTS
   #cachedLists: Lists | undefined
 
   instanceLists(): Lists {
     if (this.#cachedLists !== undefined) return this.#cachedLists
     const local = [...this.localInstances.values()]
-    const reachable = this.remoteInstances.filter(({ isReachable }) => isReachable)
+    // Unlike a spread of two arrays, `concat` copies them as blocks.
     return (this.#cachedLists = {
-      reachable: [...local, ...reachable.map(({ ref }) => ref)],
-      all: [...local, ...this.remoteInstances.map(({ ref }) => ref)],
+      reachable: local.concat(this.#remoteLists.reachable),
+      all: local.concat(this.#remoteLists.all),
     })
+  }
+
+  get remoteInstances(): readonly RemoteInstance[] {
+    return this.#remoteInstances
+  }
+
+  set remoteInstances(instances: readonly RemoteInstance[]) {
+    this.#remoteInstances = instances
+    this.#remoteLists = {
+      reachable: instances.filter(({ isReachable }) => isReachable).map(({ ref }) => ref),
+      all: instances.map(({ ref }) => ref),
+    }
   }
 
   invalidateLists(): void {
@@ -170,4 +183,5 @@ interface Lists {
   readonly all: readonly ActorRef<never>[]
 }
 
+const NO_LISTS: Lists = { reachable: [], all: [] }
 const EMPTY = new Entry()

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { UniqueAddress } from '../node-address.ts'
 import {
   FORGOTTEN_MAX,
@@ -35,6 +35,18 @@ function listed(known: KnownServices, name: string): string {
 }
 
 describe('KnownServices', () => {
+  it('lists the local instances once for a delta, however often they have changed', () => {
+    const one = knownBy(a)
+    const list = vi.fn<() => Iterator<ServiceInstance>>(() => [actor('/user/x')].values())
+    for (let i = 0; i < 100; i++)
+      one.setLocalInstances('bank', { length: 1, [Symbol.iterator]: list })
+
+    expect(one.ownDeltasSince(0)).toMatchObject([
+      { to: 100, services: [{ instances: [actor('/user/x')] }] },
+    ])
+    expect(list).toHaveBeenCalledOnce()
+  })
+
   it('propagates the registration and removal of a service, also through a third node', () => {
     const [one, two, three] = [knownBy(a), knownBy(b), knownBy(c)]
     one.setLocalInstances('bank', [actor('/user/x'), actor('/user/y')])

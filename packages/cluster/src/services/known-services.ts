@@ -8,6 +8,11 @@ export interface ServiceInstance {
   readonly uid: number
 }
 
+/** An array of instances, or a view that lists them only when they are sent. */
+export interface Instances extends Iterable<ServiceInstance> {
+  readonly length: number
+}
+
 /** The actors registered under one name on one node, and the version of their last change. */
 export interface NamedServices {
   readonly name: string
@@ -81,8 +86,8 @@ export class KnownServices {
     return this.#digest
   }
 
-  /** Replaces this node's registrations for `name`. */
-  setLocalInstances(name: string, instances: readonly ServiceInstance[]): void {
+  /** Replaces this node's registrations for `name`. Iterates over `instances` only for a delta. */
+  setLocalInstances(name: string, instances: Instances): void {
     const own = this.#nodes.get(this.#selfKey)
     if (own === undefined || (instances.length === 0 && !own.hasInstances(name))) return
     own.setInstances(name, instances)
@@ -196,12 +201,16 @@ export class KnownServices {
   }
 }
 
+interface KeptServices extends Omit<NamedServices, 'instances'> {
+  readonly instances: Instances
+}
+
 /** The registrations of one incarnation of a node. */
 class NodeServices {
   readonly node: UniqueAddress
   isReachable = true
   version = 0
-  #services = new Map<string, NamedServices>()
+  #services = new Map<string, KeptServices>()
   /** The version up to which deregistrations have been pruned. A peer below it needs a full snapshot. */
   #prunedUpToVersion = 0
   #emptyServiceCount = 0
@@ -218,7 +227,7 @@ class NodeServices {
     return this.instances(name).length > 0
   }
 
-  instances(name: string): readonly ServiceInstance[] {
+  instances(name: string): Instances {
     return this.#services.get(name)?.instances ?? []
   }
 
@@ -227,7 +236,7 @@ class NodeServices {
     return [...this.#services.keys()].filter((name) => this.hasInstances(name))
   }
 
-  setInstances(name: string, instances: readonly ServiceInstance[]): void {
+  setInstances(name: string, instances: Instances): void {
     this.#putIfNewer({ name, version: ++this.version, instances })
   }
 
@@ -269,7 +278,7 @@ class NodeServices {
         part = []
         weight = 0
       }
-      part.push(each)
+      part.push({ ...each, instances: [...each.instances] })
       weight += 1 + each.instances.length
     }
     deltas.push({ node: this.node, from, to: this.version, isLast: true, services: part })
@@ -290,7 +299,7 @@ class NodeServices {
   }
 
   /** Stores an entry. Returns false if it is not newer than the known one. */
-  #putIfNewer(services: NamedServices): boolean {
+  #putIfNewer(services: KeptServices): boolean {
     const { name, version, instances } = services
     const before = this.#services.get(name)
     if (before !== undefined && before.version >= version) return false
