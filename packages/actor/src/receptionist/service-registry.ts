@@ -125,15 +125,16 @@ export class ServiceRegistry {
 
   #indexName(identity: unknown, name: string): void {
     const names = this.#namesByRef.get(identity)
-    if (names === undefined) this.#namesByRef.set(identity, new Set([name]))
+    if (names === undefined) this.#namesByRef.set(identity, new Set<string>().add(name))
     else names.add(name)
   }
 
   #unindexNameIfUnused(identity: unknown, name: string, entry: Entry): void {
     if (entry.localInstances.has(identity) || entry.subscribers.has(identity)) return
     const names = this.#namesByRef.get(identity)
-    names?.delete(name)
-    if (names?.size === 0) this.#namesByRef.delete(identity)
+    // Emptying a Set would make V8 rehash it.
+    if (names?.size === 1) this.#namesByRef.delete(identity)
+    else names?.delete(name)
     this.#deleteIfEmpty(name, entry)
   }
 

@@ -18,7 +18,8 @@ export class OwnServices {
    * into a message. The result can be iterated over until the next change of that name, and its length stays.
    */
   apply({ name, added, removed }: LocalServices): Instances {
-    const instances = this.#byName.get(name) ?? new Map<unknown, ServiceInstance>()
+    let instances = this.#byName.get(name)
+    if (instances === undefined) this.#byName.set(name, (instances = new Map()))
     const isNameTooLong = name.length > NAME_LENGTH_MAX
     for (const ref of removed) instances.delete(internal(ref).identity)
     for (const ref of added) {
@@ -27,7 +28,6 @@ export class OwnServices {
       instances.set(local.identity, { path: local.path, uid: local.uid })
     }
     if (instances.size === 0) this.#byName.delete(name)
-    else this.#byName.set(name, instances)
     if (isNameTooLong || instances.size > INSTANCES_MAX) {
       this.#log.warn(
         { name: name.slice(0, NAME_LENGTH_MAX), instances: instances.size, INSTANCES_MAX },
