@@ -25,4 +25,6 @@ function twoDigits(number: number): string {
 // oxlint-disable-next-line typescript/unbound-method -- they are only compared
 const { toJSON, toISOString } = Date.prototype
 /** False if the program replaced one of the methods before it loaded this module. */
-const IS_BUILT_IN = [toJSON, toISOString].every((method) => `${method}`.includes('[native code]'))
+const IS_BUILT_IN = [toJSON, toISOString].every((method) =>
+  method.toString().includes('[native code]'),
+)
