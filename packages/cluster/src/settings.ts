@@ -236,11 +236,16 @@ function arbiterDowning(settings: ClusterSettings): DowningSettings {
   if (seeds.length > 0) refuse('arbiter replaces seeds; set only one of them')
   if (downing !== defaultClusterSettings.downing)
     refuse('downing does not apply when a store is the arbiter; remove it, or join through seeds')
-  if (!(acceptablePauseMs >= 2_000 && acceptablePauseMs < Infinity))
+  if (!isArbiterPause(acceptablePauseMs))
     refuse(
       `acceptablePauseMs must be finite and at least 2000 with an arbiter, got ${acceptablePauseMs}`,
     )
   return { strategy: 'Manual' }
+}
+
+/** Whether an arbiter works with this `acceptablePauseMs`, which is also its node lease. */
+export function isArbiterPause(ms: number): boolean {
+  return ms >= 2_000 && ms < Infinity
 }
 
 function checkMembership(settings: ClusterSettings): void {

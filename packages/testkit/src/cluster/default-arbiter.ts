@@ -1,5 +1,6 @@
 /** Decides whether a test cluster has an arbiter by default. A default must never make valid settings invalid. */
 import type { ClusterSettings } from '@troupe/cluster'
+import { defaultClusterSettings, isArbiterPause } from '@troupe/cluster/spi'
 import type { SimulatedNode, SimulatedNodeOptions } from './simulated-node.ts'
 
 /** Whether the settings choose no other way to join or fail over, and `clusterSettings` accepts an arbiter with them. */
@@ -7,13 +8,9 @@ export function allowsArbiter({
   arbiter,
   seeds,
   downing,
-  acceptablePauseMs = PAUSE_MS_MIN,
+  acceptablePauseMs = defaultClusterSettings.acceptablePauseMs,
 }: Partial<ClusterSettings> = {}): boolean {
-  return (
-    (arbiter ?? seeds ?? downing) === undefined &&
-    acceptablePauseMs >= PAUSE_MS_MIN &&
-    acceptablePauseMs < Infinity
-  )
+  return (arbiter ?? seeds ?? downing) === undefined && isArbiterPause(acceptablePauseMs)
 }
 
 /** Whether every node has settings that allow the arbiter. No node has started yet. */
@@ -33,5 +30,3 @@ export function hasArbiterByDefault(
     return false
   }
 }
-
-const PAUSE_MS_MIN = 2_000

@@ -1,6 +1,7 @@
 import type { ActorSystemOptions } from '@troupe/actor'
 import { checkKnownOptions } from '@troupe/actor/spi'
 import type { ClusterSettings } from '@troupe/cluster'
+import { isArbiterPause } from '@troupe/cluster/spi'
 import type { DurableSettings, ReplicatorSettings } from '@troupe/replicator'
 import { defaultReplicatorSettings } from '@troupe/replicator/spi'
 import type { ShardingSettings } from '@troupe/sharding'
@@ -99,6 +100,16 @@ function kindOf(value: unknown): string {
 export function portableCluster(settings: AppSettings | undefined): Partial<ClusterSettings> {
   const entries = Object.entries(settings?.cluster ?? {})
   return Object.fromEntries(entries.filter(([name]) => !DEPLOYMENT.test(name)))
+}
+
+/**
+ * Returns the cluster settings that a launcher's node takes from the app. It always has an arbiter, so it also leaves out
+ * an `acceptablePauseMs` that only a cluster with seeds accepts.
+ */
+export function launchedCluster(settings: AppSettings | undefined): Partial<ClusterSettings> {
+  const portable = portableCluster(settings)
+  const { acceptablePauseMs: ms = 0, ...others } = portable
+  return ms > 0 && !isArbiterPause(ms) ? others : portable
 }
 
 function isObject(value: unknown): boolean {
