@@ -1,5 +1,12 @@
 import type { Random } from '@troupe/actor'
-import { type Crdt, encodeState, GCounter, type LWWMap, mergeState } from '@troupe/crdt'
+import {
+  type Crdt,
+  encodeState,
+  GCounter,
+  HybridClock,
+  type LWWMap,
+  mergeState,
+} from '@troupe/crdt'
 import {
   BoundedCounterKey,
   DistributedData,
@@ -138,7 +145,7 @@ export class ShopModel {
    */
   #mustKeep(value: Crdt | undefined, id: string): boolean {
     if (!this.#hasRestoredBlindly || !(value instanceof GCounter)) return false
-    const copy = GCounter.create({ id: 'copy' })
+    const copy = GCounter.create(new HybridClock('copy', () => 0))
     mergeState(copy, encodeState(value))
     return !copy.activeReplicas().includes(id) && !copy.forget(id)
   }
