@@ -5,4 +5,9 @@ export type { LmdbTree } from './lmdb-layout.ts'
 export { LmdbPages } from './lmdb-pages.ts'
 export { postgresClientClass } from './postgres-client.ts'
 export { PostgresDatabase, type PostgresPool } from './postgres-database.ts'
-export { postgresFunction, type PostgresLayout, postgresMigrationSql } from './postgres-schema.ts'
+export {
+  needsTuningSql,
+  postgresFunction,
+  type PostgresLayout,
+  postgresMigrationSql,
+} from './postgres-schema.ts'

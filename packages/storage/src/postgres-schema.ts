@@ -5,12 +5,18 @@ export interface PostgresLayout {
   /** PL/pgSQL statements; the first leads to version 1. A released migration never changes. */
   readonly migrations: readonly string[]
   /**
-   * Optional statements that improve performance and drop `index`. They are attempted while `index` exists, if
-   * privileges and locks allow.
+   * Optional, repeatable statements that improve performance, drop `index` and create `newestFunction`. They are
+   * attempted until both are done, if privileges and locks allow.
    */
-  readonly tuning?: { readonly index: string; readonly statements: string }
+  readonly tuning?: Tuning
   /** The privileges that the store needs on each table. The oldest table comes first. */
   readonly tables: Readonly<Record<string, readonly string[]>>
+}
+
+interface Tuning {
+  readonly index: string
+  readonly newestFunction: string
+  readonly statements: string
 }
 
 /** The error class of the package that uses the database. */
@@ -42,7 +48,7 @@ export function postgresMigrationSql(
   Invalid: SettingError,
 ): string {
   const name = quotedName('schema', schema, Invalid)
-  const text = `E'${escapeName(schema, '\\u')}'`
+  const text = textOf(schema)
   const needs = Object.entries({ ...tables, [versionTable]: ['select'] })
   const steps = migrations.map(
     (migration, i) => `
@@ -96,20 +102,24 @@ ${grants}commit;
 }
 
 /** Builds the PL/pgSQL block for `tuning`. Its lock timeout is short, because running nodes queue behind it. */
-export function tuningSql(
-  { index, statements }: NonNullable<PostgresLayout['tuning']>,
-  schema: string,
-  quoted: string,
-): string {
+export function tuningSql(tuning: Tuning, schema: string, quoted: string): string {
   return `
   begin
-    if exists (select from pg_indexes where schemaname = E'${escapeName(schema, '\\u')}' and indexname = '${index}') then
-      set local lock_timeout = '200ms';${statements.replaceAll('SCHEMA', () => quoted)};
+    if ${needsTuningSql(tuning, schema)} then
+      set local lock_timeout = '200ms';
+      perform pg_advisory_xact_lock(hashtext('troupe ' || ${textOf(schema)}));${tuning.statements.replaceAll('SCHEMA', () => quoted)};
       set local lock_timeout = '5s';
     end if;
   exception when insufficient_privilege or lock_not_available or deadlock_detected or undefined_object then
     raise notice 'skipped an optional step that makes writes cheaper: %', sqlerrm;
   end;`
+}
+
+/** Builds a condition that is true until `tuning` has been applied. */
+export function needsTuningSql({ index, newestFunction }: Tuning, schema: string): string {
+  const text = textOf(schema)
+  return `exists (select from pg_indexes where schemaname = ${text} and indexname = '${index}')
+      or to_regproc(format('%I.${newestFunction}', ${text})) is null`
 }
 
 /**
@@ -140,6 +150,11 @@ export function postgresFunction(
 /** Lists the functions that `postgresFunction` defines in `migrations`. */
 export function sqlFunctionNames(migrations: readonly string[]): readonly string[] {
   return migrations.join().match(/\w+(?=\(lock_timeout_ms int)/g) ?? []
+}
+
+/** Returns a string literal that is also safe inside dollar-quoted bodies. */
+function textOf(name: string): string {
+  return `E'${escapeName(name, '\\u')}'`
 }
 
 function escapeName(name: string, prefix: string): string {
