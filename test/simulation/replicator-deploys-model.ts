@@ -145,7 +145,7 @@ export class ShopModel {
    */
   #mustKeep(value: Crdt | undefined, id: string): boolean {
     if (!this.#hasRestoredBlindly || !(value instanceof GCounter)) return false
-    const copy = GCounter.create(new HybridClock('copy', () => 0))
+    const copy = GCounter.create(new HybridClock('copy', { wallMs: () => 0 }))
     mergeState(copy, encodeState(value))
     return !copy.activeReplicas().includes(id) && !copy.forget(id)
   }
