@@ -48,3 +48,11 @@ export interface BenchOptions {
  * so it only describes the cases; what they need is started in `open`.
  */
 export type Suite = (options: BenchOptions) => readonly BenchCase[]
+
+/** What a suite with its own method and table exports instead, under the name `run`. Resolves with the exit code. */
+export type Runner = (options: {
+  readonly quick: boolean
+  readonly format: 'table' | 'json' | 'markdown'
+  /** The value of `--case`. */
+  readonly wanted: string | undefined
+}) => Promise<number>

@@ -3,7 +3,7 @@
 // this file again with `--only NUMBER`: what the compiler learned from one does not slow down the next.
 import { fork } from 'node:child_process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import type { BenchCase, Suite } from './bench-case.ts'
+import type { BenchCase, Runner, Suite } from './bench-case.ts'
 import { measure, type Measured } from './measure.ts'
 import { jsonLine, markdown, table } from './report.ts'
 
@@ -12,18 +12,23 @@ const args = process.argv.slice(2)
 const [file = '', name = '', ...flags] = args
 const quick = flags.includes('--quick')
 const json = flags.includes('--json')
+const format = json ? 'json' : flags.includes('--markdown') ? 'markdown' : 'table'
 const only = valueOf('--only')
 const wanted = valueOf('--case')
 
-const { suite } = (await import(pathToFileURL(file).href)) as { readonly suite: Suite }
-const cases = suite({ quick, against: valueOf('--against') })
+const { suite, run } = (await import(pathToFileURL(file).href)) as {
+  readonly suite?: Suite
+  readonly run?: Runner
+}
+const cases = suite?.({ quick, against: valueOf('--against') }) ?? []
 
 // Whoever reads the lines may have enough of them (`| head`).
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   process.exit(error.code === 'EPIPE' ? 0 : 1)
 })
 
-if (only === undefined) await runAll()
+if (run !== undefined) process.exitCode = await run({ quick, format, wanted })
+else if (only === undefined) await runAll()
 else await runOne(cases[Number(only)] as BenchCase)
 
 async function runAll(): Promise<void> {
@@ -43,7 +48,7 @@ async function runAll(): Promise<void> {
       all.push(measured)
     }
   }
-  if (!json) console.log(flags.includes('--markdown') ? markdown(name, all) : table(name, all))
+  if (!json) console.log(format === 'markdown' ? markdown(name, all) : table(name, all))
 }
 
 function inProcess(index: number): Promise<Measured | undefined> {

@@ -98,7 +98,7 @@ function goalText({ text, actual, met }: MeasuredGoal): string {
   return `${text}: ${figure(actual)}, ${met === true ? 'yes' : 'no'}`
 }
 
-function columnWidths(rows: readonly (readonly string[])[]): readonly number[] {
+export function columnWidths(rows: readonly (readonly string[])[]): readonly number[] {
   const columns = rows[0]?.length ?? 0
   return Array.from({ length: columns }, (_, i) =>
     Math.max(...rows.map((row) => (row[i] ?? '').length)),

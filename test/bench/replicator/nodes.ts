@@ -40,8 +40,12 @@ export class Nodes {
     for (const { state } of clusters) verify('members', state.members.length, this.#count)
   }
 
+  system(index: number): ActorSystem {
+    return this.#systems[index] as ActorSystem
+  }
+
   data(index: number): DistributedData {
-    return DistributedData.get(this.#systems[index] as ActorSystem)
+    return DistributedData.get(this.system(index))
   }
 
   async close(): Promise<void> {
