@@ -66,8 +66,8 @@ export const routingMutants: readonly Mutant[] = [
   {
     name: 'what lies behind the last point belongs to nobody',
     file: ring,
-    search: 'low === points.length ? 0 : low',
-    replacement: 'low',
+    search: 'this.#lowestIn(++bucket % buckets, 0)',
+    replacement: '++bucket < buckets ? this.#lowestIn(bucket, 0) : this.#hashes.length',
     tests: routing,
   },
   {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { HashRing, hashOf } from './hash-ring.ts'
+import { HashRing, hashOf, virtualNodeHash } from './hash-ring.ts'
 
 const HASHES = Array.from({ length: 20_000 }, (_, i) => hashOf(`key-${i}`))
 
@@ -26,6 +26,33 @@ describe('HashRing', () => {
 
     expect(HASHES.map((hash) => names[one.find(hash)])).toEqual(
       HASHES.map((hash) => shuffled[other.find(hash)]),
+    )
+  })
+
+  it('finds the same owner as a search of all points, and the first name where points are equal', () => {
+    // The first two names have the same hash, and so the same points.
+    const names = [
+      'n3c03tljn',
+      'n1r6k3qh1',
+      'a',
+      'a',
+      ...Array.from({ length: 60 }, (_, i) => `node-${i}`),
+    ]
+    const points = names
+      .flatMap((name, owner) =>
+        Array.from({ length: 16 }, (_, i) => ({
+          name,
+          owner,
+          hash: virtualNodeHash(hashOf(name), i + 1),
+        })),
+      )
+      .sort((a, b) => a.hash - b.hash || (a.name < b.name ? -1 : Number(a.name > b.name)))
+    const hashes = [0, 2 ** 32 - 1, ...points.flatMap(({ hash }) => [hash, hash + 1])]
+    const ring = new HashRing(names, 16)
+
+    expect(hashOf(names[0]!)).toBe(hashOf(names[1]!))
+    expect(hashes.map((hash) => ring.find(hash))).toEqual(
+      hashes.map((hash) => (points.find((point) => point.hash >= hash) ?? points[0])?.owner),
     )
   })
 

@@ -75,7 +75,7 @@ export class RandomLogic implements RoutingLogic<unknown> {
 
 /**
  * Sends messages with the same key to the same routee. Adding or removing a routee moves only its own keys. Selection
- * is logarithmic in the number of routees.
+ * takes constant time on average.
  */
 export class ConsistentHashingLogic<in M> implements RoutingLogic<M> {
   readonly #keyOf: (message: M) => string
