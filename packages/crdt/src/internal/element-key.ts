@@ -31,11 +31,16 @@ export function withUnsignedZeros(key: string, element: unknown): string {
 
 function textOf(bytes: Uint8Array): string {
   // Appending each character would keep a chain of strings, thirty times the size.
-  const characters = [MARK]
-  for (const byte of bytes) characters.push(String.fromCharCode(byte))
-  return characters.join('')
+  const parts = [MARK]
+  for (let at = 0; at < bytes.length; at += ARGUMENTS_MAX) {
+    const part = bytes.length > ARGUMENTS_MAX ? bytes.subarray(at, at + ARGUMENTS_MAX) : bytes
+    parts.push(Reflect.apply(String.fromCharCode, undefined, part) as string)
+  }
+  return parts.join('')
 }
 
+/** The bytes that one call converts. Each is an argument, and takes room on the stack. */
+const ARGUMENTS_MAX = 1_024
 const MARK = '\u0000'
 /** The float -0 in a key. */
 const MINUS_ZERO = '\x80\0\0\0\0\0\0\0'
