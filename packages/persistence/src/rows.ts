@@ -46,6 +46,8 @@ export function checkBounds({ from, to }: RowRange): void {
 
 /** Compares in UTF-8 byte order. `<` compares UTF-16 code units, which puts U+10000 before U+E000. @internal */
 export function isKeyBefore(one: string, other: string): boolean {
+  // The two orders differ only where both strings have a high code unit, and `<` is several times as fast.
+  if (!HIGH_CODE_UNIT.test(one)) return one < other
   const length = Math.min(one.length, other.length)
   for (let i = 0; i < length; i++) {
     if (one.charCodeAt(i) !== other.charCodeAt(i))
@@ -53,6 +55,8 @@ export function isKeyBefore(one: string, other: string): boolean {
   }
   return one.length < other.length
 }
+
+const HIGH_CODE_UNIT = /[\uD800-\uFFFF]/
 
 /** Takes rows until `limit` or `bytesMax` is reached, without reading ahead. */
 export function pageOf<T extends { readonly bytes: Uint8Array }>(
