@@ -1,6 +1,7 @@
 import type { Row, RowRange } from '@troupe/persistence'
 import { isKeyBefore } from '@troupe/persistence/spi'
 import type { KeyRange } from '../record.ts'
+import type { ChangedRows } from './changed-rows.ts'
 import type { Changes } from './entity-data.ts'
 import { textOf } from './layout.ts'
 
@@ -18,14 +19,12 @@ export type ReadRange = (range: RowRange) => Promise<readonly Row[]>
  */
 export function mergedRows(
   scan: Scan,
-  layers: readonly Changes[],
+  layers: readonly ChangedRows[],
   read: ReadRange,
 ): AsyncGenerator<readonly [key: string, text: string]> {
   const changes = new Map<string, string | undefined>()
-  for (const layer of layers) {
-    for (const [key, text] of layer)
-      if (!isKeyBefore(key, scan.from) && isKeyBefore(key, scan.to)) changes.set(key, text)
-  }
+  for (const layer of layers)
+    for (const key of layer.pathsIn(scan)) changes.set(key, layer.get(key))
   return merge(scan, changes, read)
 }
 
