@@ -350,7 +350,10 @@ export class EdgeReplica implements Edge {
     if (this.#ledger !== this.#saved.ledger) {
       const { slots } = (this.#ledger = this.#saved.ledger)
       this.#pending = pendingIn(this.#ledger)
-      for (const mirror of this.#mirrors.values()) mirror.setOwn(slots)
+      const byName = new Map<string, Slot[]>()
+      for (const name of this.#mirrors.keys()) byName.set(name, [])
+      for (const slot of slots) byName.get(slot.name)?.push(slot)
+      for (const [name, mirror] of this.#mirrors) mirror.setOwn(byName.get(name) ?? [])
     }
     this.#send()
     if (this.#unsaved.size > 0 && !this.#pauses.has('cache')) {

@@ -107,12 +107,7 @@ export class SavedState {
   /** Decodes the stored ledger. The storage usually still holds this client's last write, which needs no checksum. */
   #readLedger(stored: Uint8Array): LedgerRecord {
     const last = this.#encoded
-    if (
-      last &&
-      last.bytes.length === stored.length &&
-      last.bytes.every((byte, i) => stored[i] === byte)
-    )
-      return last.record
+    if (last && isSameBytes(last.bytes, stored)) return last.record
     return decodeRecord(ledgerCodec, stored, `"counts" in ${this.#place}`)
   }
 
@@ -152,6 +147,13 @@ export class SavedState {
       throw asEdgeError(cause, 'STORAGE_FAILED', `cannot use ${this.#place}`)
     }
   }
+}
+
+function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
+  if (one.length !== other.length) return false
+  // A loop, because `every` makes a call for each byte.
+  for (let i = 0; i < one.length; i++) if (one[i] !== other[i]) return false
+  return true
 }
 
 function addLatest(cache: Map<string, Cached>, entries: Iterable<readonly [string, Cached]>): void {
