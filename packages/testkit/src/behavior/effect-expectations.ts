@@ -12,12 +12,12 @@ export function expectEffect<M, T extends EffectType>(
   effects: Effect<M>[],
   expected: EffectPattern<M, T>,
 ): EffectOf<M, T> {
-  const wanted = `the effect ${show(expected)}`
+  const wanted = (): string => `the effect ${show(expected)}`
   const effect = effects.shift()
   if (effect === undefined) {
     throw new TestKitError(
       'EXPECTATION_FAILED',
-      `${who} expected ${wanted}, but no unchecked effect is left`,
+      `${who} expected ${wanted()}, but no unchecked effect is left`,
     )
   }
   const seen = pick(effect, expected)
@@ -26,7 +26,7 @@ export function expectEffect<M, T extends EffectType>(
   throw new TestKitError(
     'EXPECTATION_FAILED',
     [
-      `${who} expected ${wanted}, but got ${show(effect)}`,
+      `${who} expected ${wanted()}, but got ${show(effect)}`,
       ...section('different:', different),
       ...section('effects after it:', effects.slice(0, SHOWN_MAX).map(show)),
     ].join('\n'),

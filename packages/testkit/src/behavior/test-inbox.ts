@@ -40,7 +40,7 @@ export class TestInbox<in out M> {
 
   /** Consumes the next message, or fails if there is none. */
   receiveMessage(): M {
-    return this.#next('a message')
+    return this.#next(() => 'a message')
   }
 
   /** Consumes all waiting messages, oldest first. */
@@ -52,33 +52,38 @@ export class TestInbox<in out M> {
 
   /** Consumes the next message, which must equal `expected`. */
   expectMessage(expected: M): M {
-    const wanted = show(expected)
+    const wanted = (): string => show(expected)
     const message = this.#next(wanted)
     if (matches(message, expected)) return message
-    throw this.#unexpected(wanted, message, differences(message, expected))
+    throw this.#unexpected(wanted(), message, differences(message, expected))
   }
 
   /** Consumes the next message, which must have this `type`. */
   expectMessageType<T extends (M & { readonly type: string })['type']>(
     type: T,
   ): Extract<M, { readonly type: T }> {
-    const wanted = `a message of type ${show(type)}`
+    const wanted = (): string => `a message of type ${show(type)}`
     const message = this.#next(wanted)
     if ((message as { readonly type?: unknown } | null)?.type === type) {
       return message as Extract<M, { readonly type: T }>
     }
-    throw this.#unexpected(wanted, message)
+    throw this.#unexpected(wanted(), message)
   }
 
   /** Fails if a message waits. */
   expectNoMessage(): void {
-    if (this.hasMessages) throw this.#unexpected('no message', this.#next('a message'))
+    if (this.hasMessages)
+      throw this.#unexpected(
+        'no message',
+        this.#next(() => 'a message'),
+      )
   }
 
-  #next(wanted: string): M {
+  /** `wanted` is called only for a failure, because formatting a value takes longer than comparing it. */
+  #next(wanted: () => string): M {
     const { waiting } = this.#cell
     const index = waiting.findIndex((entry) => messagesIn(entry).length > 0)
-    if (index < 0) throw this.#failure(wanted, 'there is none', this.#taken)
+    if (index < 0) throw this.#failure(wanted(), 'there is none', this.#taken)
     const message = messagesIn(waiting[index])[0] as M
     waiting.splice(index, 1)
     this.#taken.push(message)
