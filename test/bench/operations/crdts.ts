@@ -78,16 +78,17 @@ function replication<T extends Crdt>(
   if (change === undefined) return operations
   return [
     ...operations,
-    constant(`${type}, write and merge the delta`, small, jsonItem, (size) => {
+    constant(`${type}, write and merge the delta`, small, jsonItem, (size, scope) => {
       const [value, keys, writer] = [filled(size), names(size), new ByteWriter()]
       const copy = copyOf(value)
+      // A digest takes time for each replica, so the copy is compared outside the measurement.
+      scope.defer(() => verifySame(copy, value))
       return (i) => {
         const since = value.changes
         change(value, pick(keys, i), i)
         writer.reset()
         value.writeChanges(writer, since, 65_536)
         verify('changed', copy.merge(new ByteReader(writer.view())), true)
-        verifySame(copy, value)
       }
     }),
   ]
