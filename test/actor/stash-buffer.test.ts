@@ -56,6 +56,31 @@ describe('unstashing', () => {
     expect(f.stash.isEmpty).toBe(true)
   })
 
+  it('shows and keeps only the remaining messages after each of many partial calls', async () => {
+    await using f = await stashing((message, stash) => {
+      if (message === 'all') return stash.unstashAll(Behaviors.same)
+      return message === 'one' ? stash.unstash(1, Behaviors.same) : Behaviors.same
+    }, 8)
+    const names = Array.from({ length: 28 }, (_, i) => `m${i}`)
+    await f.tell(...names.slice(0, 7).map((name) => `-${name}`))
+
+    for (let i = 0; i < 21; i++) {
+      await f.tell(`-${names[i + 7]}`)
+      expect(f.stash.isFull).toBe(true)
+      await f.tell('one')
+      const left: string[] = []
+      f.stash.forEach((name) => left.push(name))
+      expect([f.stash.size, f.stash.head(), left]).toEqual([
+        7,
+        `m${i + 1}`,
+        names.slice(i + 1, i + 8),
+      ])
+    }
+    await f.tell('all')
+
+    expect(f.heard.filter((name) => name.startsWith('m'))).toEqual(names)
+  })
+
   it('delivers nothing for a count of 0, and all messages for a count above the stash size', async () => {
     await using f = await stashing((message, stash) => {
       if (message === 'none') return stash.unstash(0, Behaviors.same)

@@ -88,14 +88,14 @@ export const watchingMutants: readonly Mutant[] = [
   {
     name: 'a stash takes one message too many',
     file: stash,
-    search: 'return this.#entries.length >= this.capacity',
-    replacement: 'return this.#entries.length > this.capacity',
+    search: 'return this.size >= this.capacity',
+    replacement: 'return this.size > this.capacity',
     tests: stashing,
   },
   {
     name: 'a message is stashed twice over after unstashing',
     file: stash,
-    search: '    this.#entries.splice(0, count)\n',
+    search: '    this.#removeOldest(count)\n',
     replacement: '',
     tests: stashing,
   },
@@ -109,7 +109,7 @@ export const watchingMutants: readonly Mutant[] = [
   {
     name: 'a stash may be filled from outside of the turn',
     file: stash,
-    search: "    this.#assertInTurn('stash')\n",
+    search: "    this.#cell.assertInTurn('stash')\n",
     replacement: '',
     tests: ['test/actor/behaviors', ...stashing],
   },

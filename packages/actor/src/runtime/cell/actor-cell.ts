@@ -1,10 +1,9 @@
 import type { ActorContext, Askable, ReceiveTimeoutOptions } from '../../api/actor-context.ts'
 import type { ActorRef, AskOptions } from '../../refs/actor-ref.ts'
 import type { Behavior, Next, SpawnOptions } from '../../api/behavior.ts'
-import { typeOf } from '../../api/dead-letters.ts'
 import { ActorError, outOfRange, wrongType } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { putBack, unstash } from '../mailbox/operations.ts'
+import { putBack } from '../mailbox/operations.ts'
 import { type MailboxQueue, Ring } from '../../base/ring.ts'
 import { type Gate, isUserMessage, PipedResult, RuntimeEntry } from '../../refs/runtime-entry.ts'
 import { checkName } from '../../refs/actor-path.ts'
@@ -18,7 +17,6 @@ import {
 } from '../../refs/internal-ref.ts'
 import { PromiseRef } from '../ask/promise-ref.ts'
 import { adapterName } from '../../refs/succession.ts'
-import { failAsk } from '../../refs/undelivered.ts'
 import type { StashBuffer } from '../../api/stash.ts'
 import { CellStash } from '../mailbox/cell-stash.ts'
 import type { Dispatcher, Runnable } from '../system/dispatcher.ts'
@@ -405,23 +403,9 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
       )
     }
     extras.stash?.resize(capacity)
-    extras.stash ??= new CellStash(
-      capacity,
-      (messages) => unstash(this, messages),
-      (call) => this.assertInTurn(call),
-      (message, reason) => this.dropFromStash(message, reason),
-      (message) => this.wrapForStash(message),
-    )
+    extras.stash ??= new CellStash(this, capacity)
     extras.stash.isSizedBySetup = isInSetup
     return extras.stash
-  }
-
-  private dropFromStash(message: unknown, reason: 'StashCleared' | 'StashFull'): void {
-    if (reason === 'StashFull') {
-      const text = `the stash of ${this.path} is full, so ${typeOf(message)} was dropped; unstash earlier or give it more capacity`
-      failAsk(message, { code: 'MAILBOX_FULL', message: text })
-    }
-    this.system.deadLetters.drop(message, this, reason)
   }
 
   /** Wraps a message for the stash with its gate and trace context, if any. */

@@ -1,35 +1,25 @@
 import type { Behavior } from '../../api/behavior.ts'
+import { typeOf } from '../../api/dead-letters.ts'
 import type { StashBuffer } from '../../api/stash.ts'
 import { outOfRange, wrongType } from '../../base/errors.ts'
 import { RuntimeEntry, messageOf } from '../../refs/runtime-entry.ts'
-
-/** Reports a message that the stash drops. For `StashFull` it may throw instead. */
-type Drop = (message: unknown, reason: 'StashCleared' | 'StashFull') => void
+import { failAsk } from '../../refs/undelivered.ts'
+import type { ActorCell } from '../cell/actor-cell.ts'
+import { unstash } from './operations.ts'
 
 /** One cell's stash. Entries are plain messages, or messages wrapped with an observer's context or a gate. */
 export class CellStash implements StashBuffer<unknown> {
   #capacity = 0
-  readonly #putBackInMailbox: (entries: readonly unknown[]) => void
-  readonly #assertInTurn: (call: string) => void
-  readonly #drop: Drop
-  readonly #entryOf: (message: unknown) => unknown
+  readonly #cell: ActorCell
   #entries: unknown[] = []
+  /** The index of the oldest entry. Removing each unstashed one at once would move all the others. */
+  #start = 0
   /** Whether the latest `setup` has set the capacity. Another capacity from it shows that it expects a second stash. */
   isSizedBySetup = false
 
-  /** `checkTurn` throws if called outside the actor's turn. */
-  constructor(
-    capacity: number,
-    putBack: (entries: readonly unknown[]) => void,
-    checkTurn: (call: string) => void,
-    drop: Drop,
-    entryOf: (message: unknown) => unknown,
-  ) {
+  constructor(cell: ActorCell, capacity: number) {
     this.resize(capacity)
-    this.#putBackInMailbox = putBack
-    this.#assertInTurn = checkTurn
-    this.#drop = drop
-    this.#entryOf = entryOf
+    this.#cell = cell
   }
 
   get capacity(): number {
@@ -45,48 +35,48 @@ export class CellStash implements StashBuffer<unknown> {
   }
 
   get size(): number {
-    return this.#entries.length
+    return this.#entries.length - this.#start
   }
 
   get isEmpty(): boolean {
-    return this.#entries.length === 0
+    return this.size === 0
   }
 
   get isFull(): boolean {
-    return this.#entries.length >= this.capacity
+    return this.size >= this.capacity
   }
 
   stash(message: unknown): void {
-    this.#assertInTurn('stash')
+    this.#cell.assertInTurn('stash')
     refuseUndefined(message)
     if (this.isFull) return this.#drop(message, 'StashFull')
     if (this.isEmpty) visited.delete(this)
-    this.#entries.push(this.#entryOf(message))
+    this.#entries.push(this.#cell.wrapForStash(message))
   }
 
   unstashAll<N>(next: Behavior<N>): Behavior<N> {
-    this.#assertInTurn('unstashAll')
-    this.#putBackInMailbox(this.drain())
+    this.#cell.assertInTurn('unstashAll')
+    unstash(this.#cell, this.drain())
     return next
   }
 
   unstash<N>(count: number, next: Behavior<N>, wrap?: (message: never) => unknown): Behavior<N> {
-    this.#assertInTurn('unstash')
+    this.#cell.assertInTurn('unstash')
     if (!Number.isSafeInteger(count) || count < 0) {
       throw outOfRange(`unstash takes a whole number of messages >= 0, got ${count}`)
     }
-    const oldest = this.#entries.slice(0, count)
+    const oldest = this.#entries.slice(this.#start, this.#start + count)
     const entries = wrap === undefined ? oldest : oldest.map((entry) => wrapEntry(entry, wrap))
-    this.#entries.splice(0, count)
+    this.#removeOldest(count)
     // Wrap the first entry, so that a later `unstash` can recognize this batch at the front of the mailbox.
     if (entries.length > 0 && !this.isEmpty && !(entries[0] instanceof RuntimeEntry))
       entries[0] = new RuntimeEntry('Observed', undefined, entries[0])
-    this.#putBackInMailbox(entries)
+    unstash(this.#cell, entries)
     return next
   }
 
   head<T = unknown>(): T | undefined {
-    return messageOf(this.#entries[0]) as T | undefined
+    return messageOf(this.#entries[this.#start]) as T | undefined
   }
 
   forEach(visit: (message: never) => void): void {
@@ -108,14 +98,15 @@ export class CellStash implements StashBuffer<unknown> {
   }
 
   clear(): void {
-    this.#assertInTurn('clear')
+    this.#cell.assertInTurn('clear')
     for (const entry of this.drain()) this.#drop(messageOf(entry), 'StashCleared')
   }
 
   /** Removes and returns all entries. */
   drain(): readonly unknown[] {
-    const entries = this.#entries
+    const entries = this.#start === 0 ? this.#entries : this.#entries.slice(this.#start)
     this.#entries = []
+    this.#start = 0
     return entries
   }
 
@@ -133,7 +124,25 @@ export class CellStash implements StashBuffer<unknown> {
   }
 
   #messages(): unknown[] {
-    return this.#entries.map(messageOf)
+    return this.#entries.slice(this.#start).map(messageOf)
+  }
+
+  #removeOldest(count: number): void {
+    const end = Math.min(this.#start + count, this.#entries.length)
+    this.#entries.fill(undefined, this.#start, end)
+    this.#start = end
+    if (end < this.size) return
+    this.#entries = this.#entries.slice(end)
+    this.#start = 0
+  }
+
+  #drop(message: unknown, reason: 'StashCleared' | 'StashFull'): void {
+    const cell = this.#cell
+    if (reason === 'StashFull') {
+      const text = `the stash of ${cell.path} is full, so ${typeOf(message)} was dropped; unstash earlier or give it more capacity`
+      failAsk(message, { code: 'MAILBOX_FULL', message: text })
+    }
+    cell.system.deadLetters.drop(message, cell, reason)
   }
 }
 
