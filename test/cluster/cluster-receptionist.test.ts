@@ -84,6 +84,18 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     expect(heard).toEqual(['+', '+a', '+aa', '+a', '+'])
   })
 
+  it('is found on other nodes although the reply to its registration throws', async () => {
+    await using cluster = await TestCluster.start({ nodes: 2 })
+    const [a, b] = cluster.nodes
+    const server = serveOn(a)
+    const receptionist = Receptionist.get(a.system)
+    receptionist.deregister(pings, server)
+    receptionist.register(pings, server, {} as never)
+    await cluster.clock.advance('1s')
+
+    expect(await listedOn(cluster, b)).toBe('a')
+  })
+
   it('is listed on all nodes in the order of registration, after hundreds of actors have come and gone at once', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a] = cluster.nodes
