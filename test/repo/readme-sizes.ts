@@ -26,3 +26,24 @@ export function megabytesIn(...folders: string[]): number {
   )
   return entries.reduce((sum, entry) => sum + (entry.isFile() ? entry.size : 0), 0) / 1e6
 }
+
+/** Lists the packages in an installed `node_modules` that only the ad server needs. */
+export function adServerPackagesIn(modules: string): string[] {
+  const read = (...path: string[]) => JSON.parse(readFileSync(join(...path), 'utf8'))
+  const installed = read(modules, '.package-lock.json').packages
+  const neededBy = (workspaces: readonly string[]) => {
+    const names = new Set(
+      workspaces.flatMap((folder) =>
+        Object.keys(read(root, folder, 'package.json').dependencies ?? {}),
+      ),
+    )
+    // The installed `troupe` lists the dependencies of all workspaces.
+    names.delete('troupe')
+    for (const name of names)
+      for (const next of Object.keys(installed[`node_modules/${name}`]?.dependencies ?? {}))
+        names.add(next)
+    return names
+  }
+  const packages = readdirSync(join(root, 'packages')).map((name) => `packages/${name}`)
+  return [...neededBy(['apps/ad-server']).difference(neededBy(packages))]
+}

@@ -13,7 +13,12 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { isBroken, linksOf } from '../../repo/links.ts'
-import { expectReadmeSize, HAS_README_PLATFORM, megabytesIn } from '../../repo/readme-sizes.ts'
+import {
+  adServerPackagesIn,
+  expectReadmeSize,
+  HAS_README_PLATFORM,
+  megabytesIn,
+} from '../../repo/readme-sizes.ts'
 import { root } from '../../repo/repository.ts'
 import {
   expectBufferutil,
@@ -70,7 +75,9 @@ it('troupe init creates a project whose tests and type check pass', async () => 
 
 it('the README gives the installed sizes of troupe and of its ad server within 5 percent', () => {
   const modules = join(scratch, 'tool/node_modules')
-  const folders = ['troupe/apps', 'troupe/lib/apps'].map((folder) => join(modules, folder))
+  const folders = ['troupe/apps', 'troupe/lib/apps', ...adServerPackagesIn(modules)].map((folder) =>
+    join(modules, folder),
+  )
   expectReadmeSize('Two apps', 'MB', megabytesIn(...folders))
   if (HAS_README_PLATFORM)
     expectReadmeSize('The app layer', 'MB', megabytesIn(modules) - megabytesIn(...folders))
