@@ -133,8 +133,8 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'PostgreSQL makes its tables in all nodes at once',
     file: 'packages/storage/src/postgres-schema.ts',
-    search: 'pg_advisory_xact_lock',
-    replacement: '',
+    search: "pg_advisory_xact_lock(hashtext('troupe ' || ${text}))",
+    replacement: '1',
     tests: postgres,
   },
   {
