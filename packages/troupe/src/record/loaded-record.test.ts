@@ -179,7 +179,7 @@ describe('a LoadedRecord write', () => {
     expect(record.committed).toEqual({ state: RED, data: undefined, revision: 7 })
     expect(record.sendAt).toBe(Infinity)
 
-    expect(record.written(NOW).rows).toEqual(ROW.rows)
+    expect(new Map(record.written(NOW).rows)).toEqual(ROW.rows)
     expect(record.committed).toMatchObject({ state: '{"color":"green"}', revision: 8 })
     expect(record.sendAt).toBe(0)
     expect(recordOf(write()).state).toBe('{"color":"blue"}')
