@@ -35,7 +35,7 @@ it(
     const floors = new Set(
       ranges
         .filter(([name]) => !/^@?troupe\b/.test(name))
-        .map(([name, range]) => `${name} ${range.replace(/^[~^]/, '')}`),
+        .map(([name, range]) => `${name} ${/[\d.]+/.exec(range)![0]}`),
     )
 
     const young: string[] = []
