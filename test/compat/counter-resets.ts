@@ -1,5 +1,5 @@
-// The values of the fixture `counter-resets-0.13.0.json`.
-import { encodeState, HybridClock, mergeState, PNCounterMap } from '@troupe/crdt'
+// The values of the `counter-resets` fixture.
+import { encodeState, HybridClock, mergeState, PNCounterMap, ResettableCounter } from '@troupe/crdt'
 
 export const counterMapOf = (replica: string): PNCounterMap<string> =>
   PNCounterMap.create(new HybridClock(replica, { wallMs: () => 1 }))
@@ -22,4 +22,17 @@ export function mapWithResets(): PNCounterMap<string> {
   b.increment('pending', 3)
   merge(a, b)
   return a
+}
+
+export const resettableOf = (replica: string): ResettableCounter =>
+  ResettableCounter.create(new HybridClock(replica, { wallMs: () => 1 }))
+
+/** Returns a replica that has reset a count of 1,000, and the writer of that count, which has added 3 meanwhile. */
+export function resetAndWriter(): readonly ResettableCounter[] {
+  const [resetter, writer] = [resettableOf('a'), resettableOf('b')]
+  writer.increment(1_000)
+  mergeState(resetter, encodeState(writer))
+  resetter.reset()
+  writer.increment(3)
+  return [resetter, writer]
 }

@@ -17,6 +17,7 @@ import { join, resolve } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { encodeState, formatDigest } from '@troupe/crdt'
 import { encode } from '@troupe/crdt/wire'
+import { MIRROR_PREFIX } from '@troupe/replicator/spi'
 import { faults, runSimulation, writeReplay } from '@troupe/testkit/simulation'
 import {
   BeaconTokens,
@@ -34,14 +35,17 @@ import {
   LIVE_VERSION,
   SERVICE_PATH,
 } from '../../packages/troupe/src/client/live-protocol.ts'
+import { evictedWritesIn } from '../../packages/troupe/src/store/coordination/records.ts'
 import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
 import { writeBareTotal, writeBooks } from './ad-books.ts'
 import { enterCampaigns, runAdServer } from './ad-server.ts'
 import { takeDown } from './ad-takedowns.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
 import { endOfLink, packAttempt } from './attempt-terms.ts'
+import { mapWithResets, resetAndWriter } from './counter-resets.ts'
 import { crashAgain } from './crashed-task.ts'
-import { fillDepot } from './depot.ts'
+import { fillDepot, withRecords } from './depot.ts'
+import { evictedRecord } from './evicted-writes.ts'
 import { contentAfter, type Format, NEXT_STEP, type Place } from './formats.ts'
 import {
   BEACON,
@@ -54,12 +58,14 @@ import {
   TO_CLIENT,
   TO_NODE,
 } from './messages.ts'
+import { filledMirror } from './mirrors.ts'
 import { withFaults } from './replayed.ts'
-import { SETUP_FEED } from './setup-feed.ts'
+import { SETUP_CALL, SETUP_FEED } from './setup-feed.ts'
 import { fillShop } from './shop.ts'
 import { counterWithEstate, ID_MESSAGES } from './spent-ids.ts'
 import { STOP_NOTICES } from './stop-notices.ts'
 import { fillTill } from './till.ts'
+import { USE_REPORT } from './use-reports.ts'
 
 const [checkout, output] = process.argv.slice(2).map((path) => resolve(path))
 const programs = postgresPrograms()
@@ -173,7 +179,33 @@ saveExpected('attempt-terms', { message: hex(packAttempt()) })
 
 saveExpected('stop-notices', { messages: hex(endOfLink().codec.pack(STOP_NOTICES)) })
 
-saveExpected('setup-feed', { message: hex(endOfLink().codec.pack(SETUP_FEED)) })
+saveExpected('setup-feed', {
+  message: hex(endOfLink().codec.pack(SETUP_FEED)),
+  call: hex(endOfLink().codec.pack(SETUP_CALL)),
+})
+
+saveExpected('use-reports', { frame: hex(encode(replicatorCodec, USE_REPORT)) })
+
+const counterMap = mapWithResets()
+saveExpected('counter-resets', {
+  map: hex(encodeState(counterMap)),
+  digest: formatDigest(counterMap.digest),
+  counters: resetAndWriter().map((each) => hex(encodeState(each))),
+})
+
+const mirror = filledMirror()
+saveExpected('mirrors', {
+  constants: [MIRROR_PREFIX, mirror.typeName],
+  state: hex(encodeState(mirror)),
+  digest: formatDigest(mirror.digest),
+})
+
+const evicted = { folder: newFolder() }
+assert(
+  await withRecords(evicted, (records) => evictedWritesIn(() => records).swap(0, evictedRecord())),
+)
+savePlace('evicted-writes', evicted)
+saveExpected('evicted-writes', { record: evictedRecord() })
 
 saveExpected('crashed-task', crashAgain(crashAgain(crashAgain())))
 

@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { formatDigest, mergeState } from '@troupe/crdt'
+import { encodeState, formatDigest, mergeState } from '@troupe/crdt'
+import { LayoutReader } from '@troupe/crdt/spi'
 import { type Codec, decode, encode } from '@troupe/crdt/wire'
+import { MIRROR_PREFIX } from '@troupe/replicator/spi'
 import { readReplay, runSimulation } from '@troupe/testkit/simulation'
 import { describe, expect, it } from 'vitest'
 import { BeaconTokens } from '../../apps/ad-server/src/serving/routes/beacon-token.ts'
@@ -10,10 +12,15 @@ import { Ledger } from '../../apps/ad-server/src/shared/ledger.ts'
 import { decodeContext, extractSender } from '../../packages/cluster/src/links/message-context.ts'
 import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 import { decodeHeader } from '../../packages/replicator/src/durable/durable-record.ts'
+import {
+  decodeChanges,
+  decodeEvictedRecord,
+} from '../../packages/replicator/src/wire/evicted-record.ts'
 import { decodeFact } from '../../packages/replicator/src/wire/facts.ts'
 import { replicatorProtocol } from '../../packages/replicator/src/wire/protocol.ts'
 import { keepsCrashing } from '../../packages/troupe/src/record/work/stored-task.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
+import { evictedWritesIn } from '../../packages/troupe/src/store/coordination/records.ts'
 import { parseRequest } from '../../packages/troupe/src/server/live/parse-request.ts'
 import {
   frameOf,
@@ -35,6 +42,9 @@ import {
 import { AGE_MESSAGES, HEADER } from './ages.ts'
 import { endOfLink, packAttempt, TERMS, unpackAttempt } from './attempt-terms.ts'
 import { crashAgain } from './crashed-task.ts'
+import { order } from './crdt-samples.ts'
+import { withRecords } from './depot.ts'
+import { DELETION, EVICTED_NODES, evictedRecord, OFFER, registerOf } from './evicted-writes.ts'
 import { expectCompatible, unpack } from './fixture.ts'
 import {
   BEACON,
@@ -47,11 +57,13 @@ import {
   TO_CLIENT,
   TO_NODE,
 } from './messages.ts'
+import { filledMirror, mirrorOf, REMOVED_AT, VERSION } from './mirrors.ts'
 import { withFaults } from './replayed.ts'
 import { setsOf } from './sets.ts'
-import { SETUP_FEED } from './setup-feed.ts'
+import { SETUP_CALL, SETUP_FEED } from './setup-feed.ts'
 import { counterOf, ID_FACTS, ID_MESSAGES } from './spent-ids.ts'
 import { STOP_NOTICES } from './stop-notices.ts'
+import { REPORTED_AT, REPORTED_FACTS, USE_REPORT } from './use-reports.ts'
 
 describe.each(['queue', 'crdts'] as const)('recorded files in the %s format', (format) => {
   it.each(setsOf(format))(
@@ -213,6 +225,15 @@ it.each(setsOf('setup-feed'))(
   },
 )
 
+it.each(setsOf('setup-feed', { since: '0.13.0' }))(
+  "the call of an actor's setup is encoded and decoded as in release %s",
+  (release) => {
+    const bytes = Buffer.from(unpack(release, 'setup-feed').expected.call, 'hex')
+    expect(endOfLink().codec.unpack(bytes)).toStrictEqual(SETUP_CALL)
+    expect(Buffer.from(endOfLink().codec.pack(SETUP_CALL))).toEqual(bytes)
+  },
+)
+
 /** Starts a node that has the recorded entries of both journal keys. */
 async function startWithJournal({
   journal,
@@ -291,5 +312,57 @@ it.each(setsOf('crashed-task'))(
     const task = unpack(release, 'crashed-task').expected
     expect(keepsCrashing(task)).toBe(true)
     expect(crashAgain(task)).toMatchObject({ streak: 4, suspicion: 1 })
+  },
+)
+
+it.each(setsOf('use-reports'))(
+  'the facts of a use, a crash and an eviction are encoded and decoded as in release %s',
+  (release) => {
+    const { frame } = unpack(release, 'use-reports').expected
+    const codec = replicatorProtocol.codec(undefined as never)
+    expectFrames(codec, [USE_REPORT], [frame])
+    const report = decode(codec, Uint8Array.fromHex(frame))
+    expect(
+      report.type === 'Ages' && report.ages.map((age) => decodeFact(age, REPORTED_AT)),
+    ).toEqual(REPORTED_FACTS)
+  },
+)
+
+it.each(setsOf('mirrors'))(
+  "a mirror's values, versions and removals are encoded and decoded as in release %s",
+  (release) => {
+    const { constants, state, digest } = unpack(release, 'mirrors').expected
+    const mirror = mirrorOf('new')
+    mergeState(mirror, Uint8Array.fromHex(state))
+    expect([MIRROR_PREFIX, mirror.typeName]).toEqual(constants)
+    expect(mirror.toJSON()).toEqual({ zoë: order(1), replaced: 'second' })
+    for (const id of ['zoë', 'replaced', 'removed']) expect(mirror.versionOf(id)).toEqual(VERSION)
+    expect(formatDigest(mirror.digest)).toBe(digest)
+    expect([REMOVED_AT, REMOVED_AT + 1].map((at) => mirror.forgetTombstones(at))).toEqual([0, 1])
+    expect(encodeState(filledMirror()).toHex()).toBe(state)
+  },
+)
+
+it.each(setsOf('evicted-writes'))(
+  'the writes that an evicted node of release %s left in the store are found, decoded and merged',
+  async (release) => {
+    const { folder, expected } = unpack(release, 'evicted-writes')
+    const stored = await withRecords({ folder }, (records) => evictedWritesIn(() => records).read())
+    const pages = decodeEvictedRecord(stored?.value)
+    expect(pages.map(({ node }) => node)).toEqual(EVICTED_NODES)
+    const changes = pages.flatMap((page) => decodeChanges(page.changes))
+    expect(changes).toMatchObject([
+      { name: 'offre/é', mayCreate: true, valueType: 'LWWRegister' },
+      { name: 'views', mayCreate: false, valueType: 'GCounter' },
+      DELETION,
+    ])
+
+    const [offer, views] = changes.filter((change) => change.type === 'Delta')
+    const [register, counter] = [registerOf('new'), counterOf('new')]
+    register.merge(new LayoutReader(offer.state, offer.layout))
+    counter.merge(new LayoutReader(views.state, views.layout))
+    expect(Object.entries(register.value ?? {})).toStrictEqual(Object.entries(OFFER))
+    expect(counter.value).toBe(2 ** 35)
+    expect(evictedRecord()).toBe(expected.record)
   },
 )

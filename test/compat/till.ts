@@ -13,6 +13,7 @@ import { WebSocket } from 'ws'
 import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
 import type { Place } from './formats.ts'
 import { storeOf } from './shop.ts'
+import { type AppRelease, defineTab, fillTabs } from './tab.ts'
 
 /** What `connect()` has sent for one call without arguments. */
 export interface SentRequest {
@@ -22,8 +23,9 @@ export interface SentRequest {
 
 const TOKEN = 'token of the fixture'
 
-/** While `isHeld`, `buy` and the reminder fail. `indexed` gets the color of each state whose index entry is computed. */
-function defineTill(isHeld: boolean, indexed: Set<string>) {
+/** Before the third release, `buy` and the reminder fail. `indexed` gets the color of each state whose index entry is computed. */
+function defineTill(release: AppRelease, indexed: Set<string>) {
+  const isHeld = release < 3
   const failIfHeld = (): void => {
     if (isHeld) throw new UserError('HELD', 'held back for the fixture', { größe: 1n })
   }
@@ -68,16 +70,16 @@ function defineTill(isHeld: boolean, indexed: Set<string>) {
   })
   return defineApp({
     name: 'till',
-    entities: { account, order, item },
+    entities: { account, order, item, ...defineTab(release) },
     authenticate: () => ({ id: 'zoë' }),
   })
 }
 
-export async function startTill(place: Place, { isHeld = false } = {}) {
+export async function startTill(place: Place, release: AppRelease = 3) {
   const platform = nodePlatform({ folder: place.folder })
   const clock = { ...platform.clock, wallMs: () => Date.now() - (place.ageMs ?? 0) }
   const indexed = new Set<string>()
-  const node = await start(defineTill(isHeld, indexed), {
+  const node = await start(defineTill(release, indexed), {
     store: storeOf(place),
     cluster: { seeds: [] },
     platform: { ...platform, clock },
@@ -133,7 +135,12 @@ export async function startTill(place: Place, { isHeld = false } = {}) {
 
 /** Leaves a running node, because a graceful stop would move the receipts of clients out of the record. */
 export async function fillTill(place: Place) {
-  const till = await startTill(place, { isHeld: true })
+  const first = await startTill(place, 1)
+  await first.node.client.tab('migrated').add()
+  await first.stop()
+
+  const till = await startTill(place, 2)
+  const tabs = await fillTabs(till.node.client)
   const { account, order, item } = till.node.client
   for (const color of ['green', 'red']) await item(`${color} tea`).paint(color)
   assert.deepEqual(await till.findItems('green'), ['green tea'])
@@ -170,5 +177,8 @@ export async function fillTill(place: Place) {
   assert.match(JSON.stringify(record), /clients/)
   assert.doesNotMatch(JSON.stringify(record), /hasReceipts/)
   const [acknowledged, unacknowledged] = requests
-  return { expected: { acknowledged, unacknowledged, userReplies }, stop: () => till.stop() }
+  return {
+    expected: { acknowledged, unacknowledged, userReplies, ...tabs },
+    stop: () => till.stop(),
+  }
 }
