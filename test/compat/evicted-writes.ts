@@ -46,6 +46,6 @@ export function evictedRecord(): string {
     ],
   ]
   return encodeEvictedRecord(
-    pages.map((changes, i) => ({ node: EVICTED_NODES[i], changes: encodeChanges(changes) })),
+    pages.map((changes, i) => ({ node: EVICTED_NODES[i]!, changes: encodeChanges(changes) })),
   )
 }

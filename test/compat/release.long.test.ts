@@ -359,8 +359,8 @@ it.each(setsOf('evicted-writes'))(
 
     const [offer, views] = changes.filter((change) => change.type === 'Delta')
     const [register, counter] = [registerOf('new'), counterOf('new')]
-    register.merge(new LayoutReader(offer.state, offer.layout))
-    counter.merge(new LayoutReader(views.state, views.layout))
+    register.merge(new LayoutReader(offer!.state, offer!.layout))
+    counter.merge(new LayoutReader(views!.state, views!.layout))
     expect(Object.entries(register.value ?? {})).toStrictEqual(Object.entries(OFFER))
     expect(counter.value).toBe(2 ** 35)
     expect(evictedRecord()).toBe(expected.record)
