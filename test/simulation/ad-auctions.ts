@@ -39,6 +39,7 @@ export async function indexFollowsCatalog(seed: number) {
   const campaign = () => `/campaigns/${pick(CAMPAIGNS)}`
   const reprice = () => edit(`PATCH ${campaign()}`, { maxCpmMicros: pick([2e6, 4e6, 6e6]) })
 
+  const interceptions: Promise<unknown>[] = []
   const steps = [
     reprice,
     () => edit(`PATCH ${site()}`, { floorCpmMicros: pick([1e6, 3e6, 5e6]) }),
@@ -51,9 +52,11 @@ export async function indexFollowsCatalog(seed: number) {
       await wait(1)
       const held: { drop(): void; deliver(): void }[] = []
       for (let i = 0; i < 2; i++)
-        cluster.intercept({ type: 'CampaignBidResponse' }).then(
-          (bid) => (i === 0 ? bid.drop() : held.push(bid)),
-          () => {},
+        interceptions.push(
+          cluster.intercept({ type: 'CampaignBidResponse' }).then(
+            (bid) => (i === 0 ? bid.drop() : held.push(bid)),
+            () => {},
+          ),
         )
       await edit(`PATCH ${emptied}`, { floorCpmMicros: 1e6 })
       await cluster.clock.advance(500 + random.below(1_000))
@@ -101,4 +104,6 @@ export async function indexFollowsCatalog(seed: number) {
       expect(node(i).auctions.size, `the queue of node ${i} in round ${round}`).toBe(0)
     }
   }
+  // In some seeds no campaign bids. A filter that matches nothing fails the test, unless its outcome is awaited.
+  await Promise.all(interceptions)
 }
