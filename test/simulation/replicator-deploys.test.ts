@@ -4,6 +4,6 @@ import { seeds } from './seeds.ts'
 
 simulation(
   'replicated data survives deploys that replace every process',
-  { ...DEPLOYS, seeds: seeds(8) },
+  { ...DEPLOYS, seeds: seeds(8), failedSeeds: [76, 134] },
   replaceProcesses,
 )

@@ -1,4 +1,5 @@
 import type { EncodedFact } from '../wire/facts.ts'
+import { parseTypeAndReplica } from './pruning.ts'
 
 /**
  * Returns the remnants that a stored copy still tracks although the cluster has forgotten them since they became
@@ -6,8 +7,13 @@ import type { EncodedFact } from '../wire/facts.ts'
  *
  * A copy that has rested brings back the ids that were dropped meanwhile, and the members forget them again. A node that
  * leaves before then stores them. If its successor tracked them too, they would return in every deploy.
+ *
+ * It leaves out `deferredTypes`. Their values are restored later, with the ids, which would stay if nothing tracked them.
  */
-export function forgottenRemnantsIn(ages: readonly EncodedFact[]): ReadonlySet<string> {
+export function forgottenRemnantsIn(
+  ages: readonly EncodedFact[],
+  deferredTypes?: ReadonlySet<string>,
+): ReadonlySet<string> {
   const forgottenAgeMs = new Map<string, number>()
   for (const { kind, name, ageMs } of ages)
     if (kind === 'Forgotten') forgottenAgeMs.set(name, ageMs)
@@ -15,5 +21,6 @@ export function forgottenRemnantsIn(ages: readonly EncodedFact[]): ReadonlySet<s
     ({ kind, name, ageMs }) =>
       kind === 'Inactive' && (forgottenAgeMs.get(name) ?? Infinity) <= ageMs,
   )
-  return new Set(forgotten.map(({ name }) => name))
+  const names = forgotten.map(({ name }) => name)
+  return new Set(names.filter((name) => deferredTypes?.has(parseTypeAndReplica(name)[0]) !== true))
 }
