@@ -23,20 +23,25 @@ function runningNode(t: Pick<Harness, 'nodes'>): NodeContext {
 }
 
 describe('the recipes in docs/recipes, under injected faults', async () => {
-  const payment = await manualApp('recipes/', 'self.deps.charge(cents, self.callId)')
+  const payment = await manualApp('recipes/', 'self.deps.charge(self.state.cents, self.callId)')
   const keys = new Set<string>()
-  const charge = async (_cents: number, key: string) => `charge-${keys.add(key).size}`
+  const charge = async (_cents: number, key: string) => {
+    keys.add(key)
+    return 'paid'
+  }
   survives(
-    'the payment recipe uses the same idempotency key for every attempt of a charge',
+    'the payment recipe charges with one idempotency key, although the customer pays twice',
     payment.app,
     { deps: { charge } },
     async (t: Untyped, faults) => {
       keys.clear()
       await faults.pause()
       await t.client.order('1', PATIENT).pay(500)
+      await t.client.order('1', PATIENT).pay(500)
       await faults.end()
+      await t.clock.advance('2m')
       expect(keys.size).toBe(1)
-      expect((await t.inspect('order', '1')).state).toEqual({ chargeId: 'charge-1' })
+      expect(await t.client.order('1').status()).toBe('paid')
     },
   )
 
