@@ -754,14 +754,17 @@ describe('garbage collection across restarts', { tags: 'long' }, () => {
     expect([seen[0], seen[2]]).toEqual(['1 KEY_DELETED', '0 UpdateSuccess'])
   })
 
-  it(
-    'keeps the stored copies at one size, although one of them rests between deploys',
+  it.each([
+    ['never expires', {}],
+    ['can expire', { 'v*': 86_400_000 }],
+  ])(
+    'keeps the stored copies at one size, although one of them rests between deploys (the key %s)',
     { tags: 'long' },
-    async () => {
+    async (_, expireAfterMs) => {
       const Views = GCounterKey.create('views')
       await using cluster = await replicatedCluster({
         nodes: 4,
-        replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 240_000 }),
+        replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 240_000, expireAfterMs }),
       })
       let resting = cluster.nodes[3]!
       await resting.stop()

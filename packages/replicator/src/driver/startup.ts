@@ -37,7 +37,7 @@ export class Startup {
     const { members, housekeeping, horizon } = this.#parts
     const [recovery, others] = [this.recovery, this.#copyMerger]
     const before = await recovery?.load(others && (() => others.readSlotHeaders()))
-    housekeeping.storeLoaded(before, recovery?.deferredTypes)
+    housekeeping.storeLoaded(before, recovery?.isStoreStale === true)
     if (recovery === undefined || (before === undefined && others === undefined)) return
     if (before !== undefined) horizon.raiseForStoredCopy(before.aliveAt)
     members.hasRecovered = false

@@ -13,13 +13,3 @@ it('forgottenRemnantsIn returns the inactive remnants that were forgotten later,
 
   expect([...forgotten]).toEqual(['returned'])
 })
-
-it('forgottenRemnantsIn leaves out the types whose values are restored later', () => {
-  const [inSet, inCounter] = ['["ORSet","gone"]', '["GCounter","gone"]']
-  const ages = [inSet, inCounter].flatMap((name) => [
-    { kind: 'Inactive', name, ageMs: 900 } as const,
-    { kind: 'Forgotten', name, ageMs: 100 } as const,
-  ])
-
-  expect([...forgottenRemnantsIn(ages, new Set(['ORSet']))]).toEqual([inCounter])
-})

@@ -1,5 +1,4 @@
 import type { EncodedFact } from '../wire/facts.ts'
-import { parseTypeAndReplica } from './pruning.ts'
 
 /**
  * Returns the remnants that a stored copy still tracks although the cluster has forgotten them since they became
@@ -7,13 +6,8 @@ import { parseTypeAndReplica } from './pruning.ts'
  *
  * A copy that has rested brings back the ids that were dropped meanwhile, and the members forget them again. A node that
  * leaves before then stores them. If its successor tracked them too, they would return in every deploy.
- *
- * It leaves out `deferredTypes`. Their values are restored later, with the ids, which would stay if nothing tracked them.
  */
-export function forgottenRemnantsIn(
-  ages: readonly EncodedFact[],
-  deferredTypes?: ReadonlySet<string>,
-): ReadonlySet<string> {
+export function forgottenRemnantsIn(ages: readonly EncodedFact[]): ReadonlySet<string> {
   const forgottenAgeMs = new Map<string, number>()
   for (const { kind, name, ageMs } of ages)
     if (kind === 'Forgotten') forgottenAgeMs.set(name, ageMs)
@@ -21,6 +15,5 @@ export function forgottenRemnantsIn(
     ({ kind, name, ageMs }) =>
       kind === 'Inactive' && (forgottenAgeMs.get(name) ?? Infinity) <= ageMs,
   )
-  const names = forgotten.map(({ name }) => name)
-  return new Set(names.filter((name) => deferredTypes?.has(parseTypeAndReplica(name)[0]) !== true))
+  return new Set(forgotten.map(({ name }) => name))
 }
