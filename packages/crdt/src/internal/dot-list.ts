@@ -4,6 +4,7 @@ import type { Dot } from './author.ts'
 
 /** The base class of CRDTs that hold few live additions (dots): flags, registers and counters. */
 export abstract class DotList extends Dotted {
+  /** The live dots. This replica's come last, so that a write finds them without a scan. */
   declare protected dots: readonly Dot[]
 
   protected constructor(replica: Replica) {
@@ -23,11 +24,10 @@ export abstract class DotList extends Dotted {
 
   /** This replica's live dots, oldest first. */
   protected get own(): readonly Dot[] {
-    const [only] = this.dots
-    if (this.dots.length === 1 && only !== undefined && this.store.isOwn(only)) return this.dots
-    const own = this.dots.filter((dot) => this.store.isOwn(dot))
+    const start = this.#startOfOwn()
+    const own = start === 0 ? this.dots : this.dots.slice(start)
     // Sorting is slow even for one element, which is the usual case.
-    return own.length > 1 ? own.sort((a, b) => a.from - b.from) : own
+    return own.length > 1 ? own.toSorted((a, b) => a.from - b.from) : own
   }
 
   /** Adds `value` and removes `superseded`. */
@@ -49,12 +49,19 @@ export abstract class DotList extends Dotted {
   }
 
   protected added(dot: Dot): void {
-    this.dots = [...this.dots, dot]
+    const place = this.store.isOwn(dot) ? this.dots.length : this.#startOfOwn()
+    this.dots = this.dots.toSpliced(place, 0, dot)
   }
 
   protected removed(dot: Dot): void {
     this.dots = this.dots.filter((each) => each !== dot)
     dot.value = null
+  }
+
+  #startOfOwn(): number {
+    let start = this.dots.length
+    while (start > 0 && this.store.isOwn(this.dots[start - 1] as Dot)) start--
+    return start
   }
 
   #remove(dot: Dot): void {
