@@ -11,6 +11,7 @@ const SITUATIONS = [
   'call sent again',
   'call id replayed',
   'token checked',
+  'token fetch failed',
   'frame sent in parts',
   'watch ended with its user',
   'watch lasted',

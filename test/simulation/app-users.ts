@@ -107,20 +107,50 @@ async function play(simulation: Simulation, count: (situation: string) => void):
   /** The user as whom each call began, and whether it was confirmed or refused for certain. */
   const calls: { readonly user: string; outcome?: 'Applied' | 'NotApplied' }[] = []
   const watches = new Set<{ readonly page: Page; readonly user: string; orders?: number }>()
-  const pages = [0, 1, 2].map((i) => {
-    let signed = 0
-    const signsEachTime = i === 2
-    const token = () => page.user && `${page.user} free ${signsEachTime ? ++signed : page.changes}`
-    const page = { user: 'ann', changes: 0, departures: 0, ...open({ token }, `page${i}`) }
+  const overlaps: number[] = []
+  let areFetchesFailing = false
+  const pages = [0, 1, 2, 3, 4].map((i) => {
+    let [signed, isFetching] = [0, false]
+    const [signsEachTime, fetches] = [i === 2 || i === 4, i >= 3]
+    const read = () => page.user && `${page.user} free ${signsEachTime ? ++signed : page.changes}`
+    async function fetchToken(): Promise<string> {
+      if (isFetching) overlaps.push(i)
+      const [token, { departures }] = [read(), page]
+      isFetching = true
+      await sleep(pick([0, 2, 200]))
+      isFetching = false
+      if (areFetchesFailing && random.below(6) === 0) {
+        count('token fetch failed')
+        throw new Error('502')
+      }
+      page.fetchedDepartures = departures
+      return token
+    }
+    const page = {
+      user: fetches ? 'ann0' : 'ann',
+      fetches,
+      changes: 0,
+      departures: 0,
+      /** The value of `departures` when the last successful fetch began. */
+      fetchedDepartures: 0,
+      ...open({ token: fetches ? fetchToken : read }, `page${i}`),
+    }
     page.device.bytesPerSecond = pick([Infinity, 12_000, 100_000])
     return page
   })
   type Page = (typeof pages)[number]
   // A request from before a client's first token would rightly run under that token.
   await Promise.all(pages.map((page) => page.shop('s').me()))
+  areFetchesFailing = true
+
+  /** A page that fetches its tokens may refuse the next user until a fetch has shown the change. */
+  const knownTo = ({ user, fetches, departures, fetchedDepartures }: Page) => ({
+    user,
+    departures: fetches ? fetchedDepartures : departures,
+  })
 
   async function order(page: Page): Promise<void> {
-    const { user, departures } = page
+    const { user, departures } = knownTo(page)
     const call: (typeof calls)[number] = { user }
     try {
       await page.shop('s').order(calls.push(call) - 1)
@@ -139,7 +169,7 @@ async function play(simulation: Simulation, count: (situation: string) => void):
   }
 
   async function watch(page: Page, pauseMs: number): Promise<void> {
-    const { user, departures } = page
+    const { user, departures } = knownTo(page)
     const shown: { page: Page; user: string; orders?: number } = { page, user }
     watches.add(shown)
     try {
@@ -160,7 +190,7 @@ async function play(simulation: Simulation, count: (situation: string) => void):
     watches.delete(shown)
   }
 
-  const steps = Array.from({ length: 90 }, () => ({
+  const steps = Array.from({ length: 150 }, () => ({
     // Steps come in clusters, so that a user changes while requests wait.
     atMs: 500 * random.below(STORM_MS / 500) + pick([0, 0, 1, 3, 100]),
     page: random.below(pages.length),
@@ -188,8 +218,10 @@ async function play(simulation: Simulation, count: (situation: string) => void):
       await sleep(atMs)
       const page = pages[step.page]!
       if (kind === 'User') {
-        page.departures += Number(user !== page.user)
-        Object.assign(page, { user, changes: page.changes + 1 })
+        // No client can see a user who comes and goes between two fetches, so on such a page no user returns.
+        const next = page.fetches && isSignedIn(user) ? `${user}${page.changes + 1}` : user
+        page.departures += Number(next !== page.user)
+        Object.assign(page, { user: next, changes: page.changes + 1 })
       }
       if (kind === 'Order' || (kind === 'User' && ms === 0)) await order(page)
       if (kind === 'Watch') simulation.cluster.world.background(watch(page, ms))
@@ -199,6 +231,7 @@ async function play(simulation: Simulation, count: (situation: string) => void):
         void service('show', 'a'.repeat(atMs % 2) + '😀'.repeat(3 * ms)).catch(() => {})
     }),
   ])
+  areFetchesFailing = false
   await simulation.clock.until(() => simulation.cluster.isFormed(), '5m')
   await whenAllReady(backend)
 
@@ -214,6 +247,7 @@ async function play(simulation: Simulation, count: (situation: string) => void):
     }
   }
 
+  assert.deepEqual(overlaps, [], 'a token function was called while its promise was pending')
   const applied = await orders()
   for (const { op, user } of applied)
     assert.equal(user, calls[op]!.user, `call ${op} ran as another user`)

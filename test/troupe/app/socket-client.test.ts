@@ -290,14 +290,93 @@ describe('a browser client with a token function', () => {
 })
 
 describe('an asynchronous token function', () => {
-  test('is called once per connection, not once per call', async ({ open }) => {
-    let fetches = 0
-    const { shop } = open({ token: async () => (fetches++, 'ann') })
+  test("makes the next user's requests as that user, and ends the previous user's watch", async ({
+    open,
+    sleep,
+  }) => {
+    let token = 'ann'
+    const { shop } = open({ token: async () => token })
+    const anns = read(shop.watch('s').me())
+    await sleep(100)
 
-    await Promise.all(range(5).map(() => shop('s').me()))
+    token = 'bob'
+    const bobs = read(shop.watch('s').me())
+
+    expect(await shop('s').me()).toMatchObject({ id: 'bob' })
+    await sleep(100)
+    expect([anns, bobs]).toMatchObject([
+      { values: [{ id: 'ann' }], end: 'UNAUTHENTICATED' },
+      { values: [{ id: 'bob' }], end: undefined },
+    ])
+  })
+
+  test('refuses a call after a sign-out, and completes the one before it', async ({ open }) => {
+    let token = 'ann'
+    const { shop } = open({ token: async () => token })
     await shop('s').me()
 
-    expect(fetches).toBe(1)
+    const calls = [shop('s').order(1), (token = ''), shop('s').order(2)]
+
+    expect(await Promise.allSettled(calls)).toMatchObject([
+      { value: 1 },
+      {},
+      { reason: { code: 'UNAUTHENTICATED' } },
+    ])
+  })
+
+  test('is called once for the first call and its connection, twice for a burst, and not while a watch is idle', async ({
+    open,
+    sleep,
+    orders,
+  }) => {
+    let fetches = 0
+    const { shop } = open({ token: async () => `ann free ${++fetches}` })
+    const counts = []
+
+    const watch = read(shop.watch('s').me())
+    await sleep(60_000)
+    counts.push(fetches)
+    await Promise.all(range(100).map((i) => shop('s').order(i)))
+    counts.push(fetches)
+
+    expect([counts, watch.values.length]).toEqual([[1, 3], 1])
+    expect((await orders()).map(({ op }) => op)).toEqual(range(100))
+  })
+
+  for (const [problem, fail] of [
+    ['rejects', () => Promise.reject(new Error('502'))],
+    ['never settles', () => new Promise(() => {})],
+  ] as const)
+    for (const [next, expected] of [
+      ['ann', [{ op: 1, user: 'ann' }]],
+      ['bob', []],
+    ] as const)
+      test(`that ${problem} once lets Ann's call run only as Ann, if the next token is ${next}'s`, async ({
+        open,
+        orders,
+      }) => {
+        const results = [async () => 'ann', fail]
+        const { shop } = open({ token: () => results.shift()?.() ?? Promise.resolve(next) })
+        await shop('s').me()
+
+        const end = await outcome(shop('s').order(1))
+
+        expect(end).toBe(next === 'ann' ? 'ok' : 'UNAUTHENTICATED')
+        expect(await orders()).toMatchObject(expected)
+      })
+
+  test('that rejects after a sign-out sends no call as the previous user, and gives the cause', async ({
+    open,
+    orders,
+  }) => {
+    let token = async () => 'ann'
+    const { shop } = open({ token: () => token() })
+    await shop('s').me()
+
+    token = () => Promise.reject(new Error('login required'))
+
+    await expect(shop('s').order(1)).rejects.toThrow('cannot get a token: login required')
+    expect(await orders()).toEqual([])
   })
 
   test('is retried if it fails at page load, and if it keeps failing, the call fails with UNAUTHENTICATED within 15 seconds', async ({

@@ -1,13 +1,12 @@
+import type { SocketPlatform } from '../sockets/platform.ts'
+
 /**
  * An auth token and its user. If the client's token changes, open calls and subscriptions keep their original identity.
  */
 export interface Identity {
   /** A sequence number, which is higher for a later token. */
   readonly order: number
-  /**
-   * The token that a synchronous token function returned, or empty after a sign-out. Undefined before the first token,
-   * and for other token sources.
-   */
+  /** What the token function returned, or empty after a sign-out. Undefined before its first token, and without one. */
   token: string | undefined
   /** The user's id, once a node has confirmed it. Empty for a service. */
   user: string | undefined
@@ -15,63 +14,90 @@ export interface Identity {
 
 export type TokenSource = string | undefined | (() => unknown)
 
-/** Starts a new `Identity` when a client's token changes. Runs in browsers too. */
+/**
+ * Receives the identities of a request, which is sent only if all are the connection's user's. Usually there is one. A
+ * request that began during a fetch has those of that fetch and of the next, because the user may change between them.
+ */
+export type UseIdentities = (identities: readonly Identity[]) => void
+
+/**
+ * Starts a new `Identity` when a client's token changes. Runs in browsers too.
+ *
+ * The token function is never called while its last promise is pending, because a refresh token may be valid only once.
+ */
 export class Identities {
   latest: Identity = { order: 0, token: undefined, user: undefined }
-  /**
-   * Whether to call the token source before each request. False for a fixed token, or once the source returns a
-   * promise.
-   */
-  isWatched: boolean
+  /** Whether the token function's last result was not a promise, so that it is cheap to poll. */
+  isSynchronous = false
   readonly #source: TokenSource
-  /** A token fetch already in progress, whose result the next hello frame uses. */
-  #started: Promise<unknown> | undefined
+  readonly #timers: Pick<SocketPlatform, 'after'>
+  readonly #fetchFailed: (cause: unknown) => void
+  /** The requests that the fetch in progress serves. Undefined if there is no fetch. */
+  #served: UseIdentities[] | undefined
+  /** The requests that began during that fetch, and share the next one. */
+  #late: UseIdentities[] = []
+  /** Whether `latest` was fetched since the last connection ended, so that a new connection can use it. */
+  #isFresh = false
   /** The first identity that a node accepted. Undefined until then, and null after a sign-out or user change. */
   #first: Identity | null | undefined
 
-  constructor(source: TokenSource) {
+  /**
+   * The requests of a failed fetch get the previous identity. So `fetchFailed`, which is called before that, must end
+   * the connection: the next one shows whether that user is still signed in.
+   */
+  constructor(
+    source: TokenSource,
+    timers: Pick<SocketPlatform, 'after'>,
+    fetchFailed: (cause: unknown) => void,
+  ) {
     this.#source = source
-    this.isWatched = typeof source === 'function'
-  }
-
-  /** Returns the identity for a new request. If the token source throws, the user counts as signed out. */
-  current(): Identity {
-    if (!this.isWatched) return this.latest
-    try {
-      const given = this.#read()
-      if (isThenable(given)) this.#noteFetch(given)
-    } catch {
-      this.#note('')
-    }
-    return this.latest
+    this.#timers = timers
+    this.#fetchFailed = fetchFailed
   }
 
   /**
-   * Checks only for a sign-out. Ignores new tokens, because a token function may return a new one each time, and the
-   * node would have to check each one.
+   * Passes the identities of a new request to `use`: at once, or when its token is fetched. If the token function
+   * throws, the user counts as signed out.
    */
-  noticeSignOut(): void {
-    if (!this.isWatched) return
+  identify(use: UseIdentities): void {
+    if (this.#served !== undefined) return void this.#late.push(use)
+    try {
+      this.#read()
+    } catch {
+      this.#note('')
+    }
+    this.#whenFetched(use)
+  }
+
+  /**
+   * Checks a synchronous function for a sign-out, and calls `changed` if the identity may have changed. Ignores new
+   * tokens, because a token function may return a new one each time, and the node would have to check each one.
+   */
+  noticeSignOut(changed: () => void): void {
+    if (!this.isSynchronous) return
+    const { latest } = this
     try {
       const given = (this.#source as () => unknown)()
-      if (isThenable(given)) this.#noteFetch(given)
+      if (isThenable(given)) this.#fetch(given)
       else if (textOf(given) === '') this.#note('')
     } catch {
       this.#note('')
     }
+    if (this.#served !== undefined || this.latest !== latest) this.#whenFetched(changed)
   }
 
-  async forHello(): Promise<[token: string, identity: Identity]> {
-    const started = this.#started
-    this.#started = undefined
-    const given = (started && (await started)) || this.#read()
-    const { latest } = this
-    return [textOf(await given), latest]
+  /** Resolves with the token for a `hello` frame. `isRenewal` means that the connection is open already. */
+  async forHello(isRenewal: boolean): Promise<[token: string, identity: Identity]> {
+    if (this.#served === undefined && (isRenewal || !this.#isFresh)) this.#read()
+    const identity = await new Promise<Identity>((resolve) =>
+      this.#whenFetched(() => resolve(this.latest)),
+    )
+    return [textOf(identity.token ?? this.#source), identity]
   }
 
   /** Drops the prefetched token after a connection failure, because it may expire before the reconnect. */
   discardFetched(): void {
-    this.#started = undefined
+    this.#isFresh = false
   }
 
   confirm(identity: Identity, user: string): void {
@@ -90,32 +116,64 @@ export class Identities {
     return order < (this.#first?.order ?? 0)
   }
 
-  #read(): unknown {
+  #read(): void {
     const source = this.#source
-    if (typeof source !== 'function') return source
+    if (typeof source !== 'function') return
+    this.#isFresh = false
+    this.isSynchronous = true
     const given = source()
-    this.isWatched = !isThenable(given)
-    if (this.isWatched) this.#note(textOf(given))
-    return given
+    if (isThenable(given)) this.#fetch(given)
+    else this.#note(textOf(given))
+  }
+
+  #whenFetched(use: UseIdentities): void {
+    if (this.#served === undefined) use([this.latest])
+    else this.#served.push(use)
+  }
+
+  #fetch(token: PromiseLike<unknown>): void {
+    this.isSynchronous = false
+    this.#served = []
+    let cancel: () => void
+    void new Promise((resolve, reject) => {
+      cancel = this.#timers.after(FETCH_MS, () =>
+        reject(new Error(`userToken did not resolve within ${FETCH_MS} ms`)),
+      )
+      token.then(resolve, reject)
+    }).then(
+      (given) => {
+        cancel()
+        this.#isFresh = textOf(given) !== ''
+        this.#note(textOf(given))
+        this.#endFetch()
+      },
+      (cause: unknown) => {
+        cancel()
+        this.#fetchFailed(cause)
+        this.#endFetch()
+      },
+    )
+  }
+
+  #endFetch(): void {
+    const [served = [], late, earlier] = [this.#served, this.#late, this.latest]
+    this.#served = undefined
+    this.#late = []
+    for (const use of served) use([earlier])
+    if (late.length > 0)
+      this.identify((next) => {
+        for (const use of late) use([earlier, ...next])
+      })
   }
 
   #note(token: string): void {
     const { latest } = this
     // Requests may start before the app has a token. Give their identity the first token, so that they use it.
     if (latest.token === undefined) latest.token = token || undefined
-    else if (token !== latest.token) this.#begin(token)
-  }
-
-  #noteFetch(token: PromiseLike<unknown>): void {
-    this.isWatched = false
-    this.#started = Promise.resolve(token).catch(() => undefined)
-    // The promised token may belong to another user, so start a new identity.
-    if (this.latest.token !== undefined) this.#begin(undefined)
-  }
-
-  #begin(token: string | undefined): void {
-    this.latest = { order: this.latest.order + 1, token, user: undefined }
-    if (token === '') this.#first = null
+    else if (token !== latest.token) {
+      this.latest = { order: latest.order + 1, token, user: undefined }
+      if (token === '') this.#first = null
+    }
   }
 }
 
@@ -127,3 +185,5 @@ function textOf(given: unknown): string {
 function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as PromiseLike<unknown> | undefined)?.then === 'function'
 }
+
+const FETCH_MS = 15_000

@@ -5,7 +5,8 @@ import { FOLLOW_WINDOW } from './live-protocol.ts'
 /** The client's end of a subscription. It buffers a watch's latest result, or a followed stream's unread events. */
 export class RemoteSubscription implements Subscription {
   readonly request: SubscribeRequest
-  readonly identity: Identity
+  /** Empty while the subscription's token is being fetched. */
+  identities: readonly Identity[] = []
   isSent = false
   readonly mayShow: () => boolean
   readonly #confirm: () => void
@@ -16,12 +17,10 @@ export class RemoteSubscription implements Subscription {
 
   constructor(
     request: SubscribeRequest,
-    identity: Identity,
     mayShow: () => boolean,
     confirm: () => void,
     onClose: () => void,
   ) {
-    this.identity = identity
     this.mayShow = mayShow
     this.request = request
     this.#confirm = confirm

@@ -9,7 +9,7 @@ import { Connection, type Problem } from '../sockets/connection.ts'
 import { Close, type SocketPlatform } from '../sockets/platform.ts'
 import { decode, encode } from '../values.ts'
 import { CallIds } from './call-ids.ts'
-import { Identities, type Identity, type TokenSource } from './identities.ts'
+import { Identities, type Identity, type TokenSource, type UseIdentities } from './identities.ts'
 import {
   CHECKS_MAX,
   CONFIRM_LENGTH,
@@ -47,7 +47,8 @@ export interface SocketOptions {
 
 interface OpenCall {
   readonly args: string
-  readonly identity: Identity
+  /** Empty while the call's token is being fetched. */
+  identities: readonly Identity[]
   /** The call's deadline, on the monotonic clock. */
   deadline: number
   /** Builds an attempt's frame header. For a method call, returns undefined if the deadline has passed. */
@@ -108,14 +109,16 @@ export class SocketClient {
     this.#platform = platform
     this.#options = options
     if (!options.isUser) this.#ids = options.ids ?? new CallIds(() => platform.secret())
-    this.#identities = new Identities(options.token)
+    this.#identities = new Identities(options.token, platform, (cause) =>
+      this.#connection.lackToken(cause),
+    )
     this.#greeted = this.#identities.latest
     this.#clock = new NodeClock(platform)
     this.#connection = new Connection(urls, platform, {
       ping: frameOf({ t: 'ping' }),
       backoffMsMax: 5_000,
       hello: async () => {
-        const [token, identity] = await this.#identities.forHello()
+        const [token, identity] = await this.#identities.forHello(this.#welcome !== undefined)
         this.#greeted = identity
         return frameOf({
           t: 'hello',
@@ -206,9 +209,6 @@ export class SocketClient {
   subscribe(request: SubscribeRequest): Subscription {
     addressOf(request)
     const ref = ++this.#refs
-    const isClosed = this.#options.signal?.aborted === true
-    const current = isClosed || request.identity ? this.#identities.latest : this.#identify()
-    const identity = request.identity ?? current
     const tell = (t: 'more' | 'close'): void => {
       if (subscription.isSent && this.#subscriptions.has(ref)) this.#send({ t, ref })
     }
@@ -221,8 +221,7 @@ export class SocketClient {
         })
     const subscription = new RemoteSubscription(
       request,
-      identity,
-      () => this.#mayShow(identity),
+      () => this.#mayShow(subscription.identities),
       () => tell('more'),
       () => {
         cancel?.()
@@ -232,12 +231,19 @@ export class SocketClient {
         this.#adjust()
       },
     )
-    if (isClosed) subscription.close()
-    else if (current.token === '') subscription.push(unauthenticated(SIGNED_OUT))
-    else {
-      this.#subscriptions.set(ref, subscription)
+    const begin = (identities: readonly Identity[]): void => {
+      if (!this.#subscriptions.has(ref)) return
+      subscription.identities = identities
+      if ([...identities, this.#identities.latest].some(isSignedOut))
+        return this.#endSubscription(ref, unauthenticated(SIGNED_OUT))
       this.#sendSubscription(ref, subscription)
       this.#flush()
+    }
+    if (this.#options.signal?.aborted) subscription.close()
+    else {
+      this.#subscriptions.set(ref, subscription)
+      if (request.identities?.length) begin(request.identities)
+      else this.#identify(begin)
       this.#adjust()
     }
     return subscription
@@ -256,8 +262,6 @@ export class SocketClient {
   ): Promise<unknown> {
     signal?.throwIfAborted()
     this.#options.signal?.throwIfAborted()
-    const identity = this.#identify()
-    if (identity.token === '') throw unauthenticated(SIGNED_OUT)
     return new Promise((resolve, reject) => {
       const abort = (): void => call.end(signal?.reason)
       let cancel: (() => void) | undefined
@@ -269,7 +273,7 @@ export class SocketClient {
       }
       const call: OpenCall = {
         args,
-        identity,
+        identities: [],
         deadline: 0,
         head: (ref, leftMs, nodeNow) => head(call, ref, leftMs, nodeNow),
         progressed: () => {
@@ -292,60 +296,71 @@ export class SocketClient {
       signal?.addEventListener('abort', abort)
       this.#calls.add(call)
       call.place = this.#unsent.push(call)
-      this.#flush()
+      this.#identify((identities) => {
+        call.identities = identities
+        if (identities.some(isSignedOut)) call.end(unauthenticated(SIGNED_OUT))
+        else this.#needsCheck(identities)
+        this.#flush()
+      })
       this.#adjust()
     })
   }
 
-  #mayShow({ user }: Identity): boolean {
+  #mayShow(identities: readonly Identity[]): boolean {
     if (this.#options.signal?.aborted) return false
     if (this.#identities.latest.token === '') throw unauthenticated(SIGNED_OUT)
-    if (user !== this.#user) throw unauthenticated(OTHER_USER)
+    if (!this.#areConnected(identities)) throw unauthenticated(OTHER_USER)
     return true
   }
 
-  /** Returns the current token's identity. If the token is new, the next `#flush` asks the node to check it. */
-  #identify(): Identity {
-    const identity = this.#identities.current()
-    this.#actOnToken()
-    return identity
+  /** Checks whether a request's tokens are known to be those of the latest connection's user. */
+  #areConnected(identities: readonly Identity[]): boolean {
+    return identities.length > 0 && identities.every(({ user }) => user === this.#user)
+  }
+
+  /** Passes a new request's identities to `use`. If the token is new, the next `#flush` asks the node to check it. */
+  #identify(use: UseIdentities): void {
+    this.#identities.identify((identities) => {
+      this.#actOnToken()
+      use(identities)
+    })
   }
 
   #noticeSignOut(): void {
-    const { latest } = this.#identities
-    this.#identities.noticeSignOut()
-    if (this.#identities.latest !== latest) this.#actOnToken()
+    this.#identities.noticeSignOut(() => {
+      this.#actOnToken()
+      this.#flush()
+    })
   }
 
   #actOnToken(): void {
     const { latest } = this.#identities
-    if (latest.token !== '') return this.#needsCheck(latest)
+    if (latest.token !== '') return this.#needsCheck([latest])
     this.#endSubscriptions(unauthenticated(SIGNED_OUT))
     this.#report('refused')
   }
 
-  #needsCheck(identity: Identity): void {
-    if (this.#welcome && identity.user === undefined && !this.#checks.has(identity))
-      this.#checks.set(identity, false)
+  #needsCheck(identities: readonly Identity[]): void {
+    for (const identity of identities)
+      if (this.#welcome && identity.user === undefined && !this.#checks.has(identity))
+        this.#checks.set(identity, false)
   }
 
   /**
-   * Polls for sign-outs and new tokens while subscriptions are open. If the token keeps changing, the check for new
-   * tokens backs off.
+   * Polls a synchronous token function for sign-outs and new tokens while subscriptions are open. If the token keeps
+   * changing, the check for new tokens backs off.
    */
   #poll(): void {
     this.#cancelPoll = this.#platform.after(POLL_MS, () => {
       this.#poll()
-      if (this.#subscriptions.size === 0) return
+      if (this.#subscriptions.size === 0 || !this.#identities.isSynchronous) return
+      if (--this.#pollsLeft > 0) return this.#noticeSignOut()
       const before = this.#identities.latest
-      if (--this.#pollsLeft > 0) this.#noticeSignOut()
-      else {
-        const hasChanged = this.#identify() !== before
-        this.#pollsLeft = this.#pollStride = hasChanged
-          ? Math.min(2 * this.#pollStride, POLL_STRIDE_MAX)
-          : 1
-      }
-      this.#flush()
+      this.#identify(([identity]) => {
+        this.#pollsLeft = this.#pollStride =
+          identity === before ? 1 : Math.min(2 * this.#pollStride, POLL_STRIDE_MAX)
+        this.#flush()
+      })
     })
   }
 
@@ -354,10 +369,6 @@ export class SocketClient {
     if (welcome === undefined) return
     this.#sendCalls(welcome)
     if (this.#checks.size === 0) return
-    // A token check is impossible if the latest token is unknown, because an asynchronous function supplies it.
-    // Reconnect instead.
-    if (this.#identities.latest.token === undefined)
-      return this.#sent.size === 0 ? this.#reconnect() : undefined
     let open = 0
     for (const [identity, isAsked] of this.#checks) {
       if (++open > CHECKS_MAX) return
@@ -378,7 +389,7 @@ export class SocketClient {
     for (let call; (call = this.#unsent.first) !== undefined;) {
       if (
         nodeNow === undefined ||
-        call.identity.user !== this.#user ||
+        !this.#areConnected(call.identities) ||
         this.#sent.size >= limits.calls ||
         this.#sentCharacters + call.args.length > limits.characters
       )
@@ -405,10 +416,11 @@ export class SocketClient {
    * subscription if the token is another user's.
    */
   #sendSubscription(ref: number, subscription: RemoteSubscription): void {
-    const { request, identity } = subscription
-    if (this.#welcome === undefined || subscription.isSent) return
-    if (identity.user === undefined) return this.#needsCheck(identity)
-    if (identity.user !== this.#user) return this.#endSubscription(ref, unauthenticated(OTHER_USER))
+    const { request, identities } = subscription
+    if (this.#welcome === undefined || identities.length === 0 || subscription.isSent) return
+    if (identities.some(({ user }) => user === undefined)) return this.#needsCheck(identities)
+    if (!this.#areConnected(identities))
+      return this.#endSubscription(ref, unauthenticated(OTHER_USER))
     subscription.isSent = true
     const head = { ref, ...addressOf(request), isRetry: request.isRetry }
     if (request.kind === 'Watch') this.#send({ t: 'watch', ...head }, request.args)
@@ -490,8 +502,8 @@ export class SocketClient {
     this.#clock.reset()
     this.#clock.heard(welcome.time)
     this.#report('online')
-    if (this.#identities.isWatched) this.#poll()
-    for (const { identity } of this.#calls) this.#needsCheck(identity)
+    if (typeof this.#options.token === 'function') this.#poll()
+    for (const { identities } of this.#calls) this.#needsCheck(identities)
     // Fail calls begun by another user. Call ids are scoped by user, so retrying as the new user could apply a call
     // twice.
     this.#endCalls(unauthenticated(OTHER_USER), (each) => (each.user ?? user) !== user)
@@ -572,7 +584,7 @@ export class SocketClient {
 
   #endCalls(error: TroupeError, selects: (identity: Identity) => boolean): void {
     for (const call of this.#calls) {
-      if (!selects(call.identity)) continue
+      if (!call.identities.some(selects)) continue
       call.end(
         call.wasSent
           ? new TroupeError(error.code, error.message + APPLIED, { cause: error })
@@ -582,8 +594,8 @@ export class SocketClient {
   }
 
   #endSubscriptions(error: Error, selects: (identity: Identity) => boolean = () => true): void {
-    for (const [ref, { identity, isSent }] of this.#subscriptions) {
-      if (!selects(identity)) continue
+    for (const [ref, { identities, isSent }] of this.#subscriptions) {
+      if (!identities.some(selects)) continue
       if (isSent && this.#welcome) this.#send({ t: 'close', ref })
       this.#endSubscription(ref, error)
     }
@@ -699,6 +711,10 @@ export class SocketClient {
 }
 
 type Welcome = ToClient & { readonly t: 'welcome' }
+
+function isSignedOut({ token }: Identity): boolean {
+  return token === ''
+}
 
 function unauthenticated(message: string): TroupeError {
   return new TroupeError('UNAUTHENTICATED', message)

@@ -63,12 +63,16 @@ export class Connection<Failure> {
 
   /** Sends the token. Called after connecting, and whenever the node requests a new token. */
   greet(): void {
-    const [socket, url] = [this.#socket, this.#url]
+    const socket = this.#socket
     this.#dialect.hello().then(
       (frame) => this.#socket === socket && this.sendFrame(frame),
-      (cause: unknown) =>
-        this.#socket === socket && this.fail(this.#dialect.failure('Token', cause, url)),
+      (cause: unknown) => this.#socket === socket && this.lackToken(cause),
     )
+  }
+
+  /** Ends the current attempt or connection, if there is one, because the token function failed. */
+  lackToken(cause: unknown): void {
+    if (this.#socket !== undefined) this.fail(this.#dialect.failure('Token', cause, this.#url))
   }
 
   /**
