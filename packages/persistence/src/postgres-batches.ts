@@ -206,5 +206,5 @@ export function packedTags({ tags, indexes }: Write): string[] {
 
 /** Replaces lone surrogates as UTF-8 encoding does, so stored tags match searched tags. */
 function wellFormed(tag: unknown): string {
-  return String(tag).replaceAll(/\p{Cs}/gu, '\uFFFD')
+  return String(tag).toWellFormed()
 }

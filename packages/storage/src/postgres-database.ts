@@ -55,6 +55,8 @@ export class PostgresDatabase {
   readonly #quotedSchema: string
   #ownPool: OwnPool | undefined
   #closing: Promise<void> | undefined
+  /** The last statement and its expansion, because a busy node repeats one statement. */
+  #last = { text: '', sql: '' }
   /** Host, database and schema, without credentials. */
   readonly displayAddress: string
   /** The timeout of one statement, including the wait for a connection. */
@@ -161,9 +163,13 @@ export class PostgresDatabase {
     values: unknown[] = [],
     timeoutMs: number = this.timeoutMs,
   ): Promise<Row[]> {
-    const sql = text
-      .replaceAll('DURABLE_COMMIT', DURABLE_COMMIT)
-      .replaceAll('SCHEMA', () => this.#quotedSchema)
+    if (text !== this.#last.text) {
+      const sql = text
+        .replaceAll('DURABLE_COMMIT', DURABLE_COMMIT)
+        .replaceAll('SCHEMA', () => this.#quotedSchema)
+      this.#last = { text, sql }
+    }
+    const { sql } = this.#last
     for (let attempt = 1; ; attempt++) {
       try {
         return (await this.#runWithTimeout(sql, values, timeoutMs)) as Row[]
@@ -207,29 +213,24 @@ export class PostgresDatabase {
         throw error
       })
     let client: PostgresClient | undefined
-    let timer: NodeJS.Timeout | undefined
-    const timeout = new Promise<never>((_, reject) => {
-      const expire = (): void =>
-        reject(
-          new Error(
-            client === undefined && this.#options.pool !== undefined
-              ? `the application's pool provided no connection within ${timeoutMs} ms; check the network, and raise the pool's max`
-              : `PostgreSQL did not respond within ${timeoutMs} ms; check the network, its load and its locks. Behind a pooler, raise its pool size, or use transaction mode: in session mode a node needs up to 13 server connections`,
-          ),
-        )
-      const check = (): void => {
-        if (!wasPaused()) return expire()
-        graces--
-        dueAt = performance.now() + GRACE_MS
-        timer = setTimeout(check, GRACE_MS)
-      }
-      timer = setTimeout(check, Math.min(timeoutMs, INT_MAX))
-    })
+    let giveUp: (error: Error) => void = ignore
+    const inTime = <T>(step: Promise<T>): Promise<T> =>
+      new Promise((resolve, reject) => {
+        giveUp = reject
+        step.then(resolve, reject)
+      })
+    const check = (): void => {
+      if (!wasPaused()) return giveUp(this.#timeoutError(timeoutMs, client !== undefined))
+      graces--
+      dueAt = performance.now() + GRACE_MS
+      timer = setTimeout(check, GRACE_MS)
+    }
+    let timer = setTimeout(check, Math.min(timeoutMs, INT_MAX))
     try {
-      client = await Promise.race([connecting, timeout])
+      client = await inTime(connecting)
       // A broken connection rejects its query and also emits an event, which must have a listener.
       client.on('error', ignore)
-      const { rows } = await Promise.race([client.query(sql, values), timeout])
+      const { rows } = await inTime(client.query(sql, values))
       client.off('error', ignore)
       client.release()
       return rows
@@ -246,6 +247,14 @@ export class PostgresDatabase {
       clearTimeout(timer)
       graces = 0
     }
+  }
+
+  #timeoutError(timeoutMs: number, isConnected: boolean): Error {
+    return new Error(
+      !isConnected && this.#options.pool !== undefined
+        ? `the application's pool provided no connection within ${timeoutMs} ms; check the network, and raise the pool's max`
+        : `PostgreSQL did not respond within ${timeoutMs} ms; check the network, its load and its locks. Behind a pooler, raise its pool size, or use transaction mode: in session mode a node needs up to 13 server connections`,
+    )
   }
 
   #pool(): PostgresPool {

@@ -112,8 +112,9 @@ export class CircuitBreaker {
    * and any later outcome is ignored.
    */
   call<T>(work: (call: CircuitCall) => Promise<T> | T): Promise<T> {
-    this.#halfOpenIfDue()
-    const permit = this.#machine.acquirePermit(this.#now())
+    const now = this.#now()
+    this.#halfOpenIfDue(now)
+    const permit = this.#machine.acquirePermit(now)
     if (permit === undefined) {
       this.#counts.refused++
       return Promise.reject(this.#circuitOpenError())
@@ -135,8 +136,8 @@ export class CircuitBreaker {
     this.#recordOutcome(this.#machine.currentPermit, false)
   }
 
-  #halfOpenIfDue(): void {
-    if (!this.#machine.halfOpenIfDue(this.#now())) return
+  #halfOpenIfDue(now: number = this.#now()): void {
+    if (!this.#machine.halfOpenIfDue(now)) return
     this.#report({ type: 'CircuitHalfOpened', name: this.name })
   }
 
