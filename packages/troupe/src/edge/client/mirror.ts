@@ -53,6 +53,8 @@ export class Mirror {
   version = 0
   #copy: Crdt | undefined
   #snapshot: Crdt | undefined
+  /** The last argument of `setOwn`. */
+  #slots: readonly Slot[] = []
   #own: readonly (Slot & { readonly replica: string })[] = []
   /** This client's replica ids that `#copy` should contain. If an id is missing, the cluster has dropped its counts. */
   #covered: readonly string[] = []
@@ -88,6 +90,10 @@ export class Mirror {
   }
 
   setOwn(slots: readonly Slot[]): void {
+    // Each update of any key calls this on every mirror.
+    if (slots.length === this.#slots.length && slots.every((slot, i) => slot === this.#slots[i]))
+      return
+    this.#slots = slots
     const known = new Map(this.#own.map(({ secret, replica }) => [secret, replica]))
     this.#own = slots
       .filter(({ name, typeName }) => name === this.key.name && typeName === this.key.type.typeName)
