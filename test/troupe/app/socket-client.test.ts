@@ -365,6 +365,36 @@ describe('an asynchronous token function', () => {
         expect(await orders()).toMatchObject(expected)
       })
 
+  for (const [next, expected] of [
+    ['ann', { values: [{ id: 'ann' }], end: undefined }],
+    ['bob', { values: [], end: 'UNAUTHENTICATED' }],
+  ] as const)
+    test(`that rejects once lets Ann's new watch run only as Ann, if the next token is ${next}'s`, async ({
+      open,
+      sleep,
+    }) => {
+      const results = [async () => 'ann', () => Promise.reject(new Error('502'))]
+      const { shop } = open({ token: () => results.shift()?.() ?? Promise.resolve(next) })
+      await shop('s').me()
+
+      const watch = read(shop.watch('s').me())
+      await sleep(5_000)
+
+      expect(watch).toMatchObject(expected)
+    })
+
+  test('that keeps rejecting fails a new watch with CALL_TIMED_OUT', async ({ open, sleep }) => {
+    let token = async () => 'ann'
+    const { shop } = open({ token: () => token() })
+    await shop('s').me()
+
+    token = () => Promise.reject(new Error('502'))
+    const watch = read(shop.watch('s').me())
+    await sleep(61_000)
+
+    expect(watch).toEqual({ values: [], end: 'CALL_TIMED_OUT' })
+  })
+
   test('that rejects after a sign-out sends no call as the previous user, and gives the cause', async ({
     open,
     orders,

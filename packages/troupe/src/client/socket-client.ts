@@ -613,7 +613,6 @@ export class SocketClient {
   }
 
   #lost(failure: TroupeError | undefined): void {
-    const wasOpen = this.#welcome !== undefined
     this.#welcome = undefined
     this.#lastFailure = failure
     this.#cancelPoll?.()
@@ -643,7 +642,10 @@ export class SocketClient {
       this.#endCalls(failure, (each) => each.order <= order)
       if (this.#calls.size + this.#subscriptions.size === 0) return this.#stop()
     } else if (this.#isStarted) this.#report(failure === undefined ? 'connecting' : 'offline')
-    if (wasOpen) for (const ref of this.#subscriptions.keys()) this.#endSubscription(ref, LOST)
+    // An unsent subscription stays. If its reader began it again, it would lose its timeout and could get the next
+    // user's token.
+    for (const [ref, { isSent }] of this.#subscriptions)
+      if (isSent) this.#endSubscription(ref, LOST)
   }
 
   #failureOf(problem: Problem, cause: unknown, url: string): TroupeError {
