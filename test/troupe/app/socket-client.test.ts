@@ -310,6 +310,25 @@ describe('an asynchronous token function', () => {
     ])
   })
 
+  for (const next of ['', 'bob'])
+    test(`ends Ann's watch within five minutes if the token becomes '${next}' and the page makes no request`, async ({
+      open,
+      sleep,
+    }) => {
+      let token = 'ann'
+      const watch = read(
+        open({ token: async () => token })
+          .shop.watch('s')
+          .me(),
+      )
+      await sleep(100)
+
+      token = next
+      await sleep(302_000)
+
+      expect(watch).toMatchObject({ values: [{ id: 'ann' }], end: 'UNAUTHENTICATED' })
+    })
+
   test('refuses a call after a sign-out, and completes the one before it', async ({ open }) => {
     let token = 'ann'
     const { shop } = open({ token: async () => token })
