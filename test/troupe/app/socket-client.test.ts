@@ -334,11 +334,12 @@ describe('an asynchronous token function', () => {
     const { shop } = open({ token: async () => token })
     await shop('s').me()
 
-    const calls = [shop('s').order(1), (token = ''), shop('s').order(2)]
+    const before = shop('s').order(1)
+    token = ''
+    const after = shop('s').order(2)
 
-    expect(await Promise.allSettled(calls)).toMatchObject([
+    expect(await Promise.allSettled([before, after])).toMatchObject([
       { value: 1 },
-      {},
       { reason: { code: 'UNAUTHENTICATED' } },
     ])
   })
