@@ -44,7 +44,7 @@ export const userMutants: readonly Mutant[] = [
   mutant(
     'a subscription resumes under the current token',
     'client/socket-client',
-    'if (request.identities?.length) begin(request.identities)',
+    'if (request.identities) begin(request.identities)',
     'if (false) {}',
   ),
   mutant(
@@ -59,6 +59,7 @@ export const userMutants: readonly Mutant[] = [
     'client/identities',
     'use([earlier, ...next])',
     'use(next)',
+    CLIENT,
   ),
   mutant(
     'a call that began during a fetch takes its token',

@@ -49,9 +49,9 @@ export interface UserOptions extends ClientOptions {
    * The token for the app's `authenticate`. A function is called before each request, so sign-outs and user changes are
    * noticed. Requests that begin while its promise is pending share its next call.
    *
-   * While the client has subscriptions, it also calls a synchronous function every second. If that throws, the client
-   * has no token. A request that begins without a valid token at page load runs under the one with which the client
-   * connects.
+   * While the client has subscriptions, it also calls the function every second, or every 30 s if it returns a promise.
+   * If it throws, the client has no token. A request that begins without a valid token at page load runs under the one
+   * with which the client connects.
    *
    * If the function fails while the client connects, or its promise rejects or takes 15 s, the client connects again
    * and requests wait. A client that has never connected gives up after seven attempts with UNAUTHENTICATED.

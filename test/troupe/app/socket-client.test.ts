@@ -311,7 +311,7 @@ describe('an asynchronous token function', () => {
   })
 
   for (const next of ['', 'bob'])
-    test(`ends Ann's watch within five minutes if the token becomes '${next}' and the page makes no request`, async ({
+    test(`ends Ann's watch within 30 seconds if the token becomes '${next}' and the page makes no request`, async ({
       open,
       sleep,
     }) => {
@@ -324,10 +324,25 @@ describe('an asynchronous token function', () => {
       await sleep(100)
 
       token = next
-      await sleep(302_000)
+      await sleep(30_100)
 
       expect(watch).toMatchObject({ values: [{ id: 'ann' }], end: 'UNAUTHENTICATED' })
     })
+
+  test("refuses Ann's call that began during a fetch, if the next token is Bob's", async ({
+    open,
+    orders,
+  }) => {
+    let token = 'ann'
+    const { shop } = open({ token: async () => token })
+    await shop('s').me()
+
+    const calls = [1, 2].map((op) => outcome(shop('s').order(op)))
+    token = 'bob'
+
+    expect(await calls[1]).toBe('UNAUTHENTICATED')
+    expect(await orders()).toMatchObject([{ op: 1, user: 'ann' }])
+  })
 
   test('refuses a call after a sign-out, and completes the one before it', async ({ open }) => {
     let token = 'ann'
@@ -344,7 +359,7 @@ describe('an asynchronous token function', () => {
     ])
   })
 
-  test('is called once for the first call and its connection, twice for a burst, and not while a watch is idle', async ({
+  test('is called once for the first call and its connection, twice for a burst, and every 30 s while a watch is idle', async ({
     open,
     sleep,
     orders,
@@ -354,12 +369,14 @@ describe('an asynchronous token function', () => {
     const counts = []
 
     const watch = read(shop.watch('s').me())
+    await sleep(1_500)
+    counts.push(fetches)
     await sleep(60_000)
     counts.push(fetches)
     await Promise.all(range(100).map((i) => shop('s').order(i)))
     counts.push(fetches)
 
-    expect([counts, watch.values.length]).toEqual([[1, 3], 1])
+    expect([counts, watch.values.length]).toEqual([[1, 3, 5], 1])
     expect((await orders()).map(({ op }) => op)).toEqual(range(100))
   })
 

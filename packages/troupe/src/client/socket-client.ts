@@ -96,7 +96,7 @@ export class SocketClient {
   #tokenFailures = 0
   /** One in this many polls checks for a new token. The others check only for a sign-out. */
   #pollStride = 1
-  #pollsLeft = 1
+  #skippedPolls = 0
   #cancelPoll: (() => void) | undefined
   #wasReached = false
   #lastFailure: TroupeError | undefined
@@ -242,7 +242,7 @@ export class SocketClient {
     if (this.#options.signal?.aborted) subscription.close()
     else {
       this.#subscriptions.set(ref, subscription)
-      if (request.identities?.length) begin(request.identities)
+      if (request.identities) begin(request.identities)
       else this.#identify(begin)
       this.#adjust()
     }
@@ -347,18 +347,19 @@ export class SocketClient {
   }
 
   /**
-   * Polls a synchronous token function for sign-outs and new tokens while subscriptions are open. If the token keeps
-   * changing, the check for new tokens backs off.
+   * Polls for sign-outs and new tokens while subscriptions are open. The check for new tokens backs off if the token
+   * keeps changing, or comes as a promise.
    */
   #poll(): void {
     this.#cancelPoll = this.#platform.after(POLL_MS, () => {
       this.#poll()
-      if (this.#subscriptions.size === 0 || !this.#identities.isSynchronous) return
-      if (--this.#pollsLeft > 0) return this.#noticeSignOut()
+      if (this.#subscriptions.size === 0) return
+      const stride = this.#identities.isSynchronous ? this.#pollStride : POLL_STRIDE_MAX
+      if (++this.#skippedPolls < stride) return this.#noticeSignOut()
+      this.#skippedPolls = 0
       const before = this.#identities.latest
       this.#identify(([identity]) => {
-        this.#pollsLeft = this.#pollStride =
-          identity === before ? 1 : Math.min(2 * this.#pollStride, POLL_STRIDE_MAX)
+        this.#pollStride = identity === before ? 1 : Math.min(2 * this.#pollStride, POLL_STRIDE_MAX)
         this.#flush()
       })
     })
