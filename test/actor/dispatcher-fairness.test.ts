@@ -30,7 +30,7 @@ function busySystem(count: number) {
   }
 }
 
-describe('actors that are always busy', { timeout: 30_000 }, () => {
+describe('actors that are always busy', () => {
   it('each handle the same number of messages, to within 64 out of 50,000', async () => {
     await using kit = ActorTestKit.create({ settings: { throughput: 16 } })
     const counts = Array.from({ length: 10 }, () => 0)

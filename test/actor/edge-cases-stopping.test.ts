@@ -201,7 +201,7 @@ describe('stop and shutdown regressions from other actor libraries', () => {
     expect(kit.clock.timers.size).toBe(0)
     expect(kit.system.metrics.actorsStarted).toBeGreaterThan(rounds * 1_000)
     expect(kit.system.metrics.failures).toBe(0)
-  }, 30_000)
+  })
 
   interface Extras {
     readonly children?: Map<string, unknown>

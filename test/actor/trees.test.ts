@@ -124,7 +124,7 @@ describe.each([1, 2, 3, 4, 5, 6])('an actor tree with random failures (seed %i)'
     expect([...registry.live]).toEqual([])
     expect(registry.violations).toEqual([])
     expect(kit.clock.timers.size).toBe(0)
-  }, 30_000)
+  })
 })
 
 describe.each([1, 2, 3, 4])(

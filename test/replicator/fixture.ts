@@ -1,9 +1,5 @@
 import { DistributedData, type ReplicatorSettings } from '@troupe/replicator'
 import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
-import { vi } from 'vitest'
-
-// Minutes of a cluster take a second of a machine that has nothing else to do.
-vi.setConfig({ testTimeout: 30_000 })
 
 /** The same for all nodes, or made for each start of each. */
 type SettingsOfNode =

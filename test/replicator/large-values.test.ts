@@ -1,7 +1,7 @@
 import { type Crdt, encodeState } from '@troupe/crdt'
 import { encode } from '@troupe/crdt/wire'
 import { GSetKey, LWWMapKey, ORSetKey, type ReplicatorSettings } from '@troupe/replicator'
-import { expect, it, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import { replicatorProtocol } from '../../packages/replicator/src/wire/protocol.ts'
 import { type Node, Nodes, Prices, Views } from './machines.ts'
 
@@ -27,9 +27,6 @@ function two(settings?: Partial<ReplicatorSettings>): {
   }
   return { nodes, a, b, largest: () => largest }
 }
-
-// A machine that has other things to do takes its time for 100,000 entries.
-vi.setConfig({ testTimeout: 30_000 })
 
 it.each([5_000, 100_000])(
   'a map of %i entries replicates in messages smaller than 64 KiB',
