@@ -12,6 +12,7 @@ import {
   type ReplicatorSettings,
 } from '@troupe/replicator'
 import { type BoundedCounter, encodeState, type LWWMap, type PNCounterMap } from '@troupe/crdt'
+import { spentReplicas } from '@troupe/crdt/spi'
 import { MemoryStore } from '@troupe/testkit/spi'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
@@ -783,6 +784,37 @@ describe('garbage collection across restarts', { tags: 'long' }, () => {
 
       expect(dataOf(cluster.nodes[0]).read(Views)?.value).toBe(36)
       expect(sizes[11]).toBeLessThan(1.3 * sizes[5]!)
+    },
+  )
+
+  it(
+    'drops all departed ids from a key that can expire, although each process updates it before the initial sync',
+    { tags: 'long' },
+    async () => {
+      const Views = PNCounterMapKey.create<string>('views')
+      await using cluster = await replicatedCluster({
+        nodes: 4,
+        replicator: durable({
+          pruneAfterMs: 10_000,
+          tombstoneMs: 240_000,
+          expireAfterMs: { views: 86_400_000 },
+        }),
+      })
+      let resting = cluster.nodes[3]!
+      await resting.stop()
+      for (let turn = 0; turn < 24; turn++) {
+        await resting.start()
+        await cluster.run(dataOf(resting).update(Views, (views) => views.increment('home')))
+        await cluster.clock.until(() => dataOf(resting).isComplete)
+        await cluster.clock.advance('1s')
+        resting = cluster.nodes[turn % 4]!
+        await resting.stop()
+        if (turn % 3 === 2) await cluster.clock.advance('110s')
+      }
+      await cluster.clock.advance('10m')
+
+      const views = dataOf(cluster.nodes[0]).read(Views) as PNCounterMap<string>
+      expect([views.get('home'), spentReplicas(views)]).toEqual([24, []])
     },
   )
 

@@ -21,6 +21,7 @@ export class Startup {
     const { env, table, members, dissemination, horizon, housekeeping, durable } = parts
     const recovery =
       durable && new Recovery(env, table, durable, dissemination, parts.staleDeletions)
+    if (recovery) recovery.onKeyRestored = (name) => housekeeping.keyRestored(name)
     const slots = durable?.store.troupeSlots
     this.recovery = recovery
     this.#copyMerger =
