@@ -219,7 +219,7 @@ export class SocketClient {
           if (!subscription.isSent)
             this.#endSubscription(ref, this.#timedOut(`${request.type}.${request.name}`, false))
         })
-    const subscription = new RemoteSubscription(
+    const subscription: RemoteSubscription = new RemoteSubscription(
       request,
       () => this.#mayShow(subscription.identities),
       () => tell('more'),
