@@ -30,8 +30,7 @@ async function serve(checkout, path, ...seeds) {
   const { lmdbStore } = await load('replicator/lmdb')
   const warn = (_, phrase) => console.log(`  ${checkout}: ${phrase}`)
   const logger = { trace() {}, debug() {}, info() {}, warn, error: warn, child: () => logger }
-  const beforeUpgrade = checkout !== CURRENT && { defaults: '0.11' }
-  const system = ActorSystem.create(Behaviors.empty, 'mixed', { logger, ...beforeUpgrade })
+  const system = ActorSystem.create(Behaviors.empty, 'mixed', { logger })
   const cluster = await Cluster.start(system, { host: '127.0.0.1', port: 0, seeds })
   const data = DistributedData.start(system, {
     expireAfterMs: { 'session-*': 40_000 },

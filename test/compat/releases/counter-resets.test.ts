@@ -16,7 +16,7 @@ describe(
   () => {
     it.each<[string, Partial<HistoryOptions>]>([
       ['counts exactly without removals', { hasRemovals: false }],
-      ['loses no unseen count to a removal, and invents none', { mayKeepResetCounts: true }],
+      ['resets exactly what a removal has seen', {}],
     ])("%s, while both sides take over each other's counts", async (_, options) => {
       const entry = join(checkoutOf(RELEASE), 'packages/crdt/dist/index.js')
       const libraries = [crdt, (await import(pathToFileURL(entry).href)) as Library]

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { root } from '../../repo/repository.ts'
 
 /** The commit of each release that can share a cluster with this checkout, oldest first. */
-export const COMMITS: Record<string, string> = { '0.12.0': '58cd38f89635' }
+export const COMMITS: Record<string, string> = { '0.13.1': '57a06af11b56' }
 
 /** The latest release, whose code runs beside this checkout. */
 export const RELEASE = Object.keys(COMMITS).at(-1)!

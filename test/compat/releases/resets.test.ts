@@ -13,7 +13,7 @@ describe(`keys in memory beside release ${RELEASE}`, () => {
   const { released, current } = bothSides()
 
   it.each(storeKinds(['folder', 'PostgreSQL'] as const))(
-    'in a %s store lose no write through a rolling upgrade and its rollback, and are reset exactly in between',
+    'in a %s store lose no write through a rolling upgrade and its rollback, and are reset exactly',
     async (kind) => {
       const app = readFileSync(join(root, 'test/processes/support/tally-sample.ts'), 'utf8')
       for (const side of [released, current]) installApp(side, app)
@@ -38,18 +38,16 @@ describe(`keys in memory beside release ${RELEASE}`, () => {
           expect([code, output]).toEqual([0, expect.not.stringContaining('changes refused')])
         }
       }
-      /** Returns how many uses have been billed twice so far. The release repeats a count that meets a reset. */
+      /** Returns how many uses have been billed twice so far. */
       const excessAfter = async (work: Promise<unknown>) => {
         await clients.writeDuring(work, urls, () => nodes[1]!.url)
         const { count, billed, unbilled } = await clients.expectAllKept(urls())
         return billed + unbilled - count
       }
 
-      expect(await excessAfter(sleep(1_000))).toBeGreaterThanOrEqual(0)
-      const upgraded = await excessAfter(replaceAll(current))
-      expect(upgraded).toBeGreaterThanOrEqual(0)
-      expect(await excessAfter(sleep(4_000))).toBe(upgraded)
-      expect(await excessAfter(replaceAll(released))).toBeGreaterThanOrEqual(upgraded)
+      expect(await excessAfter(sleep(1_000))).toBe(0)
+      expect(await excessAfter(replaceAll(current))).toBe(0)
+      expect(await excessAfter(replaceAll(released))).toBe(0)
       expect(clients.confirmed.resets).toBeGreaterThan(10)
     },
     400_000,
