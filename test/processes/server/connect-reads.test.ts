@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import Fastify from 'fastify'
 import { defineApp, entity } from 'troupe'
 import { connect } from 'troupe/client'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { all } from '../../troupe/app/conformance/backend.ts'
 
 const card = entity('card', {
@@ -113,16 +113,16 @@ it('stream() on a connect() client accepts a polyfilled AbortSignal', async () =
   expect(await all(connect<typeof app>(url).card.stream('a', 'edits', { signal }))).toEqual([])
 })
 
-it('connect() warns only once when calls pass the option { as: undefined }', async () => {
-  const url = await gateway()
-  using warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
-  connect<typeof app>(url).card('a', { timeout: '1s' })
-  expect(warn).not.toHaveBeenCalled()
+it.each(['http', 'websocket'] as const)(
+  'a connect() client over %s refuses the option { as: undefined } without a request',
+  async (transport) => {
+    const { card: cards } = connect<typeof app>(await gateway(), { transport })
+    const options = { as: undefined }
 
-  for (const id of ['a', 'b']) connect<typeof app>(url).card(id, { as: undefined })
-
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('card: the option as is undefined')]])
-})
+    for (const result of [cards('a', options).get(), all(cards.stream('a', 'edits', options))])
+      await expect(result).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+  },
+)
 
 it('a connect() client works as a Fastify decorator, even with an entity type named "getter"', async () => {
   const reply = (response: ServerResponse) =>

@@ -4,7 +4,7 @@ import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
 import { all } from './conformance/backend.ts'
-import { complaints, sleep } from './watched-store.ts'
+import { sleep } from './watched-store.ts'
 
 const card = entity('card', {
   state: 0,
@@ -44,20 +44,20 @@ it('list() and stream() honor their timeout while the store is slow, and find() 
   )
 })
 
-it.each<[string, (client: Client<typeof app.entities>) => unknown]>([
+it.each<[string, (client: Client<typeof app.entities>) => Promise<unknown>]>([
   ['a call', (client) => client.card('a', { as: undefined }).edit()],
+  ['a query', (client) => client.card('a', { as: undefined }).get()],
   ['a nested call', (client) => client.deck('a').edit()],
   ['a stream', (client) => all(client.card.stream('a', 'edits', { as: undefined }))],
-  ['a watch', (client) => client.card.watch('a', { as: undefined })],
-])('a node logs one warning when the `as` option is explicitly undefined in %s', async (_, use) => {
-  const { logger, phrases } = complaints()
-  await using t = await testApp(app, { nodes: 1, logger })
-  await t.client.card('a', { timeout: '5s' }).edit()
-  await all(t.client.card.stream('a', 'edits'))
-  expect(phrases).toEqual([])
+  ['a follow', (client) => all(client.card.stream('a', 'edits', { as: undefined, follow: true }))],
+  ['a watch', (client) => all(client.card.watch('a', { as: undefined }).get())],
+])('%s with an explicit `as: undefined` fails, and changes nothing', async (_, use) => {
+  await using t = await testApp(app, { nodes: 1, strict: false })
+  await t.client.card('a', { timeout: undefined }).edit()
 
-  await use(t.client)
-  await use(t.client)
-
-  expect(phrases).toEqual([expect.stringContaining('as is undefined')])
+  await expect(use(t.client)).rejects.toMatchObject({
+    code: 'UNAUTHENTICATED',
+    message: expect.stringContaining('the option as is undefined'),
+  })
+  expect(await t.client.card('a').get()).toBe(1)
 })

@@ -45,7 +45,7 @@ export function call(
         id,
         method,
         args,
-        options: { idempotencyKey, timeout, as },
+        options: { idempotencyKey, timeout, ...(as !== undefined && { as }) },
       })) ?? null,
     ),
   ).catch((error: TroupeError) => {
@@ -68,7 +68,7 @@ export function watch(
       (request) => transport.subscribe(request),
       { type, id, name },
       args,
-      { as },
+      as === undefined ? {} : { as },
     )
     for await (const result of results) printJson(result ?? null)
   })

@@ -14,11 +14,10 @@ import {
 } from './live-client.ts'
 import type { FollowOptions, WatchOptions } from '../api/live-types.ts'
 import { NOT_DATA } from '../values.ts'
+import { lacksUser, missingUser } from './missing-user.ts'
 import { limitsOf, type ReadLimits } from './read-limits.ts'
 
 export const CALL_TIMEOUT_MS = 60_000
-export const MISSING_USER =
-  'the option as is undefined, so no access rule applies. Refuse an unknown user first, or leave out as to act as a service'
 
 export interface EntityCall {
   readonly type: string
@@ -41,13 +40,6 @@ export interface Transport {
   ): Promise<readonly string[]>
   page(request: PageRequest, limits?: ReadLimits): Promise<unknown>
   subscribe(request: SubscribeRequest): Subscription
-  /** Logs the `MISSING_USER` warning once. Absent on a user's client, where access rules always apply. */
-  warnOfMissingUser?(type: string): void
-}
-
-/** Detects an explicit `as: undefined`, which usually means that the app expected a signed-in user. */
-export function lacksUser(options: Pick<CallOptions, 'as'> | undefined): boolean {
-  return !!options && options.as === undefined && Object.hasOwn(options, 'as')
 }
 
 /**
@@ -75,14 +67,14 @@ const REFUSALS: Readonly<Record<symbol, string>> = {
 }
 
 export function entityClient(transport: Transport, type: string): EntityClient<unknown> {
-  const handle = (id: string, options?: CallOptions): object => {
-    if (lacksUser(options)) transport.warnOfMissingUser?.(type)
-    return byName(
+  const handle = (id: string, options?: CallOptions): object =>
+    byName(
       (method) =>
         (...args: unknown[]) =>
-          transport.call({ type, id, method, args, options }),
+          lacksUser(options)
+            ? Promise.reject(missingUser())
+            : transport.call({ type, id, method, args, options }),
     )
-  }
   const list = (query?: ListQuery): AsyncIterable<string> => listIds(transport, type, query)
   const read = (request: PageRequest, limits: ReadLimits): Promise<unknown> =>
     transport.page(request, limits)
@@ -93,7 +85,7 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
     all: FollowOptions = {},
   ): AsyncIterable<unknown> {
     checkOptionNames(all, ['after', 'before', 'last', 'follow', 'signal', 'as', 'timeout'])
-    if (lacksUser(all)) transport.warnOfMissingUser?.(type)
+    if (lacksUser(all)) throw missingUser()
     const { follow = false, timeout, ...options } = all
     if (follow && timeout !== undefined)
       throw new TroupeError('INVALID_SETTING', 'follow has no timeout; end it with signal')
@@ -119,14 +111,12 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
       yield entry
     }
   }
-  const watch = (id: string, options?: WatchOptions): object => {
-    if (lacksUser(options)) transport.warnOfMissingUser?.(type)
-    return byName(
+  const watch = (id: string, options?: WatchOptions): object =>
+    byName(
       (name) =>
         (...args: unknown[]) =>
           watchedValues(subscribe, { type, id, name }, args, options),
     )
-  }
   const find = (index: string, prefix?: unknown[], options?: FindOptions): AsyncIterable<unknown> =>
     foundEntities(read, { type, index }, prefix, options)
   return Object.assign(handle, { list, stream, find, watch }) as unknown as EntityClient<unknown>

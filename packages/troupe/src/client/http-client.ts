@@ -60,7 +60,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     callId: string,
   ): Promise<unknown> {
     const { idempotencyKey, timeout = CALL_TIMEOUT_MS, signal, ...others } = options
-    const unknown = Object.keys(others).find((name) => name !== 'as' || options.as !== undefined)
+    const [unknown] = Object.keys(others)
     if (unknown !== undefined)
       throw new TroupeError(
         'INVALID_SETTING',

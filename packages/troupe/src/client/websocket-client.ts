@@ -1,6 +1,6 @@
 import { TroupeError } from '../errors.ts'
 import { GatewayClient, gatewayUrl } from './http-client.ts'
-import { MISSING_USER, type Transport } from './handles.ts'
+import type { Transport } from './handles.ts'
 import type { TokenSource } from './identities.ts'
 import { hostPlatform } from '../sockets/websocket-platform.ts'
 import { SocketClient, type SocketOptions } from './socket-client.ts'
@@ -64,15 +64,8 @@ export function serviceTransport(
         ? gateway.page(request, limits)
         : socket.page(request, limits)),
     subscribe: (request) => socket.subscribe(request),
-    warnOfMissingUser(type) {
-      if (!hasWarned) console.warn(`Troupe, entity ${type}: ${MISSING_USER}`)
-      hasWarned = true
-    },
   }
 }
-
-/** Whether the `MISSING_USER` warning was logged. Global, because a server may create a client per request. */
-let hasWarned = false
 
 function socketAt(url: URL, options: SocketOptions): SocketClient {
   const platform = {
