@@ -1,7 +1,7 @@
 import type { Logger } from '@troupe/actor'
-import { unknownOptionText } from '@troupe/actor/spi'
+import { checkNotUndefined, unknownOptionText } from '@troupe/actor/spi'
 import type { Arbiter } from './arbiter/roster.ts'
-import { clusterError } from './errors.ts'
+import { ClusterError, clusterError } from './errors.ts'
 import { downingFingerprint, downingRules, type DowningSettings } from './downing/settings.ts'
 import { ROLES_MAX, WORD_BYTES_MAX } from './membership/gossip-codec.ts'
 import { formatAddress, isAddress, parseAddress } from './node-address.ts'
@@ -195,6 +195,8 @@ export function clusterSettings(
   }
   const isProtected =
     transport === 'local' || settings.secret !== undefined || settings.tls !== undefined
+  // A secret authenticates the links, but does not encrypt them.
+  if (!isLoopback(settings.host) && isProtected) checkNotUndefined(overrides, 'tls', ClusterError)
   if (!isLoopback(settings.host) && !isProtected) {
     if (!settings.insecure) {
       throw clusterError(

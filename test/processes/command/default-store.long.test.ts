@@ -1,8 +1,9 @@
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { troupe } from '../support/troupe-command.ts'
+import { root } from '../../repo/repository.ts'
+import { program, troupe } from '../support/troupe-command.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 const ENTITY = "entities: { visits: troupe.entity('visits', { state: 0, methods: {} }) }"
@@ -61,5 +62,41 @@ describe('troupe start without a store', () => {
 
     await expectLine('recovered', folder, STORED_ACTOR, '--store', '.troupe')
     await expectLine('recovered', folder, STORED_ACTOR)
+  })
+})
+
+describe('start() without a store', () => {
+  const UNSET = '{ store: process.env.UNSET }'
+  const PRODUCTION = { NODE_ENV: 'production' }
+
+  function embed(folder: string, fields: string, options: string, variables: object) {
+    symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+    const server = `import * as troupe from 'troupe'
+      await (await troupe.start(troupe.defineApp({ name: 'shop', ${fields} }), ${options})).stop()`
+    return program(folder, [process.execPath, '--input-type=module', '-e', server], variables).ended
+  }
+
+  it.each([
+    [UNSET, {}],
+    ['{}', PRODUCTION],
+  ])('refuses an app that stores data with the options %s and %j', async (options, variables) => {
+    const folder = newFolder()
+
+    const { code, output } = await embed(folder, ENTITY, options, variables)
+
+    expect([code, existsSync(join(folder, '.troupe'))]).toEqual([1, false])
+    expect(output).toContain('has no store. The option store of start() is undefined')
+  })
+
+  it.each([
+    ['a script that names no store', ENTITY, '{}', {}, false],
+    ['an app beside an existing .troupe', ENTITY, UNSET, PRODUCTION, true],
+    ['an app that names .troupe', ENTITY, "{ store: '.troupe' }", PRODUCTION, false],
+    ['an app that stores nothing', IN_MEMORY, UNSET, PRODUCTION, false],
+  ])('runs %s', async (_, fields, options, variables, hasFolder) => {
+    const folder = newFolder()
+    if (hasFolder) mkdirSync(join(folder, '.troupe'))
+
+    expect(await embed(folder, fields, options, variables)).toMatchObject({ code: 0 })
   })
 })

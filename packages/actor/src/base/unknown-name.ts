@@ -12,6 +12,17 @@ export function checkKnownOptions(
   }
 }
 
+/** Throws INVALID_SETTING if an option that protects data is explicitly undefined, as from an unset variable. */
+export function checkNotUndefined<Options extends object>(
+  options: Options,
+  name: keyof Options & string,
+  Refusal: new (code: 'INVALID_SETTING', text: string) => Error = ActorError,
+): void {
+  if (options[name] !== undefined || !(name in options)) return
+  const text = `${name} is undefined, as from an unset variable; give it a value, or leave it out if you do not need it`
+  throw new Refusal('INVALID_SETTING', text)
+}
+
 /**
  * Builds the error message for an unknown option, suggesting the closest name. Ignoring a misspelling would silently
  * keep the default.

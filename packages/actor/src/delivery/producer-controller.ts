@@ -2,7 +2,7 @@ import type { ActorRef } from '../refs/actor-ref.ts'
 import type { Behavior } from '../api/behavior.ts'
 import { Behaviors } from '../api/behaviors.ts'
 import { ActorError } from '../base/errors.ts'
-import { checkKnownOptions } from '../base/unknown-name.ts'
+import { checkKnownOptions, checkNotUndefined } from '../base/unknown-name.ts'
 import type {
   ConsumerControllerCommand,
   RegisterConsumer,
@@ -49,6 +49,7 @@ export const ProducerController: {
 } = {
   create: <A>(producerId: string, options: ProducerControllerOptions<A> = {}) => {
     checkKnownOptions(options, PRODUCER_OPTIONS)
+    checkNotUndefined(options, 'durableQueue')
     const settings = producerControllerSettings(options.settings)
     return Behaviors.setup<Message<A> | DriverMessage<A>>((context) =>
       new PointToPointDriver(context, producerId, options, settings).start(),

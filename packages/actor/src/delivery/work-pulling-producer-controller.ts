@@ -5,7 +5,7 @@ import { Behaviors } from '../api/behaviors.ts'
 import { Receptionist } from '../receptionist/receptionist.ts'
 import type { Listing, ServiceKey } from '../receptionist/messages.ts'
 import { internal } from '../refs/internal-ref.ts'
-import { checkKnownOptions } from '../base/unknown-name.ts'
+import { checkKnownOptions, checkNotUndefined } from '../base/unknown-name.ts'
 import type {
   ConsumerControllerCommand,
   RegisterConsumer,
@@ -77,6 +77,7 @@ export const WorkPullingProducerController: {
     options: ProducerControllerOptions<A> = {},
   ) => {
     checkKnownOptions(options, PRODUCER_OPTIONS)
+    checkNotUndefined(options, 'durableQueue')
     const settings = producerControllerSettings(options.settings)
     return Behaviors.setup<Message<A> | DriverMessage<A>>((context) => {
       const behavior = new WorkPullingDriver(context, producerId, options, settings).start()

@@ -1,4 +1,5 @@
 import { randomFillSync } from 'node:crypto'
+import { checkNotUndefined } from '../base/unknown-name.ts'
 import { NodeDisk } from './node-disk.ts'
 import { type HostTimer, TimerWheel } from './timer-wheel.ts'
 import type { Clock, Executor, Platform } from './platform.ts'
@@ -13,6 +14,7 @@ export interface NodePlatformOptions {
 
 /** Creates the production platform, which uses this process's real clock, timers, random numbers and disk. */
 export function nodePlatform(options: NodePlatformOptions = {}): Platform {
+  checkNotUndefined(options, 'folder')
   return {
     clock: nodeClock,
     timers: new TimerWheel(nodeClock, hostTimer),

@@ -11,6 +11,7 @@ import type { DurableProducerQueue, Entry, Restored } from '@troupe/actor/delive
 import {
   captureTrace,
   checkKnownOptions,
+  checkNotUndefined,
   QueueClient,
   type QueueEvent,
   withTrace,
@@ -64,6 +65,7 @@ export const ShardingProducerController: {
     options: ShardingProducerOptions<A> = {},
   ) => {
     checkKnownOptions(options, { settings: true, durableQueue: true }, ShardingError)
+    checkNotUndefined(options, 'durableQueue', ShardingError)
     const settings = shardingProducerSettings(options.settings)
     return Behaviors.setup<Message<A>>((context) => {
       const { durableQueue } = options

@@ -1,23 +1,28 @@
-/** Keeps `troupe start` from storing data in a folder that nobody chose, and that ends with its container. */
+/** Keeps a node from storing data in a folder that nobody chose, and that ends with its container. */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type App, definitionsOf } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
-import { durableKeysOf } from '../node/running-node.ts'
+import { durableKeysOf } from './running-node.ts'
 import { isPostgres } from '../store/store-setting.ts'
 
 /**
  * Throws if the app declares stored data, and `store` is a default that does not exist yet. Stored actors are not
  * declared, so for other apps it returns the error with which their loads must fail.
  */
-export function checkDefaultStore(app: App, store: string, isGiven: boolean): Error | undefined {
+export function checkDefaultStore(
+  app: App,
+  store: string,
+  isGiven: boolean,
+  advice: string,
+): Error | undefined {
   if (isPostgres(store)) return undefined
   const mark = join(store, UNCHOSEN)
   if (isGiven && existsSync(mark)) rmSync(mark, { force: true })
   if (isGiven || (existsSync(store) && !existsSync(mark))) return undefined
   const refusal = new TroupeError(
     'INVALID_SETTING',
-    `this app stores data, but has no store. Set --store or TROUPE_STORE to a PostgreSQL URL, or to a folder that outlives a deploy; to use the working folder, pass --store ${store}`,
+    `this app stores data, but has no store. ${advice}`,
   )
   if (definitionsOf(app).size + durableKeysOf(app).length > 0) throw refusal
   try {
