@@ -20,6 +20,11 @@ export function withoutPasswords(text: string): string {
     .replaceAll(/(password=)[^\s&]*/gi, '$1***')
 }
 
+/** Returns the start of an error's text without passwords. It masks first, because a cut URL is not recognized. */
+export function maskedStart(text: string, lengthMax: number): string {
+  return withoutPasswords(text.slice(0, lengthMax + 4_000)).slice(0, lengthMax)
+}
+
 export function shortened(text: string, lengthMax: number = 200): string {
   return text.length > lengthMax ? `${text.slice(0, lengthMax)}… (truncated)` : text
 }

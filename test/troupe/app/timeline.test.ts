@@ -333,3 +333,27 @@ describe('the error list of testApp (t.errors)', () => {
     },
   )
 })
+
+it.each([0, 275, 1_975])(
+  "the timeline and a reminder's last error mask a URL's password after %i characters",
+  async (length) => {
+    const fail = () => {
+      throw new Error(`${'x'.repeat(length)} postgres://shop:hunter2-hunter2@db/shop`)
+    }
+    const report = entity('report', {
+      state: 0,
+      methods: { fail, later: (self) => self.remind('fail', '1s') },
+      reminders: { fail },
+    })
+    const reports = defineApp({ name: 'shop', entities: { report } })
+    await using t = await testApp(reports, { nodes: 1, strict: false })
+    await expect(t.client.report('a').fail()).rejects.toThrow('hunter2')
+    await t.client.report('a').later()
+    await t.clock.advance('2s')
+
+    const shown = JSON.stringify([t.timeline(), await t.inspect('report', 'a')])
+
+    expect(shown).toContain('postgres://shop:***@')
+    expect(shown).not.toContain('hunt')
+  },
+)

@@ -145,3 +145,11 @@ it('MessageRecorder records a message that has no type name under a generic name
     'object',
   ])
 })
+
+it("MessageRecorder masks a URL's password in an error and its stack", () => {
+  const { begin, collect } = nodeOf('a')
+  begin('Open', { outcome: 'Failed', problem: new Error('no postgres://shop:hunter2@db/shop') })()
+  const { entries } = collect()
+  expect(entries).toMatchObject([{ errorText: 'Error: no postgres://shop:***@db/shop' }])
+  expect(JSON.stringify(entries)).not.toContain('hunter2')
+})

@@ -1,5 +1,6 @@
 import type { ActorSystem, Clock } from '@troupe/actor'
 import { reasonOf } from '@troupe/actor/spi'
+import { maskedStart } from '../../terminal.ts'
 import {
   topLevelNameOf,
   hasTypeField,
@@ -281,9 +282,9 @@ function bounded<T>(table: Map<string, T>, name: string, create: () => T): T {
 function errorOf({ outcome, problem }: TracedMessage): Progress['error'] {
   if (outcome === 'Unhandled')
     return { name: outcome, message: 'the behavior does not accept this message' }
-  const message = reasonOf(problem).slice(0, TEXT_LENGTH_MAX)
+  const message = maskedStart(reasonOf(problem), TEXT_LENGTH_MAX)
   if (!(problem instanceof Error)) return { name: outcome === 'Failed' ? '' : outcome, message }
-  return { name: problem.name, message, stack: problem.stack?.slice(0, 2_000) }
+  return { name: problem.name, message, stack: problem.stack && maskedStart(problem.stack, 2_000) }
 }
 
 const NAMELESS = /^(bigint|boolean|null|number|object|undefined|Array)$/

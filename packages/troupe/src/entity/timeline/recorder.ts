@@ -3,6 +3,7 @@ import type { TraceListener } from '@troupe/actor/spi'
 import { TroupeError, type TroupeErrorCode, UserError } from '../../errors.ts'
 import type { Timers } from '../../timers.ts'
 import { type Failure, toFailure } from '../../record/failure.ts'
+import { maskedStart } from '../../terminal.ts'
 import { toError } from '../../record/to-error.ts'
 import { type Call, kindOf, type Reply } from '../../record/protocol.ts'
 import type { Reminder } from '../../record/record.ts'
@@ -188,7 +189,7 @@ function errorOf(
 }
 
 function cut(text: string): string {
-  return text.length > 2_000 ? `${text.slice(0, 2_000)}…` : text
+  return maskedStart(text, 2_000) + (text.length > 2_000 ? '…' : '')
 }
 
 /**

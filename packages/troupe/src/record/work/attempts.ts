@@ -1,3 +1,4 @@
+import { maskedStart } from '../../terminal.ts'
 import type { EntityRecord, Retried, Suspect } from '../record.ts'
 
 /** Returns an exponential backoff from 1 second to 5 minutes. `jitter`, from 0 to 1, subtracts up to a quarter. */
@@ -7,7 +8,7 @@ export function backoffMs(failures: number, jitter: number): number {
 
 export function afterFailure(work: Retried, reason: string, now: number, jitter: number): Retried {
   const failures = (work.failures ?? 0) + 1
-  return { dueAt: now + backoffMs(failures, jitter), failures, lastError: reason.slice(0, 300) }
+  return { dueAt: now + backoffMs(failures, jitter), failures, lastError: maskedStart(reason, 300) }
 }
 
 export function crashPauseMs(crashes: number): number {
