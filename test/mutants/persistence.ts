@@ -161,7 +161,7 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'group fence: in LMDB a removal keeps the generation',
     file: at('lmdb-tables'),
-    search: 'last.generation + 1',
+    search: 'Math.max(last.generation, generation) + 1',
     replacement: 'last.generation',
     tests: lmdb,
   },

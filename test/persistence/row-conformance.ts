@@ -170,6 +170,31 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
         expect(await store.write(delayed)).toStrictEqual({ type: 'Conflict', revision: 1 })
     })
 
+    it('a record from a group with a higher generation can be changed and removed, and its id gets a later generation', async () => {
+      const fenceIn = async (group: string) => {
+        const loaded = await store.load('regrouped', 1, { group, claimsId: false })
+        return { fence: { group, generation: (loaded as { generation: number }).generation } }
+      }
+      const removal = { state: null, removes: true }
+      for (let lives = 0; lives < 3; lives++) {
+        await store.write(change('regrouped', 0, await fenceIn('before')))
+        if (lives < 2)
+          await store.write(change('regrouped', 1, { ...(await fenceIn('before')), ...removal }))
+      }
+
+      const moved = await fenceIn('after')
+      expect(moved.fence.generation).toBe(2)
+      expect(await store.write(change('regrouped', 1, moved))).toEqual(WRITTEN)
+      expect(await store.write(change('regrouped', 2, { ...moved, ...removal }))).toEqual(WRITTEN)
+      expect(await store.write(change('regrouped', 0, await fenceIn('after')))).toEqual(WRITTEN)
+
+      expect(await store.peek?.('regrouped')).toMatchObject({ generation: 3 })
+      expect(await store.write(change('regrouped', 1, moved))).toEqual({
+        type: 'Conflict',
+        revision: 1,
+      })
+    })
+
     it.each(modelSeeds)(
       'random loads and writes give the same results as a reference model, seed %i',
       async (seed) => {

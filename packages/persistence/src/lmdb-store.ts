@@ -180,7 +180,7 @@ class LmdbStore implements PersistenceStore {
     if (fence !== undefined && fence.group.length > KEY_LENGTH_MAX)
       throw new PersistenceError('INVALID_ID', LONG_GROUP)
     for (;;) {
-      const { heads, groups, states } = this.#latest()
+      const { heads, groups, states, extras } = this.#latest()
       const head = heads.get(id)
       const group = (fence && groups.get(fence.group)) ?? { epoch: 0, generation: 0 }
       const needsRecord = head !== undefined || fence === undefined || fence.claimsId
@@ -192,7 +192,9 @@ class LmdbStore implements PersistenceStore {
       const newest = Math.max(head?.epoch ?? 0, group.epoch)
       if (epoch < newest) return { type: 'Fenced', epoch: newest }
       const state = states.get(id)
-      const generation = fence && { generation: group.generation }
+      const generation = fence && {
+        generation: Math.max(group.generation, extras.get(id)?.[0] ?? 0),
+      }
       const revision = head?.revision ?? 0
       return { type: 'Loaded', revision, state: state && unpack(state), ...generation }
     }

@@ -222,7 +222,10 @@ export function serveCommits(
       setExtras(id, before, noExtras)
       heads.removeSync(id)
       const last = groupOf(groupName)
-      const next = { epoch: Math.max(last.epoch, epoch), generation: last.generation + 1 }
+      const next = {
+        epoch: Math.max(last.epoch, epoch),
+        generation: Math.max(last.generation, generation) + 1,
+      }
       groups.putSync(groupName, next)
       return null
     }

@@ -120,7 +120,8 @@ class MemoryStore implements PersistenceStore {
       entity.epoch = epoch
       if (epoch > 0 && (fence === undefined || fence.claimsId)) this.#entities.set(id, entity)
       const { revision, state } = entity
-      return { type: 'Loaded', revision, state, ...(fence && { generation }) }
+      const own = fence && { generation: Math.max(generation, entity.generation) }
+      return { type: 'Loaded', revision, state, ...own }
     })
   }
 
@@ -152,7 +153,8 @@ class MemoryStore implements PersistenceStore {
       const entity = found ?? newEntity(group.generation)
       if (write.removes === true && fence !== undefined) {
         const epoch = Math.max(group.epoch, write.epoch)
-        this.#groups.set(fence.group, { epoch, generation: group.generation + 1 })
+        const generation = Math.max(group.generation, entity.generation) + 1
+        this.#groups.set(fence.group, { epoch, generation })
         this.#remove(id, entity)
         return { type: 'Written' }
       }

@@ -20,6 +20,8 @@ export type Locks = 'Brief' | 'Skip' | 'Wait'
 /** A database function that takes a batch. */
 export interface Operation<Item, Result> {
   readonly name: string
+  /** The select list around the function. Default `*`. */
+  readonly columns?: string
   values(items: readonly Item[], locks: Locks): unknown[]
   /** `replies` are the rows that the function returned for this item. */
   result(item: Item, replies: readonly Reply[]): Result
@@ -36,6 +38,8 @@ export interface Reply {
   readonly revision: string
   readonly epoch: string
   readonly generation: string | null
+  /** The generation of a loaded record. */
+  readonly created_in?: string | null
   readonly state: Uint8Array | null
   readonly version: number
   readonly state_revision: string
@@ -45,9 +49,11 @@ export interface Reply {
 
 export const LOADS: Operation<
   { readonly id: string; readonly epoch: number; readonly fence: LoadFence | undefined },
-  Loaded
+  Loaded & { readonly isAheadOfGroup?: true }
 > = {
   name: 'load_records',
+  // The function returns only the group's generation, and a node's role may not be allowed to replace it.
+  columns: `*, (select e.generation from SCHEMA.entities e where e.id = $3::json::jsonb -> place ->> 'id') as created_in`,
   values: (loads, locks) => [
     locks,
     JSON.stringify(
@@ -64,8 +70,12 @@ export const LOADS: Operation<
     const reply = replies[0] as Reply
     if (Number(reply.epoch) > epoch) return { type: 'Fenced', epoch: Number(reply.epoch) }
     const state = stateOf(reply)
-    const generation = fence && { generation: Number(reply.generation) }
-    return { type: 'Loaded', revision: Number(reply.revision), state, ...generation }
+    const loaded = { type: 'Loaded', revision: Number(reply.revision), state } as const
+    if (fence === undefined) return loaded
+    const [ofGroup, ofRecord] = [Number(reply.generation), Number(reply.created_in)]
+    return ofRecord > ofGroup
+      ? { ...loaded, generation: ofRecord, isAheadOfGroup: true }
+      : { ...loaded, generation: ofGroup }
   },
   refused(error) {
     throw invalidQuery(error)

@@ -22,7 +22,10 @@ export type Loaded =
       readonly revision: number
       /** The newest state that was written; undefined when there is none, or it was deleted. */
       readonly state: Stored | undefined
-      /** The group's current generation, for `Write.fence`. Set if the load had a fence. */
+      /**
+       * The group's current generation, or the record's if that is higher, for `Write.fence`. Set if the load had a
+       * fence.
+       */
       readonly generation?: number
     }
   /** The entity has an owner with a higher epoch. */
@@ -73,15 +76,15 @@ export interface Write {
    */
   readonly fence?: { readonly group: string; readonly generation: number } | undefined
   /**
-   * Erases the record with its events, rows, tags and index entries, and increments the generation of the
-   * group. Needs `fence` and the state null.
+   * Erases the record with its events, rows, tags and index entries, and sets the group's generation to one above its
+   * own or the record's, whichever is higher. Needs `fence` and the state null.
    */
   readonly removes?: boolean
 }
 
 /** Fences a group of entities, such as a shard, so that an absent entity needs no record. */
 export interface LoadFence {
-  /** The name of the group. An entity always belongs to the same group. */
+  /** The name of the group. An entity changes its group only while no node runs, as with another number of shards. */
   readonly group: string
   /** Also creates a record for an absent id, which fences writers that name no group. */
   readonly claimsId: boolean

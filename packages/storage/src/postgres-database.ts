@@ -186,13 +186,14 @@ export class PostgresDatabase {
     name: string,
     values: unknown[],
     lockTimeoutMs: number = this.timeoutMs,
+    columns: string = '*',
   ): Promise<Row[]> {
     // DURABLE_COMMIT goes in an argument, because released functions cannot change, and arguments are evaluated even if
     // no row is returned.
     const first = 'case when DURABLE_COMMIT is not null then $1::int end'
     const list = [first, ...values.map((_, i) => `$${i + 2}`)].join()
     const timeout = Math.min(Math.ceil(lockTimeoutMs), INT_MAX)
-    return this.query(`select * from SCHEMA.${name}(${list})`, [timeout, ...values])
+    return this.query(`select ${columns} from SCHEMA.${name}(${list})`, [timeout, ...values])
   }
 
   /** Closes the store's own pool. An application's pool stays open. */

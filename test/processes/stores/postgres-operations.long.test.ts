@@ -268,7 +268,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
   it("the entity store's queries read fewer than 120 database pages each on tables with 50,000 rows", async () => {
     const pages: number[] = []
     const pool = intercepted(async (client, text, values) => {
-      if (text.startsWith('select * from')) {
+      if (text.startsWith('select *')) {
         // The first run loads the catalog and plans the queries.
         for (const isWarm of [false, true]) {
           await client.query('begin')

@@ -285,7 +285,7 @@ describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
     const pages: number[] = []
     const pool = poolOf(async (text, values) => {
       // The first run loads the catalog and plans the queries.
-      for (const isWarm of text.startsWith('select * from') ? [false, true] : []) {
+      for (const isWarm of text.startsWith('select *') ? [false, true] : []) {
         await client.query('begin')
         const { rows } = await client.query(
           `explain (analyze, buffers, format json) ${text}`,
