@@ -131,6 +131,22 @@ describe.skipIf(programs === undefined)('node slots', () => {
     120_000,
   )
 
+  it('in a folder are skipped while a paused process holds them, so its successor starts with the data', async () => {
+    const [release, folder] = [current(), await newStore('a folder')]
+    await using healthy = launch(release, folder)
+    await healthy.url
+    const paused = launch(release, folder)
+    onTestFinished(async () => void (await paused.stop('SIGKILL')))
+    await paused.get('/first')
+    process.kill(paused.pid!, 'SIGSTOP')
+    await healthy.line('evicted a node')
+
+    await using successor = launch(release, folder)
+
+    expect(await successor.get()).toBe('first 1')
+    expect(await healthy.get('/second')).toBe('UpdateSuccess,UpdateSuccess')
+  }, 120_000)
+
   it('in a folder cost a warning and not the start if another slot is damaged, and stay unchanged', async () => {
     const [release, folder] = [current(), await newStore('a folder')]
     const first = launch(release, folder)

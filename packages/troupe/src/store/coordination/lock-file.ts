@@ -1,5 +1,5 @@
 /**
- * Prevents two clusters from using one folder. The locks are local sockets, so they end with their process and cannot
+ * Prevents two clusters from using one folder, and two processes one node slot. The locks are local sockets, so they end with their process and cannot
  * go stale as a pid file does.
  */
 import { createHash } from 'node:crypto'
@@ -53,9 +53,28 @@ export async function lockFolder(folder: string, user: User): Promise<() => void
   )
 }
 
-function pathOf(folder: string, user: User): string {
+/** Marks a node slot as used by this process, even while it is paused. Returns the function that frees it. */
+export function holdSlot(folder: string, slot: string): () => void {
+  const path = pathOf(folder, 'slot', slot)
+  if (PREFIX === undefined) rmSync(path, { force: true })
+  // Without the mark, the lock of the slot's file still keeps a second process out.
+  const mark = createServer((socket) => socket.destroy()).on('error', () => {})
+  mark.listen({ path, exclusive: true }).unref()
+  return () => void mark.close()
+}
+
+/** Lists the node slots that a live process holds, whether or not it is still a member. */
+export async function heldSlotsIn(folder: string): Promise<string[]> {
+  const { slotsIn } = await import('../transfer/key-files.ts')
+  const slots = slotsIn(folder)
+  const areHeld = await Promise.all(slots.map((slot) => isHeld(pathOf(folder, 'slot', slot))))
+  return slots.filter((_, i) => areHeld[i])
+}
+
+function pathOf(folder: string, user: User | 'slot', slot: string = ''): string {
   // Only `realpathSync.native` normalizes letter case on Windows and macOS.
-  const hash = createHash('sha256').update(realpathSync.native(folder)).digest('hex').slice(0, 16)
+  const subject = join(realpathSync.native(folder), encodeURIComponent(slot))
+  const hash = createHash('sha256').update(subject).digest('hex').slice(0, 16)
   const name = `troupe-${user}-${hash}`
   return PREFIX === undefined ? join(tmpdir(), name) : PREFIX + name
 }
@@ -65,7 +84,8 @@ function isHeld(path: string): Promise<boolean> {
   return once(socket, 'connect')
     .then(
       () => true,
-      () => false,
+      // A paused holder accepts no connection, so its backlog can be full.
+      ({ code }: NodeJS.ErrnoException) => code === 'EAGAIN',
     )
     .finally(() => socket.destroy())
 }
