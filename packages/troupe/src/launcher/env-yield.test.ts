@@ -32,29 +32,53 @@ it.each([
 ])(
   "with yieldToEnvLoaders, an app's own env loader overrides .env values but not real environment variables (case: %s)",
   (_, loader, given, expected) => {
-    const cwd = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-env-')))
-    onTestFinished(() => rmSync(cwd, { recursive: true }))
-    writeFileSync(join(cwd, '.env'), 'MAIL=live')
-    writeFileSync(join(cwd, '.env.local'), 'MAIL=sandbox')
-    mkdirSync(join(cwd, 'db'))
-    for (const file of ['.env.dev', 'db/.env']) writeFileSync(join(cwd, file), 'OTHER=1')
-    writeFileSync(join(cwd, '.env.example'), 'MAIL=')
-    const env = {
-      ...readEnvFile(
-        join(cwd, '.env'),
-        () => false,
-        () => {},
-        given,
-      ),
-      ...given,
-    }
-    const script = `${code}
+    const files = { '.env': 'MAIL=live', '.env.local': 'MAIL=sandbox' }
+    expect(mailUnder(files, loader, given)).toBe(expected)
+  },
+)
+
+const expanding = (isSet: string) => `const { MAIL } = parseEnv(readFileSync('.env', 'utf8'))
+  if (!(${isSet})) process.env.MAIL = MAIL.replace(/^encrypted:|[$]{HOST}/, 'smtp')`
+
+it.each([
+  ['${HOST}:25', expanding("'MAIL' in process.env"), {}, 'smtp:25'],
+  ['encrypted::25', expanding("Object.hasOwn(process.env, 'MAIL')"), {}, 'smtp:25'],
+  ['${HOST}:25', expanding("'MAIL' in process.env"), { MAIL: 'given' }, 'given'],
+  [
+    'pa$$word',
+    "readFileSync('.env'); process.stdout.write(process.env.MAIL)",
+    {},
+    'pa$$wordpa$$word',
+  ],
+])(
+  "the raw value %s of .env yields only to the app's own loader (%#)",
+  (raw, loader, given, expected) => {
+    expect(mailUnder({ '.env': `MAIL=${raw}` }, loader, given)).toBe(expected)
+  },
+)
+
+function mailUnder(files: Record<string, string>, loader: string, given: Record<string, string>) {
+  const cwd = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-env-')))
+  onTestFinished(() => rmSync(cwd, { recursive: true }))
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text)
+  mkdirSync(join(cwd, 'db'))
+  for (const file of ['.env.dev', 'db/.env']) writeFileSync(join(cwd, file), 'OTHER=1')
+  writeFileSync(join(cwd, '.env.example'), 'MAIL=')
+  const env = {
+    ...readEnvFile(
+      join(cwd, '.env'),
+      () => false,
+      () => {},
+      given,
+    ),
+    ...given,
+  }
+  const script = `${code}
     import { readFileSync } from 'node:fs'
     import { parseEnv } from 'node:util'
     yieldToEnvLoaders(); ${loader}
     setImmediate(() => process.stdout.write(process.env.MAIL))`
 
-    const args = ['--input-type=module', '-e', script]
-    expect(execFileSync(process.execPath, args, { cwd, env, encoding: 'utf8' })).toBe(expected)
-  },
-)
+  const args = ['--input-type=module', '-e', script]
+  return execFileSync(process.execPath, args, { cwd, env, encoding: 'utf8' })
+}

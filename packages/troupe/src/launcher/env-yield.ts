@@ -4,9 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/**
- * Names the environment variable that lists, by file, the `.env` variables overridden in a file such as `.env.local`.
- */
+/** Names the environment variable that lists, by file, the `.env` variables to which the app may give another value. */
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
@@ -21,6 +19,10 @@ export function yieldToEnvLoaders(): void {
   if (byFile.size === 0) return
   const given = new Map([...byFile.values()].flat().map((name) => [name, env[name]]))
   const inherited = Object.getPrototypeOf(env) as NodeJS.ProcessEnv
+  // Some loaders, such as that of NestJS, test a variable with `in`.
+  const has = (target: object, name: string): boolean =>
+    !Object.hasOwn(target, name) && name in target
+  Object.setPrototypeOf(env, new Proxy(inherited, { has }))
   const withdraw = (file: unknown): void => {
     const names = byFile.get(resolve(file instanceof URL ? fileURLToPath(file) : String(file)))
     if (names === undefined) return
