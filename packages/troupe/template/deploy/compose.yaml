@@ -14,7 +14,7 @@ services:
       TROUPE_TOKEN: ${TROUPE_TOKEN:?}
     # A node that its cluster has downed exits, and must be started again.
     restart: unless-stopped
-    stop_grace_period: 60s
+    stop_grace_period: 120s
     healthcheck:
       test:
         [

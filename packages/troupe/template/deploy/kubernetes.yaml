@@ -16,7 +16,7 @@ spec:
       labels: { app: shop }
     spec:
       # Covers draining requests, handing entities over and leaving the cluster.
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 120
       # A Service named troupe would otherwise set TROUPE_PORT.
       enableServiceLinks: false
       automountServiceAccountToken: false
