@@ -68,7 +68,7 @@ export function appWith(outside: Outside, settings: Settings) {
   })
 }
 
-type Shop = Harness<ReturnType<typeof appWith>['entities']>
+type Shop = Harness<{ cart: typeof cart; feed: EntityType<Add> }>
 
 export interface Plan {
   /** The settings of each further start. */
