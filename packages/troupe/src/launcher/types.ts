@@ -72,7 +72,7 @@ export interface LocalCluster extends AsyncDisposable {
   readonly nodes: readonly LocalNode[]
   /**
    * Injects a fault, like `troupe node`. Resolves with the affected node's name, or undefined for `heal` without a
-   * node.
+   * node. `add` and `restart` reject with START_FAILED if the node fails to start, or is not up within 30 s.
    */
   fault(
     fault: Fault,
