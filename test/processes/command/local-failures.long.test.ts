@@ -1,5 +1,6 @@
 /** The local cluster fails as production does. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { Server } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { testApp } from 'troupe/test'
@@ -149,6 +150,56 @@ it(
     await dev.run('node', 'add')
 
     await expect.poll(async () => (await status())[2].state, PATIENT).toBe('up')
+  },
+)
+
+it(
+  'troupe node add fails if the new node throws in setup, or is not up after 30 s',
+  { timeout: 240_000 },
+  async () => {
+    const project = removedLater(mkdtempSync(join(tmpdir(), 'troupe-add-')))
+    writeFileSync(
+      join(project, 'app.ts'),
+      `import { defineApp } from 'troupe'
+    export default defineApp({ name: 'shop', setup({ name }) {
+      if (name === 'node-3') throw new Error('no licence')
+      if (name === 'node-2') return new Promise(() => {})
+    } })`,
+    )
+    await using dev = await troupeDev(project, '--nodes', '1')
+
+    const [hanging, throwing] = [await dev.run('node', 'add'), await dev.run('node', 'add')]
+
+    expect(hanging).toEqual({
+      code: 1,
+      output: expect.stringContaining('node-2 is not up after 30 s'),
+    })
+    expect(throwing).toEqual({
+      code: 1,
+      output: expect.stringMatching(/node-3 failed to start: .*no licence/),
+    })
+  },
+)
+
+it(
+  "troupe dev keeps 300 event streams to one node open, and gives the app's routes the timeouts of Node.js",
+  { timeout: 120_000 },
+  async () => {
+    const project = removedLater(mkdtempSync(join(tmpdir(), 'troupe-streams-')))
+    writeFileSync(
+      join(project, 'app.ts'),
+      `import { defineApp } from 'troupe'
+    export default defineApp({ name: 'shop', http: () => ({ url, socket: { server } }, response) =>
+      url === '/events' ? response.write('data: 1') : response.end(\`\${server.requestTimeout} \${server.headersTimeout}\`) })`,
+    )
+    await using dev = await troupeDev(project, '--nodes', '1')
+    const streams = await Promise.all(Array.from({ length: 300 }, () => fetch(`${dev.url}/events`)))
+
+    const { requestTimeout, headersTimeout } = new Server()
+    expect(await (await fetch(`${dev.url}/timeouts`)).text()).toBe(
+      `${requestTimeout} ${headersTimeout}`,
+    )
+    await Promise.all(streams.map(({ body }) => body!.cancel()))
   },
 )
 

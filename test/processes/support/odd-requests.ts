@@ -92,8 +92,8 @@ export async function send(port: number, request: OddRequest): Promise<number[]>
 
 /** Only a failure waits this long. */
 const REPLY_MS = 20_000
-/** The longest timeout is that for a silent edge client, 150 s. */
-const STALL_MS = 170_000
+/** The longest timeout is that of Node.js for a request's body: 300 s, which it checks every 30 s. */
+const STALL_MS = 350_000
 
 function message(draw: Draw, { port, routes }: Port): { bytes: Buffer; isComplete: boolean } {
   const [kind = '', route = ''] = draw.of(...routes).split(' ')

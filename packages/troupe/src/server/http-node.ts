@@ -155,4 +155,4 @@ const noRoutes: HttpListener = ({ url }, response) => {
 }
 
 /** Load balancers commonly reuse idle connections for 60 s, so a shorter keep-alive would cause 502s. */
-const TIMEOUTS = { requestTimeout: 60_000, keepAliveTimeout: 75_000 }
+const TIMEOUTS = { keepAliveTimeout: 75_000 }
