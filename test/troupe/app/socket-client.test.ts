@@ -37,6 +37,65 @@ const outcome = (call: Promise<unknown>): Promise<string> =>
     ({ code, name }) => (typeof code === 'string' ? code : name),
   )
 
+describe('a page that only watches, and gets its token as a promise', () => {
+  for (const next of ['', 'bob'])
+    test(`ends the watch within a second when the token becomes '${next}'`, async ({
+      open,
+      sleep,
+    }) => {
+      let token = 'ann'
+      const anns = read(
+        open({ token: async () => token })
+          .shop.watch('s')
+          .me(),
+      )
+      await sleep(5_000)
+
+      token = next
+      await sleep(1_200)
+
+      expect(anns).toMatchObject({ values: [{ id: 'ann' }], end: 'UNAUTHENTICATED' })
+    })
+
+  test('goes on checking each second after one slow refresh of a cached token', async ({
+    open,
+    sleep,
+  }) => {
+    let [token, isCached] = ['ann', true]
+    const cached = async () => {
+      if (!isCached) await sleep(100)
+      isCached = true
+      return token
+    }
+    const anns = read(open({ token: cached }).shop.watch('s').me())
+    await sleep(5_000)
+    isCached = false
+    await sleep(2_000)
+
+    token = ''
+    await sleep(1_200)
+
+    expect(anns.end).toBe('UNAUTHENTICATED')
+  })
+
+  test('calls a function that is slow, or signs each time, about every 30 s', async ({
+    open,
+    sleep,
+  }) => {
+    let [fetches, signed] = [0, 0]
+    const tokens = [
+      async () => (fetches++, await sleep(20), 'ann'),
+      async () => `ann free ${++signed}`,
+    ]
+    const watches = tokens.map((token) => read(open({ token }).shop.watch('s').me()))
+
+    await sleep(300_000)
+
+    expect(watches.map(({ end }) => end)).toEqual([undefined, undefined])
+    expect(Math.max(fetches, signed)).toBeLessThanOrEqual(15)
+  })
+})
+
 describe('a browser client whose token changes', () => {
   test("makes later calls as the new user, and ends the previous user's watch with UNAUTHENTICATED", async ({
     open,
@@ -359,7 +418,7 @@ describe('an asynchronous token function', () => {
     ])
   })
 
-  test('is called once for the first call and its connection, twice for a burst, and every 30 s while a watch is idle', async ({
+  test('is called once for the first call and its connection, twice for a burst, and ever more seldom while a watch is idle', async ({
     open,
     sleep,
     orders,
@@ -376,7 +435,7 @@ describe('an asynchronous token function', () => {
     await Promise.all(range(100).map((i) => shop('s').order(i)))
     counts.push(fetches)
 
-    expect([counts, watch.values.length]).toEqual([[1, 3, 5], 1])
+    expect([counts, watch.values.length]).toEqual([[2, 7, 9], 1])
     expect((await orders()).map(({ op }) => op)).toEqual(range(100))
   })
 

@@ -1,4 +1,5 @@
 import type { SocketPlatform } from '../sockets/platform.ts'
+import { TOKEN_TIMEOUT_MS } from '../sockets/token-pace.ts'
 
 /**
  * An auth token and its user. If the client's token changes, open calls and subscriptions keep their original identity.
@@ -136,8 +137,8 @@ export class Identities {
     this.#served = []
     let cancel: () => void
     void new Promise((resolve, reject) => {
-      cancel = this.#timers.after(FETCH_MS, () =>
-        reject(new Error(`userToken did not resolve within ${FETCH_MS} ms`)),
+      cancel = this.#timers.after(TOKEN_TIMEOUT_MS, () =>
+        reject(new Error(`userToken did not resolve within ${TOKEN_TIMEOUT_MS} ms`)),
       )
       token.then(resolve, reject)
     }).then(
@@ -185,5 +186,3 @@ function textOf(given: unknown): string {
 function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as PromiseLike<unknown> | undefined)?.then === 'function'
 }
-
-const FETCH_MS = 15_000

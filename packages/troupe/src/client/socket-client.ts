@@ -7,6 +7,7 @@ import { LinkedList, type ListNode } from '../linked-list.ts'
 import { CALL_TIMEOUT_MS, type EntityCall } from './handles.ts'
 import { Connection, type Problem } from '../sockets/connection.ts'
 import { Close, type SocketPlatform } from '../sockets/platform.ts'
+import { TokenPace } from '../sockets/token-pace.ts'
 import { decode, encode } from '../values.ts'
 import { CallIds } from './call-ids.ts'
 import { Identities, type Identity, type TokenSource, type UseIdentities } from './identities.ts'
@@ -94,8 +95,8 @@ export class SocketClient {
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
-  /** One in this many polls checks for a new token. The others check only for a sign-out. */
-  #pollStride = 1
+  /** Decides which polls check for a new token. The others check only for a sign-out. */
+  readonly #pace = new TokenPace(TOKEN_BACKOFF_SECONDS_MAX)
   #skippedPolls = 0
   #cancelPoll: (() => void) | undefined
   #wasReached = false
@@ -346,20 +347,18 @@ export class SocketClient {
         this.#checks.set(identity, false)
   }
 
-  /**
-   * Polls for sign-outs and new tokens while subscriptions are open. The check for new tokens backs off if the token
-   * keeps changing, or comes as a promise.
-   */
+  /** Polls for sign-outs and new tokens while subscriptions are open. */
   #poll(): void {
     this.#cancelPoll = this.#platform.after(POLL_MS, () => {
       this.#poll()
       if (this.#subscriptions.size === 0) return
-      const stride = this.#identities.isSynchronous ? this.#pollStride : POLL_STRIDE_MAX
-      if (++this.#skippedPolls < stride) return this.#noticeSignOut()
+      if (++this.#skippedPolls < this.#pace.seconds) return this.#noticeSignOut()
       this.#skippedPolls = 0
       const before = this.#identities.latest
+      const began = this.#platform.elapsed()
       this.#identify(([identity]) => {
-        this.#pollStride = identity === before ? 1 : Math.min(2 * this.#pollStride, POLL_STRIDE_MAX)
+        const waitedMs = this.#identities.isSynchronous ? 0 : this.#platform.elapsed() - began
+        this.#pace.record(identity !== before, waitedMs)
         this.#flush()
       })
     })
@@ -771,7 +770,7 @@ const REFUSED = 'the token is wrong or expired'
  */
 const TOKEN_ATTEMPTS = 7
 const POLL_MS = 1_000
-const POLL_STRIDE_MAX = 30
+const TOKEN_BACKOFF_SECONDS_MAX = 30
 /** How far a retry may extend a call's deadline: half the clock skew that nodes tolerate. */
 const SKEW_MS_MAX = 15_000
 const IDLE_MS = 30_000
