@@ -190,7 +190,7 @@ describe('openEdge', () => {
     },
   )
 
-  it('bundles to at most 25 kB gzipped for a client that uses one counter', async () => {
+  it('bundles to at most 26 kB gzipped for a client that uses one counter', async () => {
     const contents = `import { GCounterKey, openEdge } from 'troupe/edge'
       const edge = await openEdge(location.origin, { storage: 'ads' })
       await edge.update(GCounterKey.create('views'), (views) => views.increment())`
@@ -202,7 +202,7 @@ describe('openEdge', () => {
       write: false,
     })
     expect(warnings).toEqual([])
-    expect(gzipSync(outputFiles[0]!.contents).length).toBeLessThanOrEqual(25_000)
+    expect(gzipSync(outputFiles[0]!.contents).length).toBeLessThanOrEqual(26_000)
   })
 })
 

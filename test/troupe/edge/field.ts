@@ -89,7 +89,7 @@ export async function startField(app: App, seed = 1) {
     nodes = ['a', 'b', 'c'],
     ...options
   }: Omit<OpenEdgeOptions, 'storage'> & { storage?: EdgeStorage; nodes?: string[] } = {}) {
-    const platform = { after, random, connect, secret: () => `secret-${ids++}` }
+    const platform = { after, elapsed: () => now, random, connect, secret: () => `secret-${ids++}` }
     const errors: unknown[] = []
     const saved = await SavedState.load(storage, 'the storage', platform)
     const onError = (error: unknown) => void errors.push(error)

@@ -12,7 +12,7 @@ export interface Dialect<Failure> {
   hello(): Promise<Frame>
   receive(frame: Frame): void
   failure(problem: Problem, cause: unknown, url: string): Failure
-  /** Reports a lost connection. `failure` is undefined after `stop` or a change of the device's network. */
+  /** Reports a lost connection. `failure` is undefined after `stop` or `restart`. */
   lost(failure: Failure | undefined): void
 }
 
@@ -40,14 +40,17 @@ export class Connection<Failure> {
   }
 
   start(): void {
-    this.#unwatch ??= this.#platform.watchNetwork?.(() => {
-      this.#hangUp()
-      this.start()
-      this.#dialect.lost(undefined)
-    })
+    this.#unwatch ??= this.#platform.watchNetwork?.(() => this.restart())
     if (this.#socket !== undefined) return
     this.resetBackoff()
     this.#dial()
+  }
+
+  /** Replaces the connection at once. Reports the loss last, so that its handler can still call `stop`. */
+  restart(): void {
+    this.#hangUp()
+    this.start()
+    this.#dialect.lost(undefined)
   }
 
   stop(): void {

@@ -1,5 +1,7 @@
 export interface SocketPlatform {
   after(delayMs: number, callback: () => void): () => void
+  /** Reads the monotonic clock, in milliseconds. */
+  elapsed(): number
   /** Returns a number in [0, 1). */
   random(): number
   /** Returns an unguessable string. */

@@ -19,6 +19,7 @@ export function hostPlatform(hint: string, isWeak: boolean): SocketPlatform {
       if (isWeak) timer.unref?.()
       return () => clearTimeout(timer)
     },
+    elapsed: () => performance.now(),
     random: () => Math.random(),
     secret,
     connect: (url, events) => connect(url, events, hint, isWeak),

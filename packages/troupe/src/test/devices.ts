@@ -61,6 +61,10 @@ class DevicePlatform implements SocketPlatform {
     return () => (pending = undefined)
   }
 
+  elapsed(): number {
+    return this.#backend.now()
+  }
+
   random(): number {
     return this.#backend.deviceRandom.next()
   }

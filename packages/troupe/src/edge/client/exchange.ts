@@ -22,7 +22,8 @@ export type Outcome =
    * counts, or undefined if the cluster has dropped them.
    */
   | { readonly type: 'Written'; readonly slot: Slot; readonly held: Counts | undefined }
-  | { readonly type: 'Refused'; readonly error: EdgeError }
+  /** `dropped` has lost its copy, which the client may no longer read. Store it again. */
+  | { readonly type: 'Refused'; readonly error: EdgeError; readonly dropped?: Mirror }
 
 export class Exchange {
   readonly #byId = new Map<number, Channel>()
@@ -85,7 +86,10 @@ export class Exchange {
         `cannot ${access} ${name}: ${EXPLANATIONS[message.code]}`,
       )
       this.#refusals.set(subject, error)
-      return { type: 'Refused', error }
+      if (message.code !== 'FORBIDDEN' || typeof subject === 'string' || !subject.hasCopy)
+        return { type: 'Refused', error }
+      subject.clear()
+      return { type: 'Refused', error, dropped: subject }
     }
     if (message.type === 'Stored' || message.type === 'Forgotten')
       return (

@@ -4,30 +4,47 @@ import { Close } from '../../sockets/platform.ts'
 import { asEdgeError, EdgeError, type EdgeErrorCode } from '../errors.ts'
 import { PROTOCOL_VERSION, type ToClient, toClient, type ToNode, toNode } from '../protocol.ts'
 import type { EdgePlatform } from './platform.ts'
+import { type TokenFunction, TokenWatch } from './token-watch.ts'
 
 export interface LinkOptions {
   readonly urls: readonly string[]
-  token(): string | undefined | Promise<string | undefined>
+  readonly token: string | TokenFunction | undefined
 }
 
 export interface LinkEvents {
   receive(message: ToClient): void
-  /** Reports a lost connection. `error` is undefined after a stop or network change. */
+  /** Reports a lost connection. `error` is undefined after a stop, or a change of network or token. */
   lost(error: EdgeError | undefined): void
 }
 
 export class Link extends Connection<EdgeError> {
-  constructor(options: LinkOptions, platform: EdgePlatform, events: LinkEvents) {
-    super(options.urls, platform, {
+  readonly #watch: TokenWatch | undefined
+
+  constructor({ urls, token }: LinkOptions, platform: EdgePlatform, events: LinkEvents) {
+    super(urls, platform, {
       ping: encode(toNode, { type: 'Ping' }),
       backoffMsMax: 15_000,
       hello: async () =>
-        encode(toNode, { type: 'Hello', version: PROTOCOL_VERSION, token: await options.token() }),
+        encode(toNode, {
+          type: 'Hello',
+          version: PROTOCOL_VERSION,
+          token: typeof token === 'function' ? await this.#watch?.start() : token,
+        }),
       receive: (frame) =>
         events.receive(decode(toClient, typeof frame === 'string' ? new Uint8Array() : frame)),
       failure,
-      lost: (error) => events.lost(error),
+      lost: (error) => {
+        this.#watch?.stop()
+        events.lost(error)
+      },
     })
+    if (typeof token === 'function')
+      this.#watch = new TokenWatch(token, platform, () => this.restart())
+  }
+
+  /** Connects again if the token has changed, so that a new user's first request is not made as the previous user. */
+  checkToken(): void {
+    this.#watch?.checkEarly()
   }
 
   send(message: ToNode): void {

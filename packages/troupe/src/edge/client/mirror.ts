@@ -71,6 +71,10 @@ export class Mirror {
     if (cached.state) this.#merge((this.#copy = key.type.create(READER)), cached.state)
   }
 
+  get hasCopy(): boolean {
+    return this.#copy !== undefined
+  }
+
   get value(): Crdt | undefined {
     if (this.#ahead.length === 0) return this.#copy
     if (this.#merged === undefined) {

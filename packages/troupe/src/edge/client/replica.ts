@@ -43,25 +43,20 @@ export class EdgeReplica implements Edge {
     saved: SavedState,
     platform: EdgePlatform,
   ) {
-    const { token } = options
     this.#saved = saved
     this.#platform = platform
     this.#options = options
     this.#ledger = saved.ledger
     this.#pending = pendingIn(saved.ledger)
-    this.#link = new Link(
-      { urls, token: typeof token === 'function' ? token : () => token },
-      platform,
-      {
-        receive: (message) => this.#receive(message),
-        lost: (error) => {
-          this.#exchange = undefined
-          this.#linkError = error
-          if (error && error.code !== 'UNREACHABLE') this.#reportOnce(error)
-          this.#advance()
-        },
+    this.#link = new Link({ urls, token: options.token }, platform, {
+      receive: (message) => this.#receive(message),
+      lost: (error) => {
+        this.#exchange = undefined
+        this.#linkError = error
+        if (error && error.code !== 'UNREACHABLE') this.#reportOnce(error)
+        this.#advance()
       },
-    )
+    })
     saved.storage.watch?.(() => this.#reload())
     if (!options.offline) this.connect()
   }
@@ -167,7 +162,11 @@ export class EdgeReplica implements Edge {
     let value: Crdt | undefined
     try {
       await this.#wait(`${key.name} did not reach the threshold`, options, () => {
-        if (value && !mirror.value) throw new EdgeError('KEY_DELETED', `${key.name} was deleted`)
+        if (value && !mirror.value)
+          throw (
+            this.#exchange?.refusalOf(mirror) ??
+            new EdgeError('KEY_DELETED', `${key.name} was deleted`)
+          )
         value = mirror.value
         if (value === undefined) return [mirror]
         const isReached =
@@ -255,6 +254,7 @@ export class EdgeReplica implements Edge {
 
   #retain(key: AnyKey): Mirror {
     this.#checkOpen()
+    this.#link.checkToken()
     let mirror = this.#find(key)
     if (mirror === undefined) {
       if (this.#mirrors.size >= READS_MAX)
@@ -283,6 +283,7 @@ export class EdgeReplica implements Edge {
 
   #change(step: (ledger: Ledger) => void): Promise<void> {
     this.#checkOpen()
+    this.#link.checkToken()
     const done = this.#saved.change(step).finally(() => {
       if (--this.#updates === 0 || this.#ledger !== this.#saved.ledger) this.#advance()
     })
@@ -313,8 +314,10 @@ export class EdgeReplica implements Edge {
     } else if (exchange) {
       const outcome = exchange.receive(message)
       if (outcome?.type === 'Received') this.#unsaved.add(outcome.mirror)
-      else if (outcome?.type === 'Refused') this.#reportOnce(outcome.error)
-      else if (outcome) return void this.#record(exchange, outcome.slot, outcome.held)
+      else if (outcome?.type === 'Refused') {
+        if (outcome.dropped) this.#unsaved.add(outcome.dropped)
+        this.#reportOnce(outcome.error)
+      } else if (outcome) return void this.#record(exchange, outcome.slot, outcome.held)
     }
     this.#advance()
   }

@@ -7,7 +7,10 @@ import type { EdgeStorage } from './storage.ts'
 export interface OpenEdgeOptions {
   /** The storage: an IndexedDB database name (browsers), a folder path (Node.js), or your own `EdgeStorage`. */
   readonly storage: string | EdgeStorage
-  /** The token for the app's `edge.authorize`, or a function that returns it for each connection. */
+  /**
+   * The token for the app's `edge.authorize`, or a function that returns the current one. The client polls the function,
+   * and connects again when the token changes.
+   */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined
   /** The minimum interval between uploads, except during `whenSynced`. Default 100. */
   readonly syncIntervalMs?: number | undefined
@@ -53,8 +56,8 @@ export interface Edge extends AsyncDisposable {
     modify: (counter: Pick<T, keyof T & ('increment' | 'decrement')>) => unknown,
   ): Promise<void>
   /**
-   * Keeps a key up to date. Calls `listener` at once if there is a value, and with each new value. Returns the function
-   * that unsubscribes.
+   * Keeps a key up to date. Calls `listener` at once if there is a value, and with each new value. Calls `onDeleted`
+   * when the value is gone, because the key was deleted or is now forbidden. Returns the function that unsubscribes.
    */
   subscribe<T extends Crdt, View>(
     key: Key<T, View>,
