@@ -1,9 +1,18 @@
-// Bundles the dashboard, with the licenses of the libraries in it, and the browser client into dist/dashboard.
+// Bundles the dashboard and the browser client, with the licenses of the libraries in them, into dist/dashboard.
 import { build } from 'esbuild'
 import { readFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 
-const license = (name) =>
-  readFileSync(new URL('LICENSE', import.meta.resolve(`${name}/package.json`)), 'utf8')
+/** Each argument is a package's name, followed by a file in its root folder. */
+const licenses = (...files) => ({
+  js: files
+    .map(
+      (file) =>
+        `/* ${dirname(file)}\n${readFileSync(new URL('LICENSE', import.meta.resolve(file)), 'utf8')}*/`,
+    )
+    .join('\n'),
+})
+const BYTES = '@exodus/bytes/base64.js'
 
 await build({
   absWorkingDir: import.meta.dirname,
@@ -13,7 +22,7 @@ await build({
   bundle: true,
   minify: true,
   format: 'esm',
-  footer: { js: ['preact', 'uplot'].map((name) => `/* ${name}\n${license(name)}*/`).join('\n') },
+  footer: licenses('preact/package.json', 'uplot/package.json', BYTES),
 })
 
 await build({
@@ -23,4 +32,5 @@ await build({
   bundle: true,
   minify: true,
   format: 'esm',
+  footer: licenses(BYTES),
 })

@@ -279,10 +279,10 @@ describe('a WebSocket connection to the live endpoint', () => {
   )
 })
 
-it('a node serves /_troupe/client.js to pages of any origin, and the file is under 16 kB gzipped', async () => {
+it('a node serves /_troupe/client.js to pages of any origin, and the file is under 20 kB gzipped', async () => {
   const response = await fetch(`${node.url}/_troupe/client.js`)
   const text = await response.text()
   expect(response.headers.get('access-control-allow-origin')).toBe('*')
   expect(text).toBe(readFileSync(join(root, 'packages/troupe/dist/dashboard/client.js'), 'utf8'))
-  expect(gzipSync(text).length).toBeLessThan(16_000)
+  expect(gzipSync(text).length).toBeLessThan(20_000)
 })

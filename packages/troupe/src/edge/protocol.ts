@@ -146,7 +146,7 @@ export const toClient: Codec<ToClient> = union<ToClient>({
 })
 
 export function replicaIdOf(secret: string): string {
-  return `edge-${sha256(utf8ToBytes(secret)).subarray(0, 12).toBase64()}`
+  return `edge-${btoa(String.fromCharCode(...sha256(utf8ToBytes(secret)).subarray(0, 12)))}`
 }
 
 /** Clients may write only GCounters and PNCounters, which keep each replica's writes separate. */
