@@ -33,6 +33,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/storage/src/lmdb-pages.ts',
   'packages/storage/src/postgres-client.ts',
   'packages/storage/src/postgres-database.ts',
+  'packages/storage/src/postgres-login.ts',
   'packages/cluster/src/discovery/dns-transport.ts',
   'packages/cluster/src/management/http-management.ts',
   'packages/cluster/src/transport/thread-link-transport.ts',

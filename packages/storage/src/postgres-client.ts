@@ -1,25 +1,28 @@
 import { readFileSync, statSync } from 'node:fs'
 import { reasonOf } from '@troupe/actor/spi'
 import { decodeText } from '@troupe/actor/text'
+import { enforceLoginRules, type LoggingIn, loginRules, type LoginRules } from './postgres-login.ts'
 
-/** The part of `pg.Client` that logs in. */
+/** The part of `pg.Client` that logs in and out. */
 export type PostgresClientClass = new (config: object) => {
   password?: string | undefined
   connect(callback: (error: Error) => void): unknown
+  end(callback: () => void): unknown
 }
 
 /**
- * Creates a subclass of `pg.Client` that connects to `url`, and supports two extra parameters: `password_file=FILE` and
- * `sslrootcert=system`. Throws if they contradict the rest of the URL.
+ * Creates a subclass of `pg.Client` that connects to `url`, and supports extra parameters: `password_file=FILE`,
+ * `sslrootcert=system`, `channel_binding` and `require_auth`. Throws for a security parameter that it cannot honor.
  */
 export function postgresClientClass<Class extends PostgresClientClass>(
   Client: Class,
   url: string,
 ): Class {
-  const { connectionString, passwordFile } = parse(url)
+  const { connectionString, passwordFile, rules } = parse(url)
   return class extends (Client as PostgresClientClass) {
     constructor(config: object) {
       super({ ...config, connectionString })
+      enforceLoginRules(this as unknown as LoggingIn, rules)
     }
 
     // The driver's `password` callback is unsuitable: a URL overrides it, and if it throws, the connection stays open.
@@ -34,6 +37,13 @@ export function postgresClientClass<Class extends PostgresClientClass>(
       }
       return super.connect(callback as (error: Error) => void)
     }
+
+    // After its goodbye the driver waits for the server to close, so a silent server would keep the process alive.
+    override end(callback?: () => void): unknown {
+      const { stream } = (this as unknown as LoggingIn).connection
+      stream.once('finish', () => stream.destroy())
+      return super.end(callback as () => void)
+    }
   } as PostgresClientClass as Class
 }
 
@@ -44,21 +54,24 @@ export function postgresClientClass<Class extends PostgresClientClass>(
 function parse(url: string): {
   readonly connectionString: string
   readonly passwordFile: string | undefined
+  readonly rules: LoginRules
 } {
   const [, address = url, query = ''] = /^([^?#]*)\?([^#]*)/.exec(url) ?? []
   // As in the driver, the last of a repeated parameter counts.
-  const {
-    password_file: passwordFile,
-    sslrootcert,
-    sslmode,
-  } = Object.fromEntries(new URLSearchParams(query))
-  if (sslrootcert !== 'system') return { connectionString: url, passwordFile }
+  const parameters = Object.fromEntries(new URLSearchParams(query))
+  const { password_file: passwordFile, sslrootcert, sslmode } = parameters
+  const rules = loginRules(parameters)
+  if (sslrootcert !== 'system') return { connectionString: url, passwordFile, rules }
   // Anyone can get a certificate from a public authority, so only the host name identifies the server.
   if (sslmode !== undefined && sslmode !== 'verify-full')
     throw new Error(
       'sslrootcert=system needs sslmode=verify-full; change sslmode in the URL, or remove it',
     )
-  return { connectionString: `${address}?${query}&sslrootcert=&sslmode=verify-full`, passwordFile }
+  return {
+    connectionString: `${address}?${query}&sslrootcert=&sslmode=verify-full`,
+    passwordFile,
+    rules,
+  }
 }
 
 /**
