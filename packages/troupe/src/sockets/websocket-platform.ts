@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net'
 import type { WebSocket as NodeWebSocket } from 'ws'
 import { corkBriefly } from './cork.ts'
 import type { ClientSocket, SocketEvents, SocketPlatform } from './platform.ts'
@@ -88,6 +89,7 @@ function connect(url: string, events: SocketEvents, hint: string, isWeak: boolea
       request.end()
     },
   }
+  if (!usesWs) unrefEdgeSockets()
   const socket = usesWs ? new Socket(url, options) : new Socket(url)
   socket.binaryType = 'arraybuffer'
   socket.addEventListener('open', () => events.open())
@@ -108,6 +110,24 @@ function connect(url: string, events: SocketEvents, hint: string, isWeak: boolea
       else socket.close()
     },
   }
+}
+
+let isUnrefSubscribed = false
+
+/**
+ * Lets Node.js exit while an edge client's built-in WebSocket awaits the peer's close, which has no timeout. An open connection still
+ * keeps the process alive, through its heartbeat timer. `ws` could terminate the socket instead, but it ignores the
+ * process's proxy, and bundles may lack it.
+ */
+function unrefEdgeSockets(): void {
+  if (isUnrefSubscribed) return
+  isUnrefSubscribed = true
+  globalThis.process
+    ?.getBuiltinModule?.('node:diagnostics_channel')
+    .subscribe('undici:client:sendHeaders', (message) => {
+      const { request, socket } = message as { request: { path: string }; socket: Socket }
+      if (request.path.endsWith('/_troupe/edge')) socket.unref()
+    })
 }
 
 const EXCLUSIVE_HINT =
