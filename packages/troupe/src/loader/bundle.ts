@@ -12,7 +12,8 @@ import { isBuiltin } from 'node:module'
 import { dirname, extname } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { conditions } from './conditions.ts'
-import { LOADERS, type Scanned } from './scan.ts'
+import type { Projects } from './projects.ts'
+import { LOADERS, type Scanned, underProject, watchedProjects } from './scan.ts'
 import {
   isInstalled,
   isTypeScript,
@@ -104,6 +105,7 @@ const SKIP_DYNAMIC_IMPORTS: Plugin = {
  */
 export async function bundle(main: string, files: Files, stamps: Stamps): Promise<Source> {
   const packages: Packages = { imports: {}, requires: {} }
+  const projects = watchedProjects(stamps)
   const { outputFiles = [] } = await build({
     entryPoints: [main],
     outfile: `${main}.js`,
@@ -115,9 +117,9 @@ export async function bundle(main: string, files: Files, stamps: Stamps): Promis
     plugins: [
       {
         name: 'packages',
-        setup: (bundler) => externalizePackages(bundler, dirname(main), packages),
+        setup: (bundler) => externalizePackages(bundler, dirname(main), packages, projects),
       },
-      { name: 'app-files', setup: (bundler) => readFiles(bundler, files, stamps) },
+      { name: 'app-files', setup: (bundler) => readFiles(bundler, files, stamps, projects) },
     ],
     ...bundling(),
   })
@@ -137,14 +139,23 @@ function bundling(): BuildOptions {
   }
 }
 
-function externalizePackages(bundler: PluginBuild, folder: string, packages: Packages): void {
-  bundler.onResolve({ filter: /^[^./]/ }, async ({ path, kind, resolveDir, pluginData }) => {
+function externalizePackages(
+  bundler: PluginBuild,
+  folder: string,
+  packages: Packages,
+  projects: Projects,
+): void {
+  bundler.onResolve({ filter: /^[^./]/ }, async (request) => {
+    const { path, kind, resolveDir, pluginData } = request
     if (pluginData === true || kind === 'entry-point' || isBuiltin(path)) return undefined
     const own = ownEntry(path)
-    const found = own ?? (await bundler.resolve(path, { kind, resolveDir, pluginData: true })).path
+    const alias = await projects.resolveAlias(bundler, request)
+    const found =
+      own ?? alias ?? (await bundler.resolve(path, { kind, resolveDir, pluginData: true })).path
     if (found === '') return kind === 'import-statement' ? undefined : { external: true }
     const isAlias = !isInstalled(found) && packageOf(dirname(found)) === packageOf(resolveDir)
-    if (!own && (isAlias || isTypeScript(found) || found.endsWith('.json'))) return undefined
+    if (!own && (isAlias || isTypeScript(found) || found.endsWith('.json')))
+      return alias ? { path: alias } : undefined
     const [url, isRequired] = [pathToFileURL(found).href, kind.startsWith('require')]
     // Import the package by name, because monitoring agents hook packages by name. Use the package's path if resolving
     // the name from the entry's folder gives a different result.
@@ -156,13 +167,15 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
 }
 
 /** In the bundle, `import.meta` and `__dirname` must still refer to each original file. */
-function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps): void {
-  bundler.onLoad({ filter: /./, namespace: 'file' }, ({ path, with: { type } }) => {
+function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps, projects: Projects): void {
+  bundler.onLoad({ filter: /./, namespace: 'file' }, async ({ path, with: { type } }) => {
     stamps[path] ??= stampOf(path)
+    const own = files.get(path)?.loader ?? LOADERS[extname(path)]
+    if (own === undefined || type !== undefined) return undefined
     // `scan` does not follow computed import paths, so `files` may lack this file.
-    const loader = files.get(path)?.loader ?? LOADERS[extname(path)]
-    if (loader === undefined || type !== undefined) return undefined
-    const text = files.get(path)?.contents ?? readFileSync(path, 'utf8')
+    const { loader, contents: text } =
+      files.get(path) ??
+      (await underProject(path, { contents: readFileSync(path, 'utf8'), loader: own }, projects))
     if (loader === 'json' || loader === 'text' || !/import\.meta|__dirname|__filename/.test(text))
       return { loader, contents: text }
     const meta = { url: pathToFileURL(path).href, filename: path, dirname: dirname(path) }

@@ -1,7 +1,7 @@
-import { getTsconfig } from 'get-tsconfig'
 import { basename } from 'node:path'
 import { TroupeError } from '../errors.ts'
 import { applyEdits, type Edit, importStatements, printImport } from './import-statements.ts'
+import type { Projects } from './projects.ts'
 
 /**
  * Compiles a file with Oxc if the file needs `emitDecoratorMetadata`, which esbuild lacks. Resolves with JavaScript, or
@@ -10,12 +10,12 @@ import { applyEdits, type Edit, importStatements, printImport } from './import-s
 export async function withDecoratorMetadata(
   path: string,
   text: string,
-  configs: Map<string, unknown>,
+  projects: Projects,
   exists: (specifier: string) => Promise<boolean>,
 ): Promise<string | undefined> {
   if (!/\.[cm]?tsx?$/.test(path) || !/@(?<!(\*\s*|['"`\w])@)[\p{L}_$(]/u.test(text))
     return undefined
-  const options = compilerOptions(path, configs)
+  const options = projects.of(path)?.config.compilerOptions
   if (!options?.emitDecoratorMetadata || !options.experimentalDecorators) return undefined
   const { transformSync } = await import('oxc-transform').catch((cause: unknown) => {
     const message = `${path} needs emitDecoratorMetadata, but the native binary of oxc-transform did not load; reinstall with optional dependencies on this platform, or turn the option off`
@@ -68,16 +68,4 @@ export async function withDecoratorMetadata(
   }
   const inline = Buffer.from(JSON.stringify(map)).toString('base64')
   return `${applyEdits(code, edits)}\n//# sourceMappingURL=data:application/json;base64,${inline}`
-}
-
-function compilerOptions(
-  path: string,
-  configs: Map<string, unknown>,
-): NonNullable<ReturnType<typeof getTsconfig>>['config']['compilerOptions'] {
-  try {
-    return getTsconfig(path, 'tsconfig.json', configs)?.config.compilerOptions
-  } catch {
-    // Like esbuild, tolerate a missing base tsconfig, as in an install without dev dependencies.
-    return undefined
-  }
 }

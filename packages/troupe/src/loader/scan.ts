@@ -1,10 +1,18 @@
-import { build, type BuildFailure, type ImportKind, type Loader, type PluginBuild } from 'esbuild'
+import {
+  build,
+  type BuildFailure,
+  type ImportKind,
+  type Loader,
+  type PluginBuild,
+  transform,
+} from 'esbuild'
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { basename, dirname, extname, join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { conditions } from './conditions.ts'
 import { withDecoratorMetadata } from './decorator-metadata.ts'
+import { Projects } from './projects.ts'
 import {
   isInstalled,
   isTypeScript,
@@ -80,8 +88,9 @@ async function scanExcept(
       {
         name: 'app-files',
         setup(bundler) {
-          externalizePackages(bundler, packages)
-          readFiles(bundler, files, stamps)
+          const projects = watchedProjects(stamps)
+          externalizePackages(bundler, packages, projects)
+          readFiles(bundler, files, stamps, projects)
         },
       },
     ],
@@ -151,7 +160,11 @@ const BARE = /^([^./n]|n([^o]|$)|no([^d]|$)|nod([^e]|$)|node([^:]|$))/
 /** Marks this plugin's own `resolve` calls, to prevent recursion. */
 const NESTED = 'nested'
 
-function externalizePackages(bundler: PluginBuild, linked: readonly string[]): void {
+function externalizePackages(
+  bundler: PluginBuild,
+  linked: readonly string[],
+  projects: Projects,
+): void {
   const cache = new Map<string, Promise<string>>()
   const find = (specifier: string, kind: ImportKind, resolveDir: string): Promise<string> => {
     const key = `${kind} ${resolveDir} ${specifier}`
@@ -166,10 +179,12 @@ function externalizePackages(bundler: PluginBuild, linked: readonly string[]): v
     cache.set(key, found)
     return found
   }
-  bundler.onResolve({ filter: BARE }, async ({ path, kind, resolveDir, pluginData }) => {
+  bundler.onResolve({ filter: BARE }, async (request) => {
+    const { path, kind, resolveDir, pluginData } = request
     if (pluginData === NESTED) return undefined
     if (isBuiltin(path) || /^(data|file):/.test(path)) return { external: true }
-    const found = await find(path, kind, resolveDir)
+    const alias = await projects.resolveAlias(bundler, request)
+    const found = alias ?? (await find(path, kind, resolveDir))
     // If `require` or `import()` names a missing package, fail only when that call runs, as Node.js does.
     if (found === '') return kind === 'import-statement' ? undefined : { external: true }
     const isLinked = linked.some(
@@ -177,7 +192,7 @@ function externalizePackages(bundler: PluginBuild, linked: readonly string[]): v
     )
     const isPackage =
       (isInstalled(found) || isLinked) && !isTypeScript(found) && !found.endsWith('.json')
-    if (!isPackage && ownEntry(path) === undefined) return undefined
+    if (!isPackage && ownEntry(path) === undefined) return alias ? { path: alias } : undefined
     // Encode the specifier in the path, because esbuild's metafile omits the specifiers of external imports.
     return { path: JSON.stringify([path, pathToFileURL(found).href]), external: true }
   })
@@ -189,8 +204,12 @@ function isInPackage(folder: string, root: string): boolean {
   return relative(root, packageOf(folder)) === ''
 }
 
-function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: Stamps): void {
-  const configs = new Map<string, unknown>()
+function readFiles(
+  bundler: PluginBuild,
+  files: Map<string, Scanned>,
+  stamps: Stamps,
+  projects: Projects,
+): void {
   bundler.onLoad({ filter: /./, namespace: 'file' }, async ({ path, with: { type } }) => {
     stamps[path] ??= stampOf(path)
     stampConfigs(dirname(path), stamps)
@@ -207,15 +226,43 @@ function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: St
       if (!files.has(path)) files.set(path, scanned(text, 'text'))
       return { contents: text, loader: 'text' }
     }
-    const decorated = await withDecoratorMetadata(path, text, configs, async (specifier) => {
+    const decorated = await withDecoratorMetadata(path, text, projects, async (specifier) => {
       const options = { kind: 'import-statement', resolveDir: dirname(path) } as const
       const found = await bundler.resolve(specifier, options)
       return found.errors.length === 0 && !/\.d\.[cm]?ts$/.test(found.path)
     })
-    const file = scanned(decorated ?? text, decorated ? (loader === 'tsx' ? 'jsx' : 'js') : loader)
+    const read = decorated
+      ? scanned(decorated, loader === 'tsx' ? 'jsx' : 'js')
+      : scanned(text, loader)
+    const file = await underProject(path, read, projects)
     files.set(path, file)
     return { contents: file.contents.replace(COMPUTED_PATH, '$1$2_'), loader: file.loader }
   })
+}
+
+/** Returns the projects of one build. Adds their configs to `stamps`. */
+export function watchedProjects(stamps: Stamps): Projects {
+  return new Projects((config) => stampConfig(config, stamps))
+}
+
+/** Compiles a file of a referenced project to JavaScript, so that the nearest tsconfig no longer affects it. */
+export async function underProject(
+  path: string,
+  file: Pick<Scanned, 'contents' | 'loader'>,
+  projects: Projects,
+): Promise<Scanned> {
+  const { contents, loader } = file
+  const project = /ts|jsx/.test(loader) ? projects.referenced(path) : undefined
+  if (project === undefined) return scanned(contents, loader)
+  const { code } = await transform(contents, {
+    loader,
+    tsconfigRaw: JSON.stringify(project.config),
+    target: `node${process.versions.node}`,
+    sourcefile: path,
+    sourcemap: 'inline',
+    charset: 'utf8',
+  })
+  return scanned(code, 'js')
 }
 
 /**
