@@ -81,7 +81,9 @@ it.skipIf(chromiumPath === undefined)(
     await using browser = await launchChromium()
     const page = await browser.newPage()
     const printed = new Promise<string>((resolve, reject) => {
-      page.on('console', (message) => resolve(message.text())).on('pageerror', reject)
+      page.on('console', (message) => resolve(message.text()))
+      // Vitest's reporter fails on the stack of a page.
+      page.on('pageerror', ({ message }) => reject(new Error(message)))
     })
 
     await page.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
