@@ -74,7 +74,6 @@ function socketAt(url: URL, options: SocketOptions): SocketClient {
       true,
     ),
     now: () => Date.now(),
-    elapsed: () => performance.now(),
     hold(): () => void {
       const timer = setInterval(() => {}, 2 ** 30)
       return () => clearInterval(timer)
