@@ -28,6 +28,9 @@ export function loginRules(parameters: Readonly<Record<string, string>>): LoginR
         `${name in parameters ? `${name} in the URL` : variable} cannot be honored; ${advice}`,
       )
   }
+  // The driver connects without TLS if the variable has an unknown value.
+  if (!('sslmode' in parameters) && !SSL_MODE.test(process.env['PGSSLMODE'] ?? ''))
+    throw new Error('PGSSLMODE cannot be honored; use verify-full, or disable to do without TLS')
   const listed = settings['require_auth']?.match(/[^!,]+/g) ?? METHODS
   const isNegated = settings['require_auth']?.startsWith('!') === true
   return {
@@ -87,6 +90,7 @@ const REQUESTS: Readonly<Record<string, string>> = {
   readyForQuery: 'none',
 }
 const METHOD = `(${METHODS.join('|')})`
+const SSL_MODE = /^(|disable|allow|prefer|require|verify-ca|verify-full|no-verify)$/
 const NO_VALUE = /^$/
 const NO_REVOCATION = 'the driver checks no revocation lists, so remove it'
 const PARAMETERS: Readonly<

@@ -132,6 +132,15 @@ it.each([
   expect(unanswered).toEqual([])
 })
 
+it('a store refuses a misspelled PGSSLMODE, which would turn TLS off', async () => {
+  const { url, unanswered } = await mock(REPLIES['a clear-text password'])
+  vi.stubEnv('PGSSLMODE', 'verify_full')
+  onTestFinished(() => void vi.unstubAllEnvs())
+
+  expect(await logIn(url)).toContain('PGSSLMODE cannot be honored')
+  expect(unanswered).toEqual([])
+})
+
 const programs = postgresPrograms()
 
 it.skipIf(programs === undefined)(
