@@ -32,3 +32,12 @@ it('readEnvFile ignores an encrypted file with a warning', () => {
     warnings: [expect.stringContaining('so it is ignored')],
   })
 })
+
+it('readEnvFile can withhold the values that the app has to expand or decrypt', () => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'troupe-env-'))
+  const path = join(folder.path, '.env')
+  writeFileSync(path, 'HOST=db\nURL=postgres://${HOST}\nKEY=encrypted:BE9Y')
+  const yes = () => true
+
+  expect(readEnvFile(path, yes, () => {}, {}, yes)).toEqual({ HOST: 'db' })
+})

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { compile } from '../loader/compile.ts'
-import { mayLoadEnvFile } from './env-loaders.ts'
+import { importsDotenvx, mayLoadEnvFile } from './env-loaders.ts'
 
 const FILES = {
   'package.json': '{ "type": "module", "dependencies": { "dotenv": "*" } }',
@@ -17,6 +17,7 @@ const FILES = {
     '{ "name": "kit", "main": "cjs/index.js", "dependencies": { "dotenv": "*" } }',
   'node_modules/kit/cjs/package.json': '{ "type": "commonjs" }',
   'node_modules/kit/cjs/index.js': '',
+  'node_modules/@dotenvx/dotenvx/config.js': '',
 }
 
 it.each([
@@ -27,6 +28,7 @@ it.each([
   ['import "./loads.cjs"', true],
   ['import "boot"', true],
   ['import "kit"', true],
+  ['import "@dotenvx/dotenvx/config.js"', true],
   ['await import(process.env.SETTINGS)', true],
 ])(
   "mayLoadEnvFile detects whether an app could load an env file, given the app's source code %j",
@@ -37,6 +39,8 @@ it.each([
       mkdirSync(dirname(join(folder, name)), { recursive: true })
       writeFileSync(join(folder, name), text)
     }
-    expect(mayLoadEnvFile(await compile(join(folder, 'app.ts'), [], {}))).toBe(expected)
+    const snapshot = await compile(join(folder, 'app.ts'), [], {})
+    expect(mayLoadEnvFile(snapshot)).toBe(expected)
+    expect(importsDotenvx(snapshot)).toBe(code.includes('dotenvx'))
   },
 )

@@ -13,6 +13,13 @@ export function mayLoadEnvFile(snapshot: Snapshot): boolean {
   return [...entries].some((path) => !(path in snapshot) && packageMayLoad(path))
 }
 
+/** dotenvx reads its files in native code, where `yieldToEnvLoaders` cannot see it. */
+export function importsDotenvx(snapshot: Snapshot): boolean {
+  return Object.values(snapshot).some(({ imports, requires }) =>
+    Object.keys({ ...imports, ...requires }).some((name) => name.startsWith('@dotenvx/dotenvx')),
+  )
+}
+
 function packageMayLoad(entry: string): boolean {
   try {
     return (
