@@ -1,3 +1,4 @@
+import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { encodeState, mergeState } from './crdt.ts'
 import { VersionedMap } from './versioned-map.ts'
@@ -32,9 +33,22 @@ describe('VersionedMap', () => {
     for (const map of [one, other]) map.setVersion('vase', at(3), { cents: 5, tags: ['a'] })
     const { changes } = one
 
-    one.setVersion('vase', at(3), { tags: ['a'], cents: 5 })
+    one.setVersion('vase', at(3), { cents: 5, tags: ['a'] })
 
     expect([one.digest, one.changes]).toEqual([other.digest, changes])
+  })
+
+  it.each([
+    ['an object', { a: 1, b: 2 }, { b: 2, a: 1 }],
+    ['a Set', new Set(['a', 'b']), new Set(['b', 'a'])],
+    ['a Map', new Map(Object.entries({ a: 1, b: 2 })), new Map(Object.entries({ b: 2, a: 1 }))],
+  ])('takes another order of %s for another value', (_, first, second) => {
+    const map = mapAt(1)
+    map.setVersion('vase', at(3), first)
+
+    map.setVersion('vase', at(3), second)
+
+    expect(inspect(map.get('vase'))).toBe(inspect(second))
   })
 
   it('lets each later value of one version replace the earlier one on all replicas', () => {
@@ -68,5 +82,29 @@ describe('VersionedMap', () => {
     map.compareRemovalsSince(1_001)
     expect(map.digest).toEqual(mapAt(1).digest)
     expect([map.forgetTombstones(1_001), map.tombstones, map.heapBytes]).toEqual([1, 0, 0])
+  })
+
+  /** The estimate for the last of 100 entries. */
+  function bytesOf(valueOf: (i: number) => unknown): number {
+    const map = mapAt(1)
+    for (let i = 1; i < 100; i++) map.setVersion(`id-${i}`, at(1), valueOf(i))
+    const before = map.heapBytes
+    map.setVersion('last', at(1), valueOf(100))
+    return map.heapBytes - before
+  }
+
+  it('counts the names of an object that is keyed by ids, but not those of a record', () => {
+    const objectOf = (nameOf: (k: number) => string) =>
+      Object.fromEntries(Array.from({ length: 20 }, (_, k) => [nameOf(k), true]))
+    const wordOf = (n: number) => String(n).replaceAll(/\d/g, (digit) => 'abcdefghij'[+digit]!)
+
+    expect(bytesOf(() => objectOf((k) => `address-line-${k}`))).toBeLessThan(700)
+    for (const nameOf of [String, wordOf])
+      expect(bytesOf((i) => objectOf((k) => nameOf(20 * i + k)))).toBeGreaterThan(2_500)
+    expect(bytesOf(() => ({ 900: true }))).toBeGreaterThan(7_200)
+  })
+
+  it('counts two bytes for each character of a string that is not Latin-1', () => {
+    expect(bytesOf(() => 'я'.repeat(100)) - bytesOf(() => 'é'.repeat(100))).toBe(100)
   })
 })

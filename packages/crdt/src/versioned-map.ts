@@ -8,9 +8,9 @@ import { readMapKey } from './internal/map-key.ts'
 import { isObject, valueCodec } from './internal/stamped.ts'
 import type { ReadonlyLWWMap } from './lww-map.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
-import { ByteWriter } from './wire/byte-writer.ts'
-import { encode } from './wire/codec.ts'
-import { compareBytes, copyValue } from './wire/value.ts'
+import type { ByteWriter } from './wire/byte-writer.ts'
+import { LayoutReader, LayoutWriter } from './wire/layout.ts'
+import { compareBytes } from './wire/value.ts'
 import { malformed } from './wire/wire-error.ts'
 
 /** The place of a stored state in its entity's history. Versions are ordered by these fields, in this order. */
@@ -32,6 +32,8 @@ export function compareVersions(a: Version, b: Version): number {
  */
 export class VersionedMap<V> extends Indexed<Entry<V>> implements Crdt, ReadonlyLWWMap<string, V> {
   static readonly typeName = 'Mirror'
+  /** The memory of an entry without its key and value, with its share of the tables and the digest tree. */
+  static readonly entryBytes = 230
   readonly #replica: Replica
   readonly #live = new Map<string, Entry<V>>()
   readonly #removed = new Map<string, Entry<V>>()
@@ -42,6 +44,7 @@ export class VersionedMap<V> extends Indexed<Entry<V>> implements Crdt, Readonly
   /** Tombstones older than this wall-clock time are excluded from the digest. */
   #comparedSince = 0
   #heapBytes = 0
+  readonly #fields = new Set<string>()
 
   private constructor(replica: Replica) {
     super()
@@ -50,6 +53,12 @@ export class VersionedMap<V> extends Indexed<Entry<V>> implements Crdt, Readonly
 
   static create<V>(replica: Replica): VersionedMap<V> {
     return new VersionedMap<V>(replica)
+  }
+
+  /** Copies a valid value through its encoding. A plain copy of a substring would keep the whole string in memory. */
+  static copyOf<V>(value: V): V {
+    const { bytes, layout } = encodingOf(value)
+    return valueCodec.read(new LayoutReader(bytes, layout)) as V
   }
 
   protected get index(): ChangeIndex<Entry<V>> {
@@ -120,9 +129,8 @@ export class VersionedMap<V> extends Indexed<Entry<V>> implements Crdt, Readonly
     const removedAt = value === undefined ? this.#replica.stamp().wallMs : 0
     const entry = new Entry<V>(key, version, Math.max(removedAt, (rival?.rank ?? -1) + 1))
     if (value !== undefined) {
-      scratch.reset()
-      valueCodec.write(scratch, value)
-      entry.hold(copyValue(value) as V, scratch.dataView, 0, scratch.length)
+      const { bytes, layout } = encodingOf(value)
+      entry.readValue(new LayoutReader(bytes, layout))
     }
     this.#store(entry, known)
   }
@@ -133,10 +141,11 @@ export class VersionedMap<V> extends Indexed<Entry<V>> implements Crdt, Readonly
     if (entry !== undefined) this.#index.touch(entry)
   }
 
-  forgetTombstones(olderThanWallMs: number): number {
+  /** With `upToChange`, keeps the tombstones that this replica has got after that change. */
+  forgetTombstones(olderThanWallMs: number, upToChange: number = Infinity): number {
     const { size } = this.#removed
     for (const entry of this.#removed.values()) {
-      if (entry.rank >= olderThanWallMs) continue
+      if (entry.rank >= olderThanWallMs || entry.addedAt > upToChange) continue
       this.#removed.delete(entry.key)
       this.#index.drop(entry)
       this.#heapBytes -= entry.heapBytes
@@ -197,6 +206,8 @@ export class VersionedMap<V> extends Indexed<Entry<V>> implements Crdt, Readonly
 
   #store(next: Entry<V>, known: Entry<V> | undefined): void {
     const [from, to] = [known && this.#tableOf(known), this.#tableOf(next)]
+    next.heapBytes = VersionedMap.entryBytes + textBytesOf(next.key)
+    if (next.value !== undefined) next.heapBytes += heapBytesOf(next.value, this.#fields)
     this.#heapBytes += next.heapBytes - (known?.heapBytes ?? 0)
     const entry = known?.become(next) ?? next
     this.#index.touch(entry)
@@ -240,7 +251,7 @@ class Entry<V> implements Version, Tracked<Entry<V>> {
   /** Undefined for a tombstone. */
   value: V | undefined
   valueHash = 0
-  heapBytes: number
+  heapBytes = 0
 
   constructor(key: string, { era, generation, revision }: Version, rank: number) {
     this.key = key
@@ -248,14 +259,12 @@ class Entry<V> implements Version, Tracked<Entry<V>> {
     this.generation = generation
     this.revision = revision
     this.rank = rank
-    this.heapBytes = ENTRY_BYTES + key.length
   }
 
-  /** Sets the value, whose encoding is in `bytes` from `start` to `end`. */
-  hold(value: V, bytes: DataView, start: number, end: number): void {
-    this.value = value
-    this.valueHash = hashBytes(bytes, start, end)
-    this.heapBytes += heapBytesOf(value)
+  readValue(reader: ByteReader): void {
+    const start = reader.position
+    this.value = valueCodec.read(reader) as V
+    this.valueHash = hashBytes(reader.dataView, start, reader.position)
   }
 
   become(next: Entry<V>): this {
@@ -291,36 +300,72 @@ function readEntry<V>(reader: ByteReader, kind: number): Entry<V> {
   const key = readMapKey(reader)
   const version = { era: reader.uint(), generation: reader.uint(), revision: reader.uint() }
   const entry = new Entry<V>(key, version, reader.uint())
-  const start = reader.position
-  if (kind === PUT)
-    entry.hold(valueCodec.read(reader) as V, reader.dataView, start, reader.position)
+  if (kind === PUT) entry.readValue(reader)
   return entry
 }
 
-/** Returns whether two valid values, or undefined for none, have the same encoding. */
-export function isSameValue(a: unknown, b: unknown): boolean {
-  if (!isObject(a) || !isObject(b)) return Object.is(a, b)
-  return compareBytes(encode(valueCodec, a), encode(valueCodec, b)) === 0
+function encodingOf(value: unknown): { readonly bytes: Uint8Array; readonly layout: Uint8Array } {
+  scratch.reset()
+  valueCodec.write(scratch, value)
+  return { bytes: scratch.finish(), layout: scratch.layout() }
 }
 
-/** Estimates the memory of plain data. The sizes are those of V8 without pointer compression. */
-export function heapBytesOf(data: unknown): number {
-  if (typeof data === 'string') return 24 + data.length
+/** Returns whether a reader sees no difference between two valid values, or undefined for none. Order counts. */
+export function isSameValue(a: unknown, b: unknown): boolean {
+  if (!isObject(a) || !isObject(b)) return Object.is(a, b)
+  const [one, other] = [encodingOf(a), encodingOf(b)]
+  return compareBytes(one.bytes, other.bytes) === 0 && compareBytes(one.layout, other.layout) === 0
+}
+
+/**
+ * Estimates the memory of plain data. The sizes are those of V8 without pointer compression.
+ *
+ * Objects with the same fields share their names, but an object that is keyed by ids pays for each. `fields` collects
+ * the first names of a mirror, which count as shared. Ids soon fill it.
+ */
+export function heapBytesOf(data: unknown, fields: Set<string>): number {
+  if (typeof data === 'string') return 24 + textBytesOf(data)
   if (!isObject(data)) return 8
   if (ArrayBuffer.isView(data)) return 200 + data.byteLength
   const isTable = data instanceof Map || data instanceof Set
-  const parts: Iterable<unknown> = isTable ? data : Object.values(data)
   let bytes = isTable ? 200 : 56
-  for (const part of parts) bytes += 8 + heapBytesOf(part)
+  if (!isTable && !Array.isArray(data)) bytes += nameBytesOf(Object.keys(data), fields)
+  const parts: Iterable<unknown> = isTable ? data : Object.values(data)
+  for (const part of parts) bytes += 8 + heapBytesOf(part, fields)
   return bytes
+}
+
+function nameBytesOf(names: readonly string[], fields: Set<string>): number {
+  let [bytes, slots] = [0, 0]
+  for (const name of names) {
+    if (fields.has(name)) continue
+    // V8 keeps the values of small whole numbers in an array with gaps. Those names come in ascending order.
+    if (SMALL_INDEX.test(name)) slots = Number(name)
+    else if (fields.size < FIELDS_MAX && name.length <= FIELD_LENGTH_MAX && !ID.test(name))
+      fields.add(name)
+    else bytes += NAME_BYTES + textBytesOf(name)
+  }
+  return bytes + 12 * slots + (names.length > SHARED_NAMES_MAX ? 40 * names.length : 0)
+}
+
+/** One character beyond Latin-1 makes V8 use two bytes for each. */
+function textBytesOf(text: string): number {
+  return WIDE.test(text) ? 2 * text.length : text.length
 }
 
 printAsData(VersionedMap)
 
-const scratch = new ByteWriter()
+const scratch = new LayoutWriter()
 
-/** The memory of an entry without its value, with its share of the tables and the digest tree. */
-const ENTRY_BYTES = 230
+/** The memory of a name that no other object has, without its characters: a string, and a hidden class or a slot. */
+const NAME_BYTES = 100
+const FIELDS_MAX = 256
+const FIELD_LENGTH_MAX = 64
+/** An object with more properties has its own hash table. */
+const SHARED_NAMES_MAX = 127
+const SMALL_INDEX = /^(0|[1-9]\d{0,2})$/
+const ID = /\d{4}/
+const WIDE = /[\u0100-\uFFFF]/
 const TREE_STEP = 256
 const END = 0
 const PUT = 1

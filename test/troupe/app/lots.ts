@@ -1,8 +1,17 @@
 /** An app of auction lots, whose prices are mirrored while they are open. */
 import { MetricSources } from '@troupe/actor/spi'
-import { type AppNode, defineApp, entity, type Mirror, mirror, UserError } from 'troupe'
+import {
+  type AppNode,
+  defineApp,
+  entity,
+  type Mirror,
+  mirror,
+  type NodeContext,
+  UserError,
+} from 'troupe'
 import { memoryStore, type Write } from 'troupe/persistence'
 import { testApp, type TestAppOptions } from 'troupe/test'
+import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 
 export type Lot = { cents: number; isOpen: boolean; views: number; notes: string }
 
@@ -66,6 +75,12 @@ export async function startLots(app = lots, options: TestAppOptions<unknown> = {
       return t.nodes.find(({ name }) => name === node)!
     },
   })
+}
+
+/** Lowers the memory limit of a node's mirrors. In a dependency's factory, that precedes the first scan. */
+export function limitMirrors(node: NodeContext, bytesMax: number): void {
+  for (const { memory } of (node as RunningNode).mirrors.copiers.values())
+    Object.assign(memory, { bytesMax })
 }
 
 export const thrice = <T>(value: T) => [value, value, value]

@@ -1,4 +1,4 @@
-import { defineApp, entity, mirror } from 'troupe'
+import { defineApp, entity, mirror, type NodeContext } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -24,6 +24,30 @@ describe('the start of a node with a mirror', () => {
     await t.nodes[1]!.restart()
 
     expect(seen).toEqual([[299, 1], ...thrice([299, 0])])
+  })
+
+  it("fills the mirror before a factory's whenComplete resolves, with no further scan", async () => {
+    const seen: unknown[] = []
+    const filter = async (node: NodeContext) => {
+      await node.data.whenComplete({ timeoutMs: 60_000 })
+      seen.push([node.data.read(Prices)?.size, figureOf(node, SCANS)])
+    }
+    await using t = await startLots(defineApp({ ...lots, deps: { filter } }) as never)
+    await t.client.lot('vase').bid(5)
+    seen.length = 0
+
+    await t.restart()
+
+    expect(seen).toEqual([[1, 1], ...two([1, 0])])
+  })
+
+  it('fails whenComplete at its timeout while the store cannot be scanned', async () => {
+    const filter = ({ data }: NodeContext) => data.whenComplete({ timeoutMs: 30_000 })
+    await using t = await startLots(defineApp({ ...lots, deps: { filter } }) as never, { nodes: 1 })
+    await t.client.lot('vase').bid(5)
+    t.raw.peek = () => Promise.reject(new Error('gone'))
+
+    await expect(t.restart()).rejects.toThrow('the first scan of the mirrors has not ended')
   })
 
   it('fills a mirror that a deploy adds, follows its function, and deletes one that is dropped', async () => {
@@ -175,6 +199,21 @@ describe('a mirror after a fault', () => {
 })
 
 describe("a mirror's function", () => {
+  it('can change only the order of an entry', async () => {
+    const Letters = mirror('letters', (lot: Lot) => new Set(lot.notes))
+    await using t = await startLots(appWith(Letters))
+
+    for (const notes of ['ab', 'ba'])
+      await t.client
+        .lot('vase')
+        .note(notes)
+        .then(() => t.settled())
+
+    expect(t.nodes.map(({ data }) => [...data.read(Letters)!.get('vase')!])).toEqual(
+      thrice(['b', 'a']),
+    )
+  })
+
   const Unlucky = mirror('prices', (lot: Lot) => {
     if (lot.cents === 13) throw new Error('unlucky')
     return priceOf(lot)

@@ -13,6 +13,11 @@ type When = (isReached: () => boolean, resolve: () => void) => void
 export class Startup {
   /** Undefined without a durable store. */
   readonly recovery: Recovery | undefined
+  /**
+   * Asks the app to fill its mirrors, and returns whether it has. `whenComplete` calls it after the initial sync, and
+   * again after each flush.
+   */
+  requestMirrors: () => boolean = () => true
   readonly #copyMerger: SlotCopyMerger | undefined
   readonly #parts: Parts
   readonly #onceTrue: When

@@ -1,7 +1,8 @@
 import { VersionedMap } from '@troupe/crdt/spi'
+import { type DistributedData, MaxRegisterKey, ReplicatorError } from '@troupe/replicator'
 import { MIRROR_PREFIX } from '@troupe/replicator/spi'
 import { checkName } from '../api/entity.ts'
-import type { AnyMirror, Mirror, MirrorSync } from '../api/mirror.ts'
+import { type AnyMirror, isOverfull, type Mirror, type MirrorSync } from '../api/mirror.ts'
 import { TroupeError } from '../errors.ts'
 import { directoryAt } from './ref-of.ts'
 
@@ -25,12 +26,21 @@ export function mirror<State, Value>(
       'INVALID_DEFINITION',
       `mirror ${name} needs a function that returns an entity's entry: mirror('${name}', (state) => …)`,
     )
-  const key: Mirror<State, Value> & Pick<AnyMirror, 'type'> = {
+  const key: Mirror<State, Value> &
+    Pick<AnyMirror, 'type' | 'overfullKey'> & { checkRead(data: DistributedData): void } = {
     // The prefix also lets a mirror replace another key of the same name in a rolling deploy.
     name: MIRROR_PREFIX + name,
     type: VersionedMap,
     isReadonly: true,
+    overfullKey: MaxRegisterKey.create(`${MIRROR_PREFIX}${name}/overfull`),
     entryOf,
+    checkRead(data) {
+      if (isOverfull(key, data))
+        throw new ReplicatorError(
+          'NOT_COMPLETE',
+          `mirror ${name} lacks entries, because the stored entities exceed its limits. Remove or shrink entries, deploy a function that returns less, or raise --max-old-space-size`,
+        )
+    },
     async sync(where, id, options = {}) {
       const sync = directoryAt(where)?.(key) as MirrorSync | undefined
       if (sync !== undefined) return await sync(id, options, where)

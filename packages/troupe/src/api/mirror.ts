@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/actor'
-import type { ReadonlyLWWMap } from '@troupe/crdt'
+import type { MaxRegister, ReadonlyLWWMap, ReadonlyMaxRegister } from '@troupe/crdt'
 import { VersionedMap } from '@troupe/crdt/spi'
-import type { ReadonlyKey, WriteConsistency } from '@troupe/replicator'
+import type { DistributedData, Key, ReadonlyKey, WriteConsistency } from '@troupe/replicator'
 import { MIRROR_PREFIX } from '@troupe/replicator/spi'
 
 /**
@@ -37,7 +37,18 @@ export interface MirrorSyncOptions {
 }
 
 /** A mirror as the replicator reads it. The public type hides `type`, so that no update of it compiles. */
-export type AnyMirror = Mirror<unknown, unknown> & { readonly type: typeof VersionedMap }
+export type AnyMirror = Mirror<unknown, unknown> & {
+  readonly type: typeof VersionedMap
+  /** Is odd while the map lacks entries for want of room. A node that leaves one out raises it, and so does a full scan. */
+  readonly overfullKey: Key<MaxRegister, ReadonlyMaxRegister>
+}
+
+export function isOverfull(
+  { overfullKey }: Pick<AnyMirror, 'overfullKey'>,
+  data: DistributedData,
+): boolean {
+  return (data.read(overfullKey)?.value ?? 0) % 2 === 1
+}
 
 export function isMirror(value: unknown): value is AnyMirror {
   return (value as Partial<AnyMirror> | undefined)?.type === VersionedMap

@@ -298,6 +298,7 @@ export class StoredEntity {
   discard(failure: Reply): void {
     this.failure ??= failure
     this.stateCache.release()
+    this.mirrored?.close()
     this.record.data?.cache.release()
     if (this.record.tasks !== undefined) this.owner.planTasks(this)
     const waiters = [...(this.#writing ?? []), ...(this.#next ?? [])]
@@ -365,7 +366,11 @@ export class StoredEntity {
           outcome = await persistence.write({ ...write, fence: this.#fence })
         }
         this.#isUnanswered = false
-        if (outcome.type === 'Written') this.mirrored?.written(write, entries, this.#generation)
+        const copying =
+          outcome.type === 'Written'
+            ? this.mirrored?.written(write, entries, this.#generation)
+            : undefined
+        if (copying !== undefined) await copying
         // The write of an earlier load has landed by now, or never will.
         if (this.#isFencing) this.mirrored?.refresh()
         if (this.failure !== undefined) return

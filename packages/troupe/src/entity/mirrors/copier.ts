@@ -3,6 +3,7 @@ import { RateLimitedLog, reasonOf, runOutsideAsyncContext } from '@troupe/actor/
 import { compareVersions, type Version } from '@troupe/crdt/spi'
 import type { Peeked, Persistence } from '@troupe/persistence'
 import type { DistributedData } from '@troupe/replicator'
+import { replicatorOf } from '@troupe/replicator/spi'
 import type { Definition } from '../../api/entity.ts'
 import type { CrashGuard } from '../../crash-guard/guard.ts'
 import { TroupeError } from '../../errors.ts'
@@ -11,7 +12,7 @@ import { qualified, readable, unqualified } from '../../record/record.ts'
 import type { Timers } from '../../timers.ts'
 import { upgraderOf } from '../upgrade.ts'
 import { versionAfterRead } from './copy-rule.ts'
-import type { MirrorReplica } from './mirror-replica.ts'
+import type { MirrorMemory, MirrorReplica } from './mirror-replica.ts'
 import { ScanSchedule } from './scan-schedule.ts'
 
 export interface CopierEnvironment {
@@ -39,6 +40,7 @@ interface Read {
 export class Copier {
   readonly definition: Definition
   readonly replicas: readonly MirrorReplica[]
+  readonly memory: MirrorMemory
   readonly schedule: ScanSchedule = new ScanSchedule()
   /** The number of finished scans. */
   scans = 0
@@ -52,6 +54,10 @@ export class Copier {
   readonly #waiting = new Map<string, Waiting>()
   /** When the oldest of the changes that are being read was made. */
   #copyingSince: number | undefined
+  /** The room that is reserved for the entities that wait or are being read. */
+  #waitingBytes = 0
+  /** Ends the wait of the writers, if any wait. */
+  #writers: { readonly wait: Promise<void>; readonly release: () => void } | undefined
   /** Whether this node is starting, and needs the scan to succeed. */
   #isStarting = false
 
@@ -59,10 +65,12 @@ export class Copier {
     environment: CopierEnvironment,
     definition: Definition,
     replicas: readonly MirrorReplica[],
+    memory: MirrorMemory,
   ) {
     this.#environment = environment
     this.definition = definition
     this.replicas = replicas
+    this.memory = memory
     this.#log = new RateLimitedLog(environment.system.log, environment.system.platform.clock)
     this.#attemptId = digest(replicas.map(({ mirror }) => String(mirror.entryOf)).join())
   }
@@ -86,19 +94,59 @@ export class Copier {
       const version = { era: known?.era ?? 0, generation, revision }
       // The map is ahead if the entity has a new owner, or if the store has gone back. A read tells which.
       if (known !== undefined && compareVersions(known, version) > 0) this.refresh(id)
-      else replica.set(id, version, values[i])
+      else {
+        try {
+          replica.set(id, version, values[i], true)
+        } catch (error) {
+          this.#failed(replica, id, error)
+        }
+      }
     }
   }
 
-  /** Copies an entity soon. After a confirmed write, `onRead` gets the record, unless a later call replaces it. */
-  refresh(id: string, onRead?: Waiting['onRead']): void {
+  /**
+   * Copies an entity soon, and reserves `bytes` until then. After a confirmed write, `onRead` gets the record, unless a
+   * later call replaces it.
+   */
+  refresh(id: string, bytes: number = 0, onRead?: Waiting['onRead']): void {
     const now = this.#environment.timers.elapsed()
-    const since = this.#waiting.get(id)?.since
-    if (since === undefined && this.#waiting.size >= WAITING_MAX) return this.schedule.request(now)
-    this.#waiting.set(id, { since: since ?? now, onRead })
+    const earlier = this.#waiting.get(id)
+    if (earlier === undefined && this.#waiting.size >= WAITING_MAX)
+      return this.schedule.request(now)
+    this.#waiting.set(id, {
+      since: earlier?.since ?? now,
+      bytes: bytes + (earlier?.bytes ?? 0),
+      onRead,
+    })
+    this.#reserve(bytes)
     if (this.#copyingSince !== undefined) return
     this.#copyingSince = now
     void runOutsideAsyncContext(() => this.#copyWaiting())
+  }
+
+  /**
+   * Returns a promise while many entries wait to be copied. It resolves within `WRITER_WAIT_MS`, because a confirmed write
+   * must not wait through a failure of the store's reads.
+   */
+  whenNearlyCurrent(): Promise<void> | undefined {
+    if (this.#waitingBytes < WAITING_SHARE * this.memory.bytesMax || this.isOver) return undefined
+    if (this.#writers === undefined) {
+      const { promise: wait, resolve } = Promise.withResolvers<void>()
+      const release = (): void => {
+        cancel()
+        this.#writers = undefined
+        resolve()
+      }
+      const cancel = this.#environment.timers.after(WRITER_WAIT_MS, release, release)
+      this.#writers = { wait, release }
+    }
+    return this.#writers.wait
+  }
+
+  #reserve(bytes: number): void {
+    this.#waitingBytes += bytes
+    this.memory.reservedBytes += bytes
+    if (this.#waitingBytes < (WAITING_SHARE * this.memory.bytesMax) / 2) this.#writers?.release()
   }
 
   /** Copies an entity into one mirror. Rejects if the store cannot be read, or the entry cannot be computed. */
@@ -110,24 +158,47 @@ export class Copier {
     this.#write(read, replica, true)
   }
 
-  /**
-   * Copies all entities of the type. For a starting node, throws VALUE_TOO_LARGE if a mirror is full, and START_FAILED
-   * if the store stays unreadable.
-   */
+  /** Copies all entities of the type. For a starting node, throws START_FAILED if the store stays unreadable. */
   async scan(isStarting: boolean): Promise<void> {
     const { data, timers } = this.#environment
     const startedAt = timers.elapsed()
     this.#isStarting = isStarting
     // A mirror that no node has declared for a while is deleted, and its name is then unusable for a minute.
     for (const { key } of this.replicas) await this.#retried(() => data.update(key, () => {}))
+    await this.#copyAll()
+    // A new function may have shrunk other entries only after the scan had left some out.
+    if (this.replicas.some((each) => each.isOverfull && each.hasStoredRoom)) await this.#copyAll()
+    this.#isStarting = false
+    this.scans++
+    this.scanMs = timers.elapsed() - startedAt
+  }
+
+  /** Makes an overfull mirror readable again, if no node leaves out an entry meanwhile. */
+  async #copyAll(): Promise<void> {
+    const marks = this.replicas.flatMap((each) =>
+      each.isOverfull ? [[each, each.mark] as const] : [],
+    )
     const pages = this.#pagesOfIds()
     const copyPages = async (): Promise<void> => {
       for await (const ids of pages) await this.#copy(ids)
     }
     await Promise.all(Array.from({ length: PAGES_AT_ONCE }, copyPages))
-    this.#isStarting = false
-    this.scans++
-    this.scanMs = timers.elapsed() - startedAt
+    for (const [replica, mark] of marks) {
+      if (replica.mark !== mark) continue
+      await this.#whenSpread()
+      if (!this.isOver) replica.markWhole(mark)
+    }
+  }
+
+  /** Waits until the peers have this node's changes so far. A small key could otherwise overtake a large map. */
+  async #whenSpread(): Promise<void> {
+    const { data, timers } = this.#environment
+    const since = timers.elapsed()
+    for (let ms = 0; ms < SPREAD_MS_MAX && !this.isOver; ms = timers.elapsed() - since) {
+      const lags = Iterator.from(replicatorOf(data).peerLags())
+      if (lags.every(({ keysBehind, oldestMs }) => keysBehind === 0 || oldestMs < ms)) return
+      await timers.sleep(SPREAD_POLL_MS)
+    }
   }
 
   /** Yields the ids of the stored entities, and then those that only the maps have. */
@@ -181,7 +252,9 @@ export class Copier {
       const read = head ?? (await this.#retried(() => this.#read(ids[i] as string, false)))
       if (timers.mustYield()) await timers.pace()
       if (read === undefined || timers.isStopped) return
-      changed?.get(read.id)?.onRead?.(read.record)
+      const waiting = changed?.get(read.id)
+      waiting?.onRead?.(read.record)
+      this.#reserve(-(waiting?.bytes ?? 0))
       for (const replica of this.replicas) {
         try {
           this.#write(read, replica, changed !== undefined)
@@ -198,21 +271,21 @@ export class Copier {
     // After a change, even an equal entry or a tombstone is written, because an earlier change may still be on its way.
     // A scan leaves those out, since most entities are as the map shows them, and many have no entry.
     if (!hasChanged && replica.holds(id, value)) return
-    replica.checkRoom(id, value, STORED_SHARE)
     const now = replica.map?.versionOf(id)
     const version = versionAfterRead(record, before[this.replicas.indexOf(replica)], now)
     if (version === undefined) return
-    replica.set(id, version, value)
+    replica.set(id, version, value, hasChanged)
     // The store has gone back, so other entries are ahead of it too.
     if (version.era > (now?.era ?? 0)) this.schedule.request(this.#environment.timers.elapsed())
   }
 
   /** Keeps the entry, or one node of a faulty release would empty the mirror on all nodes. */
   #failed(replica: MirrorReplica, id: string, err: unknown): void {
-    if (this.#isStarting && (err as TroupeError).code === 'VALUE_TOO_LARGE') throw err
     const count = ++replica.failures
     const fields = { mirror: replica.name, entity: this.definition.name, id, err, count }
-    this.#log.error(fields, 'entity cannot be mirrored; its entry stays as it is')
+    if ((err as TroupeError).code === 'VALUE_TOO_LARGE')
+      this.#log.error(fields, 'mirror is overfull; reading it fails until it fits')
+    else this.#log.error(fields, 'entity cannot be mirrored; its entry stays as it is')
   }
 
   /** With `headBytes`, returns undefined for a record of that size or more. */
@@ -270,6 +343,8 @@ export class Copier {
 
 interface Waiting {
   readonly since: number
+  /** The room that is reserved for its entries. */
+  readonly bytes: number
   readonly onRead: ((record: Peeked) => void) | undefined
 }
 
@@ -289,7 +364,10 @@ const PAGES_AT_ONCE = 3
 const HEAD_BYTES = 32 * 1024
 /** Beyond this number of changed entities, a scan copies them. */
 const WAITING_MAX = 100_000
-/** Stored states may exceed a mirror's limits by a quarter, because calls on several nodes can pass the check at once. */
-const STORED_SHARE = 1.25
+/** Writers wait while the entries to copy take this share of the mirrors' limit, because other nodes cannot count them. */
+const WAITING_SHARE = 0.01
+const WRITER_WAIT_MS = 1_000
+const SPREAD_MS_MAX = 10_000
+const SPREAD_POLL_MS = 50
 const RETRY_MS = 1_000
 const START_MS = 120_000

@@ -1,5 +1,11 @@
-import { checkKnownOptions, type Figure, MetricSources } from '@troupe/actor/spi'
+import {
+  checkKnownOptions,
+  type Figure,
+  MetricSources,
+  runOutsideAsyncContext,
+} from '@troupe/actor/spi'
 import type { Cluster } from '@troupe/cluster'
+import { NodeStart } from '@troupe/cluster/spi'
 import { VersionedMap } from '@troupe/crdt/spi'
 import { replicatorOf, timedDataOf } from '@troupe/replicator/spi'
 import type { Definition } from '../../api/entity.ts'
@@ -24,6 +30,8 @@ interface MirrorsEnvironment extends CopierEnvironment {
 export class Mirrors {
   readonly #environment: MirrorsEnvironment
   readonly #copiers = new Map<Definition, Copier>()
+  #starting: Promise<void> | undefined
+  #isFilled = false
 
   /** `heapBytes` is the node's heap limit. */
   constructor(
@@ -32,13 +40,13 @@ export class Mirrors {
     heapBytes: number,
   ) {
     this.#environment = environment
-    const memory = { bytesMax: heapBytes / 4, replicas: [] as MirrorReplica[] }
+    const memory = { bytesMax: heapBytes / 4, replicas: [] as MirrorReplica[], reservedBytes: 0 }
     for (const definition of definitions) {
       const own = definition.mirrors.map(
         (each) => new MirrorReplica(each, environment.data, memory),
       )
       if (own.length === 0) continue
-      const copier = new Copier(environment, definition, own)
+      const copier = new Copier(environment, definition, own, memory)
       this.#copiers.set(definition, copier)
       memory.replicas.push(...own)
       for (const replica of own) {
@@ -49,24 +57,44 @@ export class Mirrors {
         })
       }
     }
+    if (this.#copiers.size === 0) return
+    // A dependency's factory runs before the node calls `start`. That call reports a failure.
+    replicatorOf(environment.data).startup.requestMirrors = () => {
+      this.start().catch(() => {})
+      return this.#isFilled
+    }
   }
 
   get copiers(): ReadonlyMap<Definition, Copier> {
     return this.#copiers
   }
 
-  /** Resolves when the maps are whole, or the node stops. Call it after the initial sync. Rejects like `Copier.scan`. */
-  async start(): Promise<void> {
-    const { cluster, timers } = this.#environment
+  /**
+   * Resolves when the maps are whole or overfull, or the node stops. Call it after the initial sync, any number of times.
+   * Rejects like `Copier.scan`.
+   */
+  start(): Promise<void> {
+    return (this.#starting ??= runOutsideAsyncContext(() => this.#fill()))
+  }
+
+  async #fill(): Promise<void> {
+    const { cluster, data, system, timers } = this.#environment
+    // The keepers are among the services. Each caller has its own timeout.
+    while (NodeStart.get(system).lacksServices && !timers.isStopped)
+      await timers.sleep(SERVICES_POLL_MS)
     for (const copier of this.#copiers.values()) {
       const names = copier.replicas.map(({ key }) => key.name)
       const areWhole = await Promise.all(names.map((name) => hasWholeMap(cluster, name)))
       this.observeMembers()
       copier.schedule.request(timers.elapsed())
-      if (areWhole.includes(false)) await this.#scan(copier, true)
+      // This node may have a larger heap, or a function that returns less.
+      if (areWhole.includes(false) || copier.replicas.some((each) => each.isOverfull))
+        await this.#scan(copier, true)
       if (copier.isOver) return
       for (const name of names) becomeKeeper(cluster, name)
     }
+    this.#isFilled = true
+    replicatorOf(data).parts.env.requestFlush()
   }
 
   /** Starts the background work, once the node serves. */
@@ -177,6 +205,11 @@ const FIGURES: readonly Figure<{ copier: Copier; replica: MirrorReplica; now: nu
     ({ replica }) => replica.map?.heapBytes ?? 0,
   ],
   [
+    'app_mirror_overfull',
+    '1 while the mirror lacks entries for want of room, so that reading it fails.',
+    ({ replica }) => Number(replica.isOverfull),
+  ],
+  [
     'app_mirror_lag_seconds',
     'Age of the oldest change that this node has yet to copy from the store, or to scan for.',
     ({ copier, now }) => (now - (copier.behindSince ?? now)) / 1000,
@@ -195,4 +228,5 @@ const FIGURES: readonly Figure<{ copier: Copier; replica: MirrorReplica; now: nu
 ]
 
 const POLL_MS = 1_000
+const SERVICES_POLL_MS = 5
 const UNUSED_MS = 600_000
