@@ -38,6 +38,20 @@ export const mirrorMutants: readonly Mutant[] = [
     ...SIMULATED,
   },
   {
+    name: 'mirrors: a removal is forgotten while a member is unreachable',
+    file: 'packages/replicator/src/exchange/anti-entropy.ts',
+    search: '!this.#forgetsEarly || !this.#members.areAllReachable',
+    replacement: '!this.#forgetsEarly',
+    tests: ['test/troupe/app/mirror-removals.test'],
+  },
+  {
+    name: 'mirrors: an overfull mirror can be read',
+    file: 'packages/troupe/src/actors/mirror.ts',
+    search: 'if (isOverfull(key, data))',
+    replacement: 'if (false)',
+    tests: ['test/troupe/app/mirror-limits.test'],
+  },
+  {
     name: 'mirrors: no scan follows the departure of a member',
     file: `${ENTITY}/mirrors/scan-schedule.ts`,
     search: 'if (!this.#members.isSubsetOf(members)) this.#dueSince ??= now',

@@ -6,6 +6,7 @@ import type { MessageOf, ReplicatorMessage } from '../wire/protocol.ts'
 import { buildDigestReply, DigestComparison, type Difference } from './digest-comparison.ts'
 import type { Dissemination } from './dissemination.ts'
 import type { MemberView } from './member-view.ts'
+import { mirrorDigestCutoff, MirrorRemovals } from './mirror-removals.ts'
 import type { TombstoneHorizon } from './tombstone-horizon.ts'
 
 /**
@@ -21,6 +22,7 @@ export class AntiEntropy {
   readonly #dissemination: Dissemination
   readonly #tombstoneHorizon: TombstoneHorizon
   readonly #comparisons = new Map<string, DigestComparison>()
+  readonly #mirrorRemovals = new MirrorRemovals()
 
   constructor(
     env: Environment,
@@ -42,12 +44,36 @@ export class AntiEntropy {
   }
 
   get #rootDigest(): Digest {
-    this.#table.setDigestCutoff(this.#tombstoneHorizon.digestCutoff(this.#env.wallMs()))
+    this.#advanceCutoffs()
     return this.#table.tree.root
   }
 
-  /** Resends the outstanding digest requests. */
+  /** Whether the tombstones of mirrors go early. A member without that feature compares them, and would send them back. */
+  get #forgetsEarly(): boolean {
+    return this.#table.mirrors.size > 0 && this.#env.allForgetMirrorRemovals()
+  }
+
+  #advanceCutoffs(): void {
+    const wallMs = this.#env.wallMs()
+    const cutoff = this.#tombstoneHorizon.digestCutoff(wallMs)
+    const early = this.#forgetsEarly ? mirrorDigestCutoff(wallMs) : cutoff
+    this.#table.setDigestCutoff(cutoff, Math.max(cutoff, early))
+  }
+
+  #forgetMirrorRemovals(): void {
+    if (!this.#forgetsEarly || !this.#members.areAllReachable)
+      return this.#mirrorRemovals.interrupt()
+    // A tombstone leaves the digest before it is dropped.
+    this.#advanceCutoffs()
+    const now = this.#env.now()
+    this.#mirrorRemovals.tick(this.#table.mirrors, now, this.#env.wallMs(), (ageMs) =>
+      this.#dissemination.peerLags(now).every(({ oldestMs }) => oldestMs < ageMs),
+    )
+  }
+
+  /** Resends the outstanding digest requests, and drops the old tombstones of mirrors. */
   tick(): void {
+    this.#forgetMirrorRemovals()
     for (const [node, comparison] of this.#comparisons) {
       const look = comparison.currentRequest()
       if (look !== undefined) this.#post(node, look)
