@@ -43,6 +43,7 @@ export function releaseOf(
   functions: Functions,
   next: () => number,
   setup: (node: NodeContext) => void,
+  limit: (node: NodeContext) => void,
 ) {
   const lot = entity('lot', {
     state: { bid: 0, isOpen: false, note: 0, views: 0 },
@@ -59,7 +60,7 @@ export function releaseOf(
       },
     },
   })
-  return defineApp({ name: 'lots', entities: { lot }, setup })
+  return defineApp({ name: 'lots', entities: { lot }, deps: { limit }, setup })
 }
 
 export class RecordingStore {

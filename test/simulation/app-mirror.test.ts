@@ -20,6 +20,9 @@ const SITUATIONS = [
   'added by a deploy',
   'changed by a deploy',
   'dropped by a deploy',
+  'read of an overfull mirror',
+  'overfull mirror repaired',
+  'removal forgotten',
 ]
 
 const { TROUPE_SEEDS } = process.env

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { type NodeContext, writeMajority } from 'troupe'
 import type { Harness } from 'troupe/test'
 import type { PlayOptions, Simulation } from 'troupe/testkit/simulator'
+import type { VersionedMap } from '../../packages/crdt/src/versioned-map.ts'
 import type { App } from '../../packages/troupe/src/api/app.ts'
 import type { RawRecord } from '../../packages/troupe/src/client/repair-reports.ts'
 import { LINK_SETTINGS } from '../../packages/troupe/src/node/running-node.ts'
@@ -17,6 +18,7 @@ import {
   virtualBackend,
 } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { checkSimulation } from '../kits/simulator.ts'
+import { limitMirrors } from '../troupe/app/lots.ts'
 import {
   BUSY_IDS,
   type Functions,
@@ -36,6 +38,8 @@ const STORM_MS = 25_000
 /** So that several failovers fit into a storm. */
 const QUICK_FAILOVER = { acceptablePauseMs: 2_000, stableAfterMs: 2_000, stallLimitMs: 1_500 }
 const EVENTS = ['CrashAtCommit', 'LateWrite', 'Purge', 'Rejoin', 'Restart', 'Skew'] as const
+/** Limits of the mirrors' memory: room for all entries, and for about three. */
+const [ROOMY_BYTES, TIGHT_BYTES] = [2 ** 29, 700]
 const MAJORITY = { consistency: writeMajority({ timeoutMs: 1_500 }) }
 
 type Lots = Harness<ReturnType<typeof releaseOf>['entities']>
@@ -83,6 +87,7 @@ class Run {
   /** The release that all nodes run at a quiet point. */
   #release: number
   #writer = ''
+  #bytesMax = ROOMY_BYTES
   #backend!: Backend
   #t!: Lots
 
@@ -93,7 +98,14 @@ class Run {
     this.#store = new RecordingStore((situation) => this.#count(situation))
     let runs = 0
     const next = () => ++runs
-    this.#apps = RELEASES.map((each) => releaseOf(each, next, (node) => this.#setup(node, each)))
+    this.#apps = RELEASES.map((each) =>
+      releaseOf(
+        each,
+        next,
+        (node) => this.#setup(node, each),
+        (node) => limitMirrors(node, this.#bytesMax),
+      ),
+    )
     this.#release = this.#pick([0, 1, 2, 2, 3])
   }
 
@@ -113,9 +125,13 @@ class Run {
       for (let round = 0; round < ROUNDS; round++) {
         await Promise.all(IDS.map((id) => t.client.lot(id, { timeout: '5m' }).bid()))
         await this.#quietPoint()
+        const isTight = this.#random.below(3) === 0
+        if (isTight) await this.#restartWithoutRoom()
         await this.#storm(round)
+        if (isTight) await this.#makeRoom()
         await this.#quietPoint()
         await this.#lastChange()
+        if (round === 0 && this.#random.below(2) === 0) await this.#forgetRemovals()
         if (round === 0 && this.#random.below(2) === 0) await this.#removeRecords()
       }
     })
@@ -146,6 +162,7 @@ class Run {
   }
 
   #observe({ node, name, positions, shown }: Replica): void {
+    if (isOverfull(node, name)) return this.#count('read of an overfull mirror')
     const map = node.data.read(MIRRORS[name])
     for (const id of IDS) {
       const entry = map?.get(id)
@@ -280,6 +297,7 @@ class Run {
       (each, i) =>
         each.node === undefined ||
         each.node !== before[i] ||
+        isOverfull(each.node, name) ||
         this.#store.find(name, id, each.node.data.read(MIRRORS[name])?.get(id), from) >= 0,
     )
     assert.ok(
@@ -307,6 +325,52 @@ class Run {
     }
     await this.#quietPoint()
     await this.#whenFormed()
+  }
+
+  async #restartWithoutRoom(): Promise<void> {
+    this.#bytesMax = TIGHT_BYTES
+    for (const each of this.#backend.machines) each.crash()
+    await this.#whenFormed()
+  }
+
+  async #makeRoom(): Promise<void> {
+    this.#bytesMax = ROOMY_BYTES
+    for (const { node } of this.#running) limitMirrors(node, ROOMY_BYTES)
+    const isReadable = () => !this.#running.some(({ node, name }) => isOverfull(node, name))
+    if (!isReadable()) this.#count('overfull mirror repaired')
+    await this.#t.clock.until(isReadable, '11m', 'readable mirrors')
+  }
+
+  /** One node misses a removal, which is over an hour old when the node returns. All forget it only afterwards. */
+  async #forgetRemovals(): Promise<void> {
+    const t = this.#t
+    const { clock, nodes } = this.#simulation
+    const id = this.#pick(QUIET_IDS)
+    await t.client.lot(id, { timeout: '5m' }).bid()
+    await this.#quietPoint()
+    const { node: owner } = await t.inspect('lot', id)
+    const names = t.nodes.map(({ name }) => name)
+    t.network.partition([this.#pick(names.filter((name) => name !== owner))])
+    await t.nodes[names.indexOf(owner!)]!.client.lot(id, { timeout: '1s' })
+      .close()
+      .catch(unlessExpected)
+    await clock.advance(200)
+    // Without the store, the arbiter evicts no node.
+    t.store.cutOff(names)
+    for (const node of nodes) node.wall.jump(80 * 60_000)
+    await clock.advance(this.#pick([1_000, 11 * 60_000]))
+    t.network.heal()
+    await clock.advance(5_000)
+    t.store.heal()
+    await clock.advance(30_000)
+    await this.#whenFormed()
+    await this.#quietPoint()
+    const isKept = ({ node, name }: Replica) =>
+      (node.data.read(MIRRORS[name]) as VersionedMap<unknown> | undefined)?.versionOf(id) !==
+      undefined
+    const before = this.#running.filter(isKept).length
+    for (let i = 0; i < 3; i++) await t.clock.advance('5m').then(() => clock.advance(3_000))
+    if (this.#running.filter(isKept).length < before) this.#count('removal forgotten')
   }
 
   /** A deleted entity's record is removed once its receipts have expired. Its revisions then start again. */
@@ -377,7 +441,17 @@ class Run {
 }
 
 const EXPECTED =
-  /^(REFUSED|NODE_STOPPED|NODE_IS_DOWN|CALL_TIMED_OUT|CALL_EXPIRED|STORE_UNAVAILABLE|STATE_UNREADABLE|NOT_FOUND|REPAIR_REFUSED)$/
+  /^(REFUSED|NODE_STOPPED|NODE_IS_DOWN|CALL_TIMED_OUT|CALL_EXPIRED|STORE_UNAVAILABLE|STATE_UNREADABLE|NOT_FOUND|REPAIR_REFUSED|VALUE_TOO_LARGE)$/
+
+function isOverfull({ data }: NodeContext, name: MirrorName): boolean {
+  try {
+    data.read(MIRRORS[name])
+    return false
+  } catch (error) {
+    if ((error as { code?: string }).code === 'NOT_COMPLETE') return true
+    throw error
+  }
+}
 
 function unlessExpected(error: unknown): undefined {
   if (!EXPECTED.test((error as { code?: string }).code ?? '')) throw error
