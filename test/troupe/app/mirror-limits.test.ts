@@ -160,10 +160,10 @@ describe('a full mirror', () => {
 })
 
 describe('an overfull mirror', () => {
-  async function startOverfull() {
+  async function startOverfull(notes = Notes) {
     const t = await startLots(appWith())
     await Promise.all(range(30).map((i) => t.client.lot(`${i}`).note(NOTE)))
-    await t.deploy(smallAppWith(Notes, Prices))
+    await t.deploy(smallAppWith(notes, Prices))
     return t
   }
   const sizesOf = (t: Awaited<ReturnType<typeof startLots>>, key: Mirror<Lot, unknown> = Notes) =>
@@ -212,8 +212,10 @@ describe('an overfull mirror', () => {
     'is whole before the setup of a release whose function returns less',
     { tags: 'long' },
     async () => {
-      await using t = await startOverfull()
-      const Some = mirror('notes', (lot: Lot, id) => (id >= '5' ? lot.notes : undefined))
+      const Late = mirror('notes', (lot: Lot, id) => (id >= '2' ? lot.notes : undefined))
+      await using t = await startOverfull(Late)
+      // A scan meets these ids before those that free the room.
+      const Some = mirror('notes', (lot: Lot, id) => (id < '13' ? lot.notes : undefined))
       const sizes: unknown[] = []
       const setup = ({ data }: NodeContext) => void sizes.push(data.read(Some)?.size)
 

@@ -7,14 +7,15 @@ import { lots, Prices, startLots, thrice } from './lots.ts'
 
 vi.mock('../../../packages/cluster/src/security/identity.ts', { spy: true })
 
+const tombstonesOf = ({ nodes }: Awaited<ReturnType<typeof startLots>>) =>
+  nodes.map(({ data }) => (data.read(Prices) as VersionedMap<number>).tombstones)
+
 async function startWithRemoval() {
   const t = await startLots(lots)
   await t.client.lot('vase').bid(5)
   await t.client.lot('vase').close()
   await t.settled()
   return Object.assign(t, {
-    tombstones: () =>
-      t.nodes.map(({ data }) => (data.read(Prices) as VersionedMap<number>).tombstones),
     repairs: () => t.nodes.reduce((sum, { data }) => sum + replicatorOf(data).counters.repairs, 0),
     /** A skip of idle time has no gossip, so this stops after each part. */
     async pass(minutes: number) {
@@ -29,9 +30,9 @@ describe('a removed entry of a mirror', () => {
     await using t = await startWithRemoval()
 
     await t.pass(50)
-    expect(t.tombstones()).toEqual(thrice(1))
+    expect(tombstonesOf(t)).toEqual(thrice(1))
     await t.pass(30)
-    expect(t.tombstones()).toEqual(thrice(0))
+    expect(tombstonesOf(t)).toEqual(thrice(0))
   })
 
   it('stays while a member lacks the feature MirrorRemovals', async () => {
@@ -44,11 +45,11 @@ describe('a removed entry of a mirror', () => {
     const repairs = t.repairs()
 
     await t.pass(80)
-    expect([t.tombstones().slice(0, 2), t.repairs()]).toEqual([[1, 1], repairs])
+    expect([tombstonesOf(t).slice(0, 2), t.repairs()]).toEqual([[1, 1], repairs])
     isOld = false
     await t.nodes[2]!.restart()
     await t.pass(20)
-    expect(t.tombstones()).toEqual(thrice(0))
+    expect(tombstonesOf(t)).toEqual(thrice(0))
   })
 
   it(
@@ -64,7 +65,13 @@ describe('a removed entry of a mirror', () => {
       await t.clock.advance('200ms')
       // Without the store, no node is evicted.
       t.store.cutOff(t.nodes.map(({ name }) => name))
-      await t.clock.advance('80m')
+      // A partition cannot be skipped as idle time, so the wall clocks jump over most of it.
+      for (const { clock } of t.nodes.map(({ system }) => system.platform)) {
+        const wallMs = clock.wallMs.bind(clock)
+        vi.spyOn(clock, 'wallMs').mockImplementation(() => wallMs() + 70 * 60_000)
+      }
+      await t.clock.advance('11m')
+      expect(tombstonesOf(t).toSorted((a, b) => a - b)).toEqual([0, 1, 1])
       const shown: boolean[] = []
       owner.data.subscribe(Prices, ({ value }) => void shown.push(value.has('vase')))
 
