@@ -86,15 +86,24 @@ export class PendingWrites {
     this.#lastRetries.set(writes, resent.set(node, { from, upTo: sentUpTo, at: now }))
   }
 
-  /** Sends new writes that the last flush left out. Skips peers beyond the quorum whose sends are being batched. */
+  /**
+   * Sends new writes that the last flush left out. Skips peers beyond the quorum whose sends are being batched, and
+   * writes that the message of an earlier one has included.
+   */
   sendUnsentWrites(now: number): void {
     const fresh = this.#unsentWrites
     this.#unsentWrites = []
+    let sent: Map<Entry, Map<string, Range>> | undefined
     for (const { entry, from, upTo, needed, quorum } of fresh) {
       if (quorum.isDone) continue
       for (const [place, node] of quorum.peers.entries()) {
         if (place >= needed && this.#dissemination.peer(node)?.isSendDelayed(now)) continue
-        this.#dissemination.sendAheadOfBacklog(node, entry, { from, upTo }, now, false)
+        const last = sent?.get(entry)?.get(node)
+        if (last && last.from <= from && last.upTo >= upTo) continue
+        const end = this.#dissemination.sendAheadOfBacklog(node, entry, { from, upTo }, now, false)
+        if (end <= from) continue
+        sent ??= new Map()
+        sent.getOrInsertComputed(entry, () => new Map()).set(node, { from, upTo: end })
       }
     }
   }
@@ -158,9 +167,12 @@ export class PendingWrites {
 /** For this fraction of a write's timeout, another write's retry counts as its own. Retries are a fifth apart. */
 const SHARED_RETRY = 1 / 20
 
-interface Resent {
+interface Range {
   readonly from: number
   readonly upTo: number
+}
+
+interface Resent extends Range {
   readonly at: number
 }
 
