@@ -243,7 +243,7 @@ export class Dissemination {
       if (changes === undefined || changes.from !== from) {
         changes = this.#encode(entry, from)
         if (changes === undefined) {
-          peer.dropBacklog(name)
+          peer.skipBacklog(name)
           return
         }
         if (!peer.isSyncing) encoded.set(name, changes)

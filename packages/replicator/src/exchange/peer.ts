@@ -59,6 +59,8 @@ export class Peer {
   readonly #settings: PeerSettings
   readonly #now: () => number
   readonly #backlogs = new Map<string, KeyBacklog>()
+  /** For each key whose backlog could not be encoded, the change number after which the peer may lack changes. */
+  readonly #skippedFrom = new Map<string, number>()
   readonly #keysToSend = new Set<string>()
   readonly #inFlight = new Map<number, SentMessage>()
   #bytesInFlight = 0
@@ -179,6 +181,7 @@ export class Peer {
       lag.ahead = NONE
     }
     this.#keysToSend.add(name)
+    if (from <= (this.#skippedFrom.get(name) ?? -1)) this.#skippedFrom.delete(name)
     if (!isInitial) return
     if (lag.initial === 0) this.#initialSyncKeysLeft++
     lag.initial = lag.until
@@ -190,10 +193,18 @@ export class Peer {
     this.#changeNumberOf = changesOf
   }
 
-  /** Drops the backlog of a key that was refused by the peer, dropped locally, or cannot be encoded. */
+  /** Drops the backlog of a key that was refused by the peer, or dropped locally. */
   dropBacklog(name: string): void {
     const lag = this.#backlogs.get(name)
     if (lag !== undefined) this.#removeBacklog(name, lag)
+    this.#skippedFrom.delete(name)
+  }
+
+  /** Drops the backlog of a key that cannot be encoded. The key counts as unacknowledged until it is queued again. */
+  skipBacklog(name: string): void {
+    const from = Math.min(this.acknowledgedUpTo(name), this.#skippedFrom.get(name) ?? Infinity)
+    this.dropBacklog(name)
+    this.#skippedFrom.set(name, from)
   }
 
   /**
@@ -201,6 +212,7 @@ export class Peer {
    * only for a neighbour that has finished its initial sync.
    */
   hasAcknowledged(name: string, upTo: number): boolean {
+    if (this.#skippedFrom.size > 0 && this.#skippedFrom.has(name)) return false
     const lag = this.#backlogs.get(name)
     return lag === undefined ? this.isNeighbour && this.hasFinishedSync : lag.from >= upTo
   }
