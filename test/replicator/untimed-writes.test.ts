@@ -1,6 +1,9 @@
+import { WaitingBytes } from '@troupe/actor/spi'
+import { type CrdtType, GCounter } from '@troupe/crdt'
 import {
   type DistributedData,
   GCounterKey,
+  keyOf,
   ORSetKey,
   Replicate,
   type WriteConsistency,
@@ -165,5 +168,97 @@ describe('a majority write without a timeout', () => {
     expect(await probe.receiveMessages(1)).toMatchObject([{ reason: 'TooManyWaiting' }])
     expect(calls).toEqual([{ state: 'TOO_MANY_WAITING' }, { state: 'TOO_MANY_WAITING' }])
     expect([data.read(Orders)?.value, data.metrics.refused.get('TooManyWaiting')]).toEqual([10, 3])
+  })
+})
+
+describe('majority writes that wait for a majority', () => {
+  /** Starts 1,000 writes in each of three bursts, on a node whose heap of 8 MB is nearly full. Returns their states. */
+  async function writeOnShortHeap(isCutOff: boolean): Promise<string[]> {
+    const { extension } = WaitingBytes
+    using heap = vi.spyOn(extension, 'create')
+    heap.mockImplementation(() => new WaitingBytes(8_000_000, () => 7_000_000))
+    await using cluster = await replicatedCluster(NO_EVICTION)
+    const [a, b, c] = cluster.nodes
+    if (isCutOff) cluster.network.partition([a], [b, c])
+    const calls: { state: string }[] = []
+    for (let burst = 0; burst < 3; burst++) {
+      for (let i = 0; i < 1_000; i++) calls.push(count(dataOf(a)))
+      await cluster.clock.advance('1500ms')
+    }
+    cluster.network.heal()
+    await cluster.clock.until(() => dataOf(a).metrics.waitingWrites === 0, '1m')
+    calls.push(count(dataOf(a)))
+    await cluster.clock.advance('1s')
+    const states = calls.map(({ state }) => state)
+    expect(dataOf(b).read(Orders)?.value).toBe(states.filter((s) => s === 'UpdateSuccess').length)
+    return states
+  }
+
+  it('make later ones fail with TOO_MANY_WAITING while the heap is short, until the partition heals', async () => {
+    const states = await writeOnShortHeap(true)
+
+    expect([states[0], states.at(-2), states.at(-1)]).toEqual([
+      'UpdateSuccess',
+      'TOO_MANY_WAITING',
+      'UpdateSuccess',
+    ])
+  })
+
+  it('are all confirmed on a short heap if no round fails', async () => {
+    expect(new Set(await writeOnShortHeap(false))).toEqual(new Set(['UpdateSuccess']))
+  })
+
+  it('send each change of a burst to a silent peer about once', async () => {
+    await using cluster = await replicatedCluster(NO_EVICTION)
+    const [a, b, c] = cluster.nodes
+    const Names = ORSetKey.create<string>('names')
+    let written = 0
+    async function bytesOfBurst(): Promise<number> {
+      const before = dataOf(a).metrics.bytesSent
+      for (let i = 0; i < 200; i++)
+        follow(dataOf(a).update(Names, (names) => names.add(`name-${written++}`), untimed))
+      await cluster.clock.advance('1s')
+      return dataOf(a).metrics.bytesSent - before
+    }
+    const healthy = await bytesOfBurst()
+    cluster.network.partition([a, b], [c])
+    const silent: number[] = []
+    for (let second = 0; second < 8; second++) silent.push(await bytesOfBurst())
+
+    // The silent peer's growing backlog is also sent again.
+    expect(Math.max(...silent)).toBeLessThan(15 * healthy)
+  })
+})
+
+describe('a majority write to a key that cannot be encoded', () => {
+  it('is not confirmed, even if it changes nothing, until the key can be encoded again', async () => {
+    let isBroken = true
+    const type: CrdtType<GCounter> = {
+      typeName: GCounter.typeName,
+      create(replica) {
+        const counter = GCounter.create(replica)
+        const writeChanges = counter.writeChanges.bind(counter)
+        counter.writeChanges = (...args) => {
+          if (isBroken) throw new Error('cannot')
+          return writeChanges(...args)
+        }
+        return counter
+      },
+    }
+    const Fragile = keyOf<GCounter, GCounter>('fragile', type)
+    await using cluster = await replicatedCluster(NO_EVICTION)
+    const [a, b] = cluster.nodes
+    const timed = { consistency: writeMajority({ timeoutMs: 1_000 }) }
+    const calls = [follow(dataOf(a).update(Fragile, (counter) => counter.increment(), timed))]
+    for (const options of [timed, untimed]) {
+      await cluster.clock.advance('2s')
+      calls.push(follow(dataOf(a).update(Fragile, () => {}, options)))
+    }
+    await cluster.clock.advance('5s')
+    expect(calls.map(({ state }) => state)).toEqual(['UpdateTimeout', 'UpdateTimeout', 'waiting'])
+    isBroken = false
+    await cluster.clock.until(() => calls[2]?.state === 'UpdateSuccess', '1m')
+
+    expect(dataOf(b).read(Fragile)?.value).toBe(1)
   })
 })

@@ -23,14 +23,19 @@ export class UntimedWrites {
   constructor(parts: Parts, confirm: Confirm) {
     this.#parts = parts
     this.#confirm = confirm
+    parts.env.waitingBytes?.buffers.add(() =>
+      this.#waiting.hasRetries ? this.size * WRITE_BYTES : 0,
+    )
   }
 
   get size(): number {
     return this.#waiting.size
   }
 
-  get isFull(): boolean {
-    return this.#waiting.isFull
+  /** Returns whether another write may wait. The heap counts only while rounds fail, since a burst passes by itself. */
+  admitsWrite(): boolean {
+    if (this.#waiting.isFull) return false
+    return !this.#waiting.hasRetries || this.#parts.env.waitingBytes?.admits(WRITE_BYTES) !== false
   }
 
   /** Calls `done` once, with a success or a shortfall. */
@@ -102,6 +107,8 @@ export class UntimedWrites {
   }
 }
 
+/** The estimated memory of a waiting write, with its promises and a small caller. */
+const WRITE_BYTES = 2_500
 const TICK_MS = 250
 const WAITING =
   'replicated write is waiting for a majority. It is applied on this node. Check that the members are reachable, and the store of a durable key'
