@@ -9,6 +9,7 @@ export type TroupeErrorCode =
   | 'EXPORT_FAILED'
   | 'FORBIDDEN'
   | 'IDEMPOTENCY_KEY_REUSED'
+  | 'IGNORED_CHANGE'
   | 'IMPORT_FAILED'
   | 'INDEX_INCOMPLETE'
   | 'INTERNAL'
