@@ -31,9 +31,9 @@ const TABLE = [
   ],
   [
     'a row gets no defaults',
-    'entity/data/data-draft',
-    'undefined : defaults.fill(decode(text))',
-    'undefined : decode(text)',
+    'entity/data/row-watch',
+    'const value = defaults.fill(decode(text))',
+    'const value = decode(text)',
     SIMULATION,
   ],
   [

@@ -4,6 +4,7 @@ import {
   type DistributedData,
   GCounterKey,
   keyOf,
+  LWWMapKey,
   ORSetKey,
   Replicate,
   type WriteConsistency,
@@ -211,12 +212,18 @@ describe('majority writes that wait for a majority', () => {
   it('send each change of a burst to a silent peer about once', async () => {
     await using cluster = await replicatedCluster(NO_EVICTION)
     const [a, b, c] = cluster.nodes
-    const Names = ORSetKey.create<string>('names')
+    const Names = LWWMapKey.create<string, string>('names')
     let written = 0
     async function bytesOfBurst(): Promise<number> {
       const before = dataOf(a).metrics.bytesSent
       for (let i = 0; i < 200; i++)
-        follow(dataOf(a).update(Names, (names) => names.add(`name-${written++}`), untimed))
+        follow(
+          dataOf(a).update(
+            Names,
+            (names) => names.put(`name-${written++}`, 'x'.repeat(500)),
+            untimed,
+          ),
+        )
       await cluster.clock.advance('1s')
       return dataOf(a).metrics.bytesSent - before
     }
@@ -226,7 +233,7 @@ describe('majority writes that wait for a majority', () => {
     for (let second = 0; second < 8; second++) silent.push(await bytesOfBurst())
 
     // The silent peer's growing backlog is also sent again.
-    expect(Math.max(...silent)).toBeLessThan(15 * healthy)
+    expect(Math.max(...silent)).toBeLessThan(3 * healthy)
   })
 })
 
