@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm'
 import { MVRegister, ORSet } from '@troupe/crdt'
 import {
   Derive,
@@ -231,6 +232,79 @@ describe('an object that an update callback reads', () => {
     const update = data.update(Mixed, (register) => void change(register.value!))
     await expect(update).rejects.toMatchObject(IGNORED)
     expect(data.read(Mixed)!.value).toEqual(mixed())
+  })
+})
+
+describe('an object that an update callback writes', () => {
+  it('makes the update reject in every type if it is changed afterwards', async () => {
+    await using cluster = await replicatedCluster({ nodes: 1 })
+    const data = dataOf(cluster.nodes[0])
+    function promoteAfter(write: (user: User) => unknown): void {
+      const user = ann()
+      write(user)
+      user.roles.push('owner')
+    }
+    const updates = await Promise.allSettled([
+      data.update(Users, (users) => promoteAfter((user) => users.put('ann', user))),
+      data.update(Owner, (owner) => promoteAfter((user) => owner.set(user))),
+      data.update(Guests, (guests) => promoteAfter((user) => guests.add(user))),
+      data.update(Visitors, (visitors) => promoteAfter((user) => visitors.add(user))),
+      data.update(Winner, (winner) => promoteAfter((user) => winner.set(user))),
+      data.update(Drafts, (drafts) => promoteAfter((user) => drafts.set(user))),
+      data.update(Teams, (teams) => promoteAfter((user) => teams.addBinding('red', user))),
+    ])
+
+    expect(updates).toMatchObject(updates.map(() => ({ reason: IGNORED })))
+  })
+
+  it('may be changed if it or an object in it is written again, or its entry is replaced or removed', async () => {
+    await using cluster = await replicatedCluster({ nodes: 1 })
+    const data = dataOf(cluster.nodes[0])
+    const afterPut = (write: (users: LWWMap<string, User>, user: User) => void) =>
+      data.update(Users, (users) => {
+        const user = ann()
+        users.put('ann', user)
+        user.roles.push('owner')
+        write(users, user)
+      })
+    await afterPut((users, user) => users.put('bob', user))
+    await afterPut((users, { roles }) => users.put('bob', { city: 'Oslo', roles }))
+    await afterPut((users, user) => users.put('ann', structuredClone(user)))
+    await afterPut((users) => users.remove('ann'))
+    const reuse = (set: { add(user: User): void }) => {
+      const user = ann()
+      for (const city of ['Rome', 'Oslo', 'Rome']) set.add(Object.assign(user, { city }))
+    }
+    await data.update(Guests, reuse)
+    await data.update(Visitors, reuse)
+
+    expect([data.read(Guests)?.size, data.read(Visitors)?.size]).toEqual([2, 2])
+  })
+
+  it('is not taken for changed if its copy has another prototype', async () => {
+    await using cluster = await replicatedCluster({ nodes: 1 })
+    const data = dataOf(cluster.nodes[0])
+    const Config = LWWRegisterKey.create<unknown>('config')
+    const foreign: unknown = runInNewContext('({ days: [{ limit: 1 }] })')
+    const others = [Object.assign(Object.create(null), { a: undefined }), Buffer.of(1), { a: NaN }]
+
+    for (const value of [foreign, ...others, { at: new Date(0), tags: new Set([-0]) }])
+      await expect(data.update(Config, (config) => config.set(value))).resolves.toBeDefined()
+  })
+
+  it('replaces the element of a set that was read, changed, and only then removed', async () => {
+    await using cluster = await replicatedCluster({ nodes: 1 })
+    const data = dataOf(cluster.nodes[0])
+    await writeAnnEverywhere(data)
+    await data.update(Guests, (guests) => {
+      for (const guest of guests.toJSON()) {
+        guest.city = 'Oslo'
+        guests.remove(guest)
+        guests.add(guest)
+      }
+    })
+
+    expect(data.read(Guests)!.toJSON()).toEqual([{ ...ann(), city: 'Oslo' }])
   })
 })
 
