@@ -1,7 +1,18 @@
-import { GSet, type Replica } from '@troupe/crdt'
-import { keyOf, LWWMapKey, LWWRegisterKey } from '@troupe/replicator'
+import { type Crdt, GSet, type Replica } from '@troupe/crdt'
+import {
+  GSetKey,
+  type Key,
+  keyOf,
+  writeLocal,
+  LWWMapKey,
+  LWWRegisterKey,
+  MVRegisterKey,
+  ORSetKey,
+  PNCounterMapKey,
+} from '@troupe/replicator'
 import { CapturedLogs } from '@troupe/testkit'
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
+import { DurableKeys } from '../../packages/replicator/src/durable/durable-keys.ts'
 import type { Environment } from '../../packages/replicator/src/environment.ts'
 import { heapUsageOf, HeapMonitor } from '../../packages/replicator/src/driver/heap-usage.ts'
 import { metricsOf } from '../../packages/replicator/src/metrics.ts'
@@ -97,3 +108,90 @@ it('the HeapMonitor warning names tombstones as the cause and suggests remedies 
     },
   ])
 })
+
+describe('HeapMonitor, on a heap of 4 MB that is in use', () => {
+  const Pages = LWWMapKey.create<string, string>('pages')
+  const Views = PNCounterMapKey.create<string>('views')
+  const Tags = ORSetKey.create<string>('tags')
+  const Seen = GSetKey.create<string>('seen')
+  const Motto = LWWRegisterKey.create<string>('motto')
+  const Draft = MVRegisterKey.create<string>('draft')
+
+  function fixture() {
+    const { replicator } = new Node('a')
+    const { table, parts } = replicator
+    const monitor = new HeapMonitor(parts.env, table, 4_000_000, () => 3_000_000)
+    table.admit = (...args) => monitor.admit(...args)
+    /** Updates the key, checks the heap, and returns the code of the update's error, if any. */
+    function update<T extends Crdt, View>(key: Key<T, View>, modify: (value: T) => unknown) {
+      const failure = replicator.update(key, modify, writeLocal, () => {})
+      monitor.entryChanged()
+      monitor.check()
+      return (failure as { cause?: { code: string } } | undefined)?.cause?.code
+    }
+    return { update, monitor }
+  }
+
+  it('refuses only growth once the data takes half of it, until there is room again', () => {
+    const { update, monitor } = fixture()
+    const writeEachType = (text: string) => [
+      update(Views, (views) => views.increment(text)),
+      update(Tags, (tags) => tags.add(text)),
+      update(Seen, (seen) => seen.add(text)),
+      update(Motto, (motto) => motto.set(text)),
+      update(Draft, (draft) => draft.set(text)),
+      update(Pages, (pages) => pages.put('home', text)),
+    ]
+    writeEachType('a')
+    let count = 0
+    while (count < 400 && !update(Pages, (pages) => pages.put(`${count}`, TEXT))) count++
+
+    expect(count).toSatisfy((n: number) => n > 170 && n < 240)
+    expect(new Set(writeEachType('longer'))).toEqual(new Set(['TOO_MANY_KEYS']))
+    expect(new Set(writeEachType('a'))).toEqual(new Set([undefined]))
+    expect(() => monitor.admit('new key')).toThrow('half of the heap')
+    expect(() => monitor.admit('sharding|cart')).not.toThrow()
+    update(Pages, (pages) => [...pages.keys()].slice(0, 100).forEach((key) => pages.remove(key)))
+    expect(new Set(writeEachType('longer'))).toEqual(new Set([undefined]))
+  })
+
+  it('is not misled by a large entry that is the newest of a map', () => {
+    const { update } = fixture()
+    update(Pages, (pages) => {
+      for (let i = 0; i < 2_000; i++) pages.put(`${i}`, 'small')
+      pages.put('large', TEXT)
+    })
+
+    expect(update(Pages, (pages) => pages.put('next', 'small'))).toBeUndefined()
+  })
+})
+
+it.each([
+  [2 ** 30, 1_000],
+  [2 ** 20, 300],
+])(
+  'durable keys keep only as many records as a start can load, on a heap of %i bytes',
+  async (heapBytes, expected) => {
+    const node = new Node('a')
+    const { table, parts } = node.replicator
+    const records = new Set<number>()
+    const store = {
+      load: async () => new Map(),
+      async write(changes: ReadonlyMap<number, Uint8Array | undefined>) {
+        for (const [id, record] of changes) records[record ? 'add' : 'delete'](id)
+      },
+      async close() {},
+    }
+    const durable = new DurableKeys(parts.env, table, { keys: ['cart-*'], store }, heapBytes)
+    for (let round = 0; round < 10; round++)
+      for (let i = 0; i < 100; i++) {
+        node.update(LWWRegisterKey.create<number>(`cart-${i}`), (cart) => cart.set(round))
+        durable.entryChanged(table.find(`cart-${i}`)!)
+        durable.flush()
+        await Promise.resolve()
+      }
+
+    expect(records.size).toBeLessThanOrEqual(expected + 1)
+    expect(records.size).toBeGreaterThanOrEqual(expected / 3)
+  },
+)

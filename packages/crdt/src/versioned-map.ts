@@ -323,7 +323,7 @@ export function isSameValue(a: unknown, b: unknown): boolean {
  * Objects with the same fields share their names, but an object that is keyed by ids pays for each. `fields` collects
  * the first names of a mirror, which count as shared. Ids soon fill it.
  */
-export function heapBytesOf(data: unknown, fields: Set<string>): number {
+export function heapBytesOf(data: unknown, fields: Set<string> = new Set()): number {
   if (typeof data === 'string') return 24 + textBytesOf(data)
   if (!isObject(data)) return 8
   if (ArrayBuffer.isView(data)) return 200 + data.byteLength
