@@ -8,6 +8,7 @@ import { clusterSettings } from '@troupe/cluster/spi'
 import { Persistence } from '@troupe/persistence'
 import { lmdbStore } from '@troupe/persistence/lmdb'
 import { postgresStore } from '@troupe/persistence/postgres'
+import { DistributedData } from '@troupe/replicator'
 import type { Shards } from '@troupe/sharding'
 import { type Deliverable, ShardingProducerController } from '@troupe/sharding/delivery'
 import { defineApp, entity } from 'troupe'
@@ -41,6 +42,11 @@ describe('an option that is explicitly undefined', () => {
         ShardingProducerController.create('p', {} as Shards<Deliverable<unknown>>, {
           durableQueue: unset,
         }),
+    ],
+    ['durable is undefined', () => DistributedData.start(newSystem(), { durable: unset })],
+    [
+      'durable needs',
+      () => DistributedData.start(newSystem(), { durable: { keys: ['a'], store: unset } }),
     ],
     ['folder is undefined', () => nodePlatform({ folder: unset })],
     ['store must be', () => Persistence.start(newSystem(), { store: unset })],
