@@ -62,9 +62,9 @@ it.each(['Bun', 'Deno'])(
 
 it.each([
   ['cli/main', ['commander']],
-  ['cli/remote', ['@troupe/actor/text']],
-  ['cli/dev', ['@troupe/actor/text', 'dotenv']],
-  ['launcher/front', ['@hono', '@troupe/actor/text', 'hono', 'httpxy', 'ws']],
+  ['cli/remote', ['@exodus', '@troupe/actor/text']],
+  ['cli/dev', ['@exodus', '@troupe/actor/text', 'dotenv']],
+  ['launcher/front', ['@exodus', '@hono', '@troupe/actor/text', 'hono', 'httpxy', 'ws']],
 ])('the entry point %s statically imports only the packages %j', async (entry, expected) => {
   const packages = new Set()
   await build({

@@ -164,7 +164,8 @@ describe('an end user (the `as` option)', () => {
   it('has idempotency keys that are separate from those of other callers', async () => {
     await using t = await testApp(app)
     for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
-    const post = (as?: typeof ann) => t.client.room('r', { as, idempotencyKey: 'k' }).post('hi')
+    const post = (as?: typeof ann) =>
+      t.client.room('r', { ...(as && { as }), idempotencyKey: 'k' }).post('hi')
     expect([await post(ann), await post(bob), await post(), await post(ann)]).toEqual([1, 2, 3, 1])
     await t.client.room('r').kick('ann')
     expect(await codeOf(post(ann))).toBe('FORBIDDEN')
