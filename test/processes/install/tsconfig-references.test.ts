@@ -76,6 +76,28 @@ describe('a file of a referenced project', () => {
     expect(await run(folder)).toBe('0 0 b,Number,Form src/app.ts:4')
   })
 
+  it.each([
+    ['as a module', ''],
+    ['in a bundle', "export * from './legacy.cjs'"],
+  ])('may re-export a type, and alias a package to its declarations %s', async (_, extra) => {
+    const compilerOptions = { target: 'esnext', paths: { vat: ['./src/vat.d.ts'] } }
+    const folder = folderWith({
+      'tsconfig.json': {
+        ...solution('./tsconfig.app.json'),
+        compilerOptions: { target: 'es2021' },
+      },
+      'tsconfig.app.json': { include: ['src'], compilerOptions },
+      'node_modules/vat/index.js': 'exports.rate = 19',
+      'src/vat.d.ts': 'export const rate: number',
+      'src/legacy.cjs': 'exports.old = 1',
+      'src/types.ts': `export interface User {}\n${FIELDS}`,
+      'src/index.ts': "export { User, fields } from './types'",
+      'src/app.ts': `import { rate } from 'vat'\nimport { fields } from './index'\nconsole.log(fields, rate)\n${extra}`,
+    })
+
+    expect(await run(folder)).toBe('1 19')
+  })
+
   it('is compiled again when that config changes, or a missing one appears', async () => {
     const folder = folderWith({
       'tsconfig.json': solution('./tsconfig.spec.json', './tsconfig.app.json'),

@@ -51,7 +51,8 @@ export class Projects {
     if (project === undefined || ownEntry(path) !== undefined) return undefined
     for (const target of createPathsMatcher(project)?.(path) ?? []) {
       const found = await bundler.resolve(target, { kind, resolveDir })
-      if (found.path !== '') return found.path
+      // An alias to a declaration file only gives a package its types.
+      if (found.path !== '' && !/\.d\.[cm]?ts$/.test(found.path)) return found.path
     }
     return undefined
   }

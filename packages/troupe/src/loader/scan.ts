@@ -245,7 +245,10 @@ export function watchedProjects(stamps: Stamps): Projects {
   return new Projects((config) => stampConfig(config, stamps))
 }
 
-/** Compiles a file of a referenced project to JavaScript, so that the nearest tsconfig no longer affects it. */
+/**
+ * Compiles a file of a referenced project, with its class fields, so that the nearest tsconfig no longer affects it. The
+ * result keeps a TypeScript loader, because only then may it re-export a type.
+ */
 export async function underProject(
   path: string,
   file: Pick<Scanned, 'contents' | 'loader'>,
@@ -258,11 +261,12 @@ export async function underProject(
     loader,
     tsconfigRaw: JSON.stringify(project.config),
     target: `node${process.versions.node}`,
+    supported: { 'class-field': false, 'class-static-field': false },
     sourcefile: path,
     sourcemap: 'inline',
     charset: 'utf8',
   })
-  return scanned(code, 'js')
+  return scanned(code, loader === 'jsx' ? 'js' : 'ts')
 }
 
 /**
