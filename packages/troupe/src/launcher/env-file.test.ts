@@ -36,8 +36,11 @@ it('readEnvFile ignores an encrypted file with a warning', () => {
 it('readEnvFile can withhold the values that the app has to expand or decrypt', () => {
   using folder = mkdtempDisposableSync(join(tmpdir(), 'troupe-env-'))
   const path = join(folder.path, '.env')
-  writeFileSync(path, 'HOST=db\nURL=postgres://${HOST}\nKEY=encrypted:BE9Y')
+  writeFileSync(
+    path,
+    'HOST=db\nURL=postgres://${HOST}\nKEY=encrypted:BE9Y\nPEER=$HOST\nHASH=$2b$10$abc',
+  )
   const yes = () => true
 
-  expect(readEnvFile(path, yes, () => {}, {}, yes)).toEqual({ HOST: 'db' })
+  expect(readEnvFile(path, yes, () => {}, {}, yes)).toEqual({ HOST: 'db', HASH: '$2b$10$abc' })
 })

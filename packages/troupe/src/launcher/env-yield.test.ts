@@ -44,12 +44,7 @@ it.each([
   ['${HOST}:25', expanding("'MAIL' in process.env"), {}, 'smtp:25'],
   ['encrypted::25', expanding("Object.hasOwn(process.env, 'MAIL')"), {}, 'smtp:25'],
   ['${HOST}:25', expanding("'MAIL' in process.env"), { MAIL: 'given' }, 'given'],
-  [
-    'pa$$word',
-    "readFileSync('.env'); process.stdout.write(process.env.MAIL)",
-    {},
-    'pa$$wordpa$$word',
-  ],
+  ['pa$MAIL', "readFileSync('.env'); process.stdout.write(process.env.MAIL)", {}, 'pa$MAILpa$MAIL'],
 ])(
   "the raw value %s of .env yields only to the app's own loader (%#)",
   (raw, loader, given, expected) => {
