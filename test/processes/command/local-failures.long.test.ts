@@ -162,7 +162,7 @@ it(
       join(project, 'app.ts'),
       `import { defineApp } from 'troupe'
     export default defineApp({ name: 'shop', setup({ name }) {
-      if (name === 'node-3') throw new Error('no licence')
+      if (name === 'node-3') throw new Error('no postgres://shop:hunter2@db')
       if (name === 'node-2') return new Promise(() => {})
     } })`,
     )
@@ -176,8 +176,11 @@ it(
     })
     expect(throwing).toEqual({
       code: 1,
-      output: expect.stringMatching(/node-3 failed to start: .*no licence/),
+      output: expect.stringMatching(/node-3 failed to start: .*no postgres/),
     })
+    const timeline = await (await fetch(`${dev.url}/_troupe/timeline`)).text()
+    expect(timeline).toContain('shop:***@db')
+    expect(timeline).not.toContain('hunter2')
   },
 )
 
