@@ -61,6 +61,34 @@ describe('an edge client whose user changes', () => {
     expect([till.shown, till.edge.status]).toEqual([['first'], 'offline'])
   })
 
+  it('notices a sign-in within a second after a long sign-out', async () => {
+    let token: string | undefined = 'ann'
+    await using till = await start(() => token)
+    token = undefined
+    await till.t.clock.advance('1m')
+
+    for (const user of ['bob', 'cat']) {
+      token = user
+      await till.t.clock.advance(1_100)
+      expect([till.shown.at(-1), till.greeted.at(-1)]).toEqual(['gone', user])
+      token = undefined
+      await till.t.clock.advance('47s')
+    }
+  })
+
+  it('does not call a function that asks a nearby server for each update', async () => {
+    let calls = 0
+    let pause = (): Promise<void> => Promise.resolve()
+    await using till = await start(async () => (calls++, await pause(), 'ann'))
+    pause = () => till.t.clock.advance(2)
+    await till.t.clock.advance('2s')
+    calls = 0
+
+    for (let i = 0; i < 50; i++) await sell(till.edge, 'ann').then(() => till.t.clock.advance(20))
+
+    expect(calls).toBeLessThanOrEqual(2)
+  })
+
   it("makes the next update with the new user's token", async () => {
     let token = 'ann'
     await using till = await start(async () => token)

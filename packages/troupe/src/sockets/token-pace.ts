@@ -8,6 +8,7 @@ export class TokenPace {
   #backoffSeconds = 1
   /** The number of slow calls in a row. One alone may be the refresh of a cached token, or a busy page. */
   #slowCalls = 0
+  #lastMs = 0
 
   constructor(backoffSecondsMax: number) {
     this.#backoffSecondsMax = backoffSecondsMax
@@ -20,13 +21,14 @@ export class TokenPace {
 
   /** Whether the last call returned the known token at once, so that extra calls are harmless. */
   get isCheap(): boolean {
-    return this.#backoffSeconds === 1 && this.#slowCalls === 0
+    return this.#backoffSeconds === 1 && this.#lastMs < INSTANT_MS
   }
 
   record(isChanged: boolean, durationMs: number): void {
     this.#backoffSeconds = isChanged
       ? Math.min(2 * this.#backoffSeconds, this.#backoffSecondsMax)
       : 1
+    this.#lastMs = durationMs
     this.#slowCalls = durationMs > PROMPT_MS ? this.#slowCalls + 1 : 0
   }
 }
@@ -35,4 +37,6 @@ export class TokenPace {
 export const TOKEN_TIMEOUT_MS = 15_000
 /** A token function that takes longer has probably asked a server. */
 const PROMPT_MS = 5
+/** Even a server on the same machine takes longer. */
+const INSTANT_MS = 0.2
 const SLOW_SECONDS = 30

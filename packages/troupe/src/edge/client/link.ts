@@ -34,7 +34,8 @@ export class Link extends Connection<EdgeError> {
         events.receive(decode(toClient, typeof frame === 'string' ? new Uint8Array() : frame)),
       failure,
       lost: (error) => {
-        this.#watch?.stop()
+        // Keep watching a refused token, so that a sign-in need not wait for the backoff.
+        if (error?.code !== 'UNAUTHORIZED') this.#watch?.stop()
         events.lost(error)
       },
     })

@@ -30,6 +30,7 @@ export class TokenWatch {
 
   /** Fetches the token for a new connection, and watches it until `stop`. */
   async start(): Promise<string | undefined> {
+    this.stop()
     const greeting: Greeting = (this.#greeting = { isFetching: true })
     greeting.token = await this.#source()
     if (this.#greeting === greeting) this.#checkLater(greeting)
@@ -56,13 +57,16 @@ export class TokenWatch {
     greeting.isFetching = true
     this.#after(TOKEN_TIMEOUT_MS, this.#changed)
     let isChanged = true
+    let isSynchronous = false
     try {
-      isChanged = (await this.#source()) !== greeting.token
+      const token = this.#source()
+      isSynchronous = typeof token !== 'object'
+      isChanged = (await token) !== greeting.token
     } catch {
       // The next connection calls the function again, and reports its error.
     }
     if (this.#greeting !== greeting) return
-    this.#pace.record(isChanged, this.#platform.elapsed() - began)
+    this.#pace.record(isChanged, isSynchronous ? 0 : this.#platform.elapsed() - began)
     if (isChanged) this.#changed()
     else this.#checkLater(greeting)
   }
