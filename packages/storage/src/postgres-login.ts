@@ -28,15 +28,26 @@ export function loginRules(parameters: Readonly<Record<string, string>>): LoginR
         `${name in parameters ? `${name} in the URL` : variable} cannot be honored; ${advice}`,
       )
   }
-  // The driver connects without TLS if the variable has an unknown value.
-  if (!('sslmode' in parameters) && !SSL_MODE.test(process.env['PGSSLMODE'] ?? ''))
-    throw new Error('PGSSLMODE cannot be honored; use verify-full, or disable to do without TLS')
+  checkTlsSwitch(parameters)
   const listed = settings['require_auth']?.match(/[^!,]+/g) ?? METHODS
   const isNegated = settings['require_auth']?.startsWith('!') === true
   return {
     channelBinding: settings['channel_binding'] || 'disable',
     methods: METHODS.filter((method) => listed.includes(method) !== isNegated),
   }
+}
+
+/** Throws for a request for TLS that the driver would ignore, or fail on with an uncaught error. */
+function checkTlsSwitch(parameters: Readonly<Record<string, string>>): void {
+  if (parameters['sslmode']) return
+  const misspelled = Object.keys(parameters).find((name) => /^ssl[-_]?mode$/i.test(name))
+  const name = misspelled ?? (SSL.test(parameters['ssl'] ?? '') ? undefined : 'ssl')
+  if (name !== undefined)
+    throw new Error(
+      `${name} in the URL cannot be honored; write sslmode=verify-full, or sslmode=disable`,
+    )
+  if (!SSL_MODE.test(process.env['PGSSLMODE'] ?? ''))
+    throw new Error('PGSSLMODE cannot be honored; use verify-full, or disable to do without TLS')
 }
 
 /** Fails the login of `client` if the server breaks `rules`, before the driver sends a password or a query. */
@@ -90,6 +101,7 @@ const REQUESTS: Readonly<Record<string, string>> = {
   readyForQuery: 'none',
 }
 const METHOD = `(${METHODS.join('|')})`
+const SSL = /^(|true|false|1|0|no-verify)$/
 const SSL_MODE = /^(|disable|allow|prefer|require|verify-ca|verify-full|no-verify)$/
 const NO_VALUE = /^$/
 const NO_REVOCATION = 'the driver checks no revocation lists, so remove it'
