@@ -50,13 +50,15 @@ function second(options: { version?: number; indexVersion?: number } = {}) {
       read: (self) => self.state,
       async rows(self) {
         const cards = self.collection('cards')
-        ;(await cards.get('1'))?.labels.push('changes only this copy')
+        const changed = await cards.get('1')
+        changed?.labels.push('changes only this copy')
         const [first] = await all(self.stream('log'))
         return [
           await cards.get('1'),
           await cards.get('2'),
           await all(cards.entries()),
           first?.entry,
+          changed,
         ]
       },
       release: () => 2,
@@ -98,7 +100,13 @@ describe.each([{}, { version: 2, indexVersion: 1 }])(
       ]
       expect(await all(board.find('byTitle', ['a']))).toMatchObject([{ state }])
       expect(await board('a', { as: { id: 'ann' } }).members()).toEqual(['ann'])
-      expect(await board('a').rows()).toEqual([card, undefined, [['1', card]], entry])
+      expect(await board('a').rows()).toEqual([
+        card,
+        undefined,
+        [['1', card]],
+        entry,
+        { ...card, labels: ['changes only this copy'] },
+      ])
       expect(await all(board.stream('a', 'log'))).toMatchObject([{ entry }])
       const followed = board.stream('a', 'log', { follow: true })[Symbol.asyncIterator]()
       expect((await followed.next()).value).toMatchObject({ entry })
