@@ -124,6 +124,11 @@ it.each(['http', 'websocket'] as const)(
   },
 )
 
+it('list() on a connect() client refuses the option as, which would apply no access rule', async () => {
+  const ids = connect<typeof app>(await gateway()).card.list({ as: { id: 'eve' } } as never)
+  await expect(all(ids)).rejects.toThrow('as is not an option')
+})
+
 it('a connect() client works as a Fastify decorator, even with an entity type named "getter"', async () => {
   const reply = (response: ServerResponse) =>
     response.end(JSON.stringify({ result: response.req.url }))

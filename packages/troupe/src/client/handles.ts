@@ -127,6 +127,7 @@ export async function* listIds(
   type: string,
   options: ListQuery = {},
 ): AsyncIterable<string> {
+  checkOptionNames(options, ['tag', 'after', 'timeout', 'signal'])
   const { timeout, signal, ...query } = options
   const limits = limitsOf({ timeout, signal })
   for (let { after } = query; ;) {
