@@ -140,6 +140,22 @@ describe('a row that a method changes in place', () => {
     await expect(client.run().then(() => 'done')).resolves.toBe('done')
   })
 
+  it.each<[string, Program]>([
+    ['returns', (item) => [{ id: 'tea', ...item }]],
+    ['sets', (item, items) => items.set('copy', { ...item })],
+  ])(
+    'is legal if the method %s a spread of it, although it has no nested object',
+    async (_, use) => {
+      const client = await shopWith({ sold: 1, note: 'private' })
+      program = (item, items, self) => {
+        delete item.note
+        return use(item, items, self)
+      }
+
+      await expect(client.run().then(() => 'done')).resolves.toBe('done')
+    },
+  )
+
   it('is told from an unchanged one if it has a default, or a value that JSON lacks', async () => {
     const client = await shopWith({ sizes: [], since: new Date(0) })
     program = (item) => item.sold

@@ -1,13 +1,13 @@
 import { objectsIn } from '@troupe/crdt/spi'
 import { type Defaults, NO_DEFAULTS } from '../../api/defaults.ts'
-import { TRANSACTION_BYTES_MAX, TRANSACTION_ROWS_MAX } from '../../record/data/entity-data.ts'
 import { decode, encode } from '../../values.ts'
 
 /**
  * Finds a row that one run has read or set, and then changed in place to no effect. A row is a copy, so the change has
- * an effect only if the run writes that key again, or uses the row or an object in it.
+ * an effect only if the run writes that key again, or uses the row, a spread of it or an object in it.
  *
- * A scan can read more rows than fit in memory. Beyond the size of a transaction, a row is watched only until the next.
+ * Many scans can run at once, each over more rows than fit in memory. So after its first rows, a run watches each row
+ * only until it takes the next.
  */
 export class RowWatch {
   #rows: Watched[] = []
@@ -45,11 +45,18 @@ export class RowWatch {
     this.#characters = 0
   }
 
-  /** Returns the path of a row whose change is lost, if any. `kept` holds the run's result and state. */
-  findLostChange(kept: readonly unknown[]): string | undefined {
+  /** Returns the path of a row whose change is lost, if any. */
+  findLostChange(result: unknown, state: unknown): string | undefined {
     const changed = this.#rows.filter((row) => this.#hasUnusedChange(row))
-    if (changed.length > 0) this.used(kept)
-    return changed.find((row) => !this.#isUsed(row))?.path
+    if (changed.length === 0) return undefined
+    this.used([result, state])
+    const others = this.#rows.filter(
+      (row) => !changed.includes(row) && this.#usedAt?.has(row.value),
+    )
+    const copies = [...objectsIn(result), ...others.map(({ value }) => value)]
+    return changed.find(
+      (row) => !this.#isUsed(row) && !copies.some((each) => isSpread(each, row.value)),
+    )?.path
   }
 
   #watch(path: string, value: unknown, text: string, defaults: Defaults): void {
@@ -64,12 +71,8 @@ export class RowWatch {
     this.#characters += text.length
   }
 
-  /** Whether the watched rows exceed the size of that many transactions. */
-  #isOver(transactions: number): boolean {
-    return (
-      this.#rows.length > transactions * TRANSACTION_ROWS_MAX ||
-      this.#characters > transactions * TRANSACTION_BYTES_MAX
-    )
+  #isOver(factor: number): boolean {
+    return this.#rows.length > factor * ROWS_MAX || this.#characters > factor * CHARACTERS_MAX
   }
 
   #hasUnusedChange(row: Watched): boolean {
@@ -105,3 +108,14 @@ function hasChanged({ value, text, defaults }: Watched): boolean {
     return true
   }
 }
+
+/** Whether `copy` is another object with all fields of `row`, as `{ id, ...row }` does. */
+function isSpread(copy: object, row: object): boolean {
+  const fields = Object.entries(row)
+  if (copy === row) return false
+  return fields.length > 0 && fields.every(([name, value]) => Reflect.get(copy, name) === value)
+}
+
+/** How much a run watches until its end. It keeps twice as much for rows that have changed. */
+const ROWS_MAX = 128
+const CHARACTERS_MAX = 64 * 1_024
