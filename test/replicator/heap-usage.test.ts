@@ -109,6 +109,20 @@ it('the HeapMonitor warning names tombstones as the cause and suggests remedies 
   ])
 })
 
+it('heapUsageOf counts the names of objects that are keyed by id, but not the fields that records share', () => {
+  const bytesPerProperty = (nameOf: (entry: number, place: number) => string, length: number) => {
+    const node = new Node('a')
+    node.update(LWWMapKey.create<string, object>('map'), (map) => {
+      for (let i = 0; i < 500; i++)
+        map.put(`${i}`, Object.fromEntries(Array.from({ length }, (_, j) => [nameOf(i, j), j])))
+    })
+    return heapUsageOf(node.replicator.table).bytes / 500 / length
+  }
+
+  expect(bytesPerProperty((i, j) => `user-${i}-${j}`, 30)).toBeGreaterThan(90)
+  expect(bytesPerProperty((_, j) => `field${j}`, 40)).toBeLessThan(30)
+})
+
 describe('HeapMonitor, on a heap of 4 MB that is in use', () => {
   const Pages = LWWMapKey.create<string, string>('pages')
   const Views = PNCounterMapKey.create<string>('views')
@@ -147,12 +161,26 @@ describe('HeapMonitor, on a heap of 4 MB that is in use', () => {
     while (count < 400 && !update(Pages, (pages) => pages.put(`${count}`, TEXT))) count++
 
     expect(count).toSatisfy((n: number) => n > 170 && n < 240)
-    expect(new Set(writeEachType('longer'))).toEqual(new Set(['TOO_MANY_KEYS']))
+    expect(new Set(writeEachType('longer'.repeat(30)))).toEqual(new Set(['TOO_MANY_KEYS']))
     expect(new Set(writeEachType('a'))).toEqual(new Set([undefined]))
     expect(() => monitor.admit('new key')).toThrow('half of the heap')
     expect(() => monitor.admit('sharding|cart')).not.toThrow()
     update(Pages, (pages) => [...pages.keys()].slice(0, 100).forEach((key) => pages.remove(key)))
-    expect(new Set(writeEachType('longer'))).toEqual(new Set([undefined]))
+    expect(new Set(writeEachType('longer'.repeat(30)))).toEqual(new Set([undefined]))
+  })
+
+  it('refuses no update after its first change, and lets a small value replace another', () => {
+    const { update } = fixture()
+    update(Motto, (motto) => motto.set('on'))
+    update(Tags, (tags) => tags.add('todo'))
+    for (let i = 0; i < 400 && !update(Pages, (pages) => pages.put(`${i}`, TEXT)); i++);
+
+    expect([
+      update(Tags, (tags) => tags.add('new')),
+      update(Tags, (tags) => (tags.remove('todo'), tags.add('done'))),
+      update(Pages, (pages) => (pages.remove('1'), pages.put('moved', TEXT))),
+      update(Motto, (motto) => motto.set('off')),
+    ]).toEqual(['TOO_MANY_KEYS', undefined, undefined, undefined])
   })
 
   it('is not misled by a large entry that is the newest of a map', () => {

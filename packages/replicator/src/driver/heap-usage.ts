@@ -21,6 +21,7 @@ export interface HeapUsage {
 export function heapUsageOf(table: ReplicaTable, isThorough: boolean = false): HeapUsage {
   const sampledKeys = SAMPLED_KEYS + (isThorough ? table.size / STRIDE : 0)
   const groups = new Map<string, number>()
+  const names = new Set<string>()
   let bytes = 0
   let tombstoneBytes = 0
   let weights = 0
@@ -33,7 +34,9 @@ export function heapUsageOf(table: ReplicaTable, isThorough: boolean = false): H
     if (draw >= chance) continue
     const storedBytes = table.isDurable(name) ? STORED_BYTES : 0
     const keyBytes = KEY_BYTES + name.length + storedBytes + (life ? LIFE_BYTES : 0)
-    const share = Math.round((keyBytes + (value ? crdtBytes(value, isThorough) : 0)) / chance)
+    const share = Math.round(
+      (keyBytes + (value ? crdtBytes(value, isThorough, names) : 0)) / chance,
+    )
     const group = name.replace(/(?<=[-:/|_.]).+|\d.*/s, '*')
     groups.set(group, (groups.get(group) ?? 0) + share)
     bytes += share
@@ -79,10 +82,14 @@ export class HeapMonitor {
     this.#table = table
   }
 
-  /** Throws TOO_MANY_KEYS if the data is at its limit, unless `value` is no larger than the one that it replaces. */
+  /** Throws TOO_MANY_KEYS if the data is at its limit, unless `value` replaces another, and is small or no larger. */
   admit(name: string, value?: unknown, replaced?: { readonly value: unknown }): void {
     if (!this.#isFull || isExemptKey(name)) return
-    if (replaced !== undefined && heapBytesOf(value) <= heapBytesOf(replaced.value)) return
+    if (
+      replaced !== undefined &&
+      heapBytesOf(value) <= Math.max(SMALL_BYTES, heapBytesOf(replaced.value))
+    )
+      return
     this.#env.counters.countRefusal('TooManyKeys')
     throw new ReplicatorError(
       'TOO_MANY_KEYS',
@@ -133,25 +140,28 @@ export class HeapMonitor {
   }
 }
 
-function crdtBytes(value: Crdt, isThorough: boolean): number {
+/** `names` collects the property names of the sample. Objects share a name, so only its first use counts. */
+function crdtBytes(value: Crdt, isThorough: boolean, names: Set<string>): number {
   try {
     // Check the signature and result, because a custom CRDT may have an unrelated `sample`, such as one that records a
     // value.
     const sample = value.sample?.length === 0 ? value.sample() : undefined
     const stride = Math.min(STRIDE, Math.ceil((sample?.count ?? 0) / STRIDE))
     const values = (isThorough && sample?.spread?.(stride)) || sample?.values
+    // The fields of the first record must not be extrapolated as if they were ids.
+    if (Array.isArray(values) && values.length > 1) dataBytes(values[0], 0, names)
     const bytes =
       sample && Array.isArray(values)
-        ? sample.overheadBytes + extrapolateBytes(values, sample.count, 0)
+        ? sample.overheadBytes + extrapolateBytes(values, sample.count, 0, names)
         : NaN
-    return Number.isFinite(bytes) ? bytes : REGISTER_BYTES + dataBytes(value.toJSON(), 0)
+    return Number.isFinite(bytes) ? bytes : REGISTER_BYTES + dataBytes(value.toJSON(), 0, names)
   } catch {
     // An exception from a custom CRDT must not fail a write or a metrics scrape.
     return REGISTER_BYTES
   }
 }
 
-function dataBytes(data: unknown, depth: number): number {
+function dataBytes(data: unknown, depth: number, names: Set<string>): number {
   if (typeof data === 'string') return heapBytesOf(data)
   if (typeof data !== 'object' || data === null || depth > DEPTH_MAX) return 8
   if (ArrayBuffer.isView(data)) return 200 + data.byteLength
@@ -162,15 +172,22 @@ function dataBytes(data: unknown, depth: number): number {
       ? [...data]
       : Object.values(data)
   const sample = items.slice(0, Array.isArray(data) ? 4 : 32)
-  // Records of one shape share their names. An object with many properties is a table, and pays for each.
-  const tableBytes =
-    Array.isArray(data) || items.length <= FIELDS_MAX ? 0 : items.length * SLOT_BYTES
-  return 48 + tableBytes + extrapolateBytes(sample, items.length, depth + 1)
+  let nameBytes = 0
+  for (const name of Array.isArray(data) ? [] : Object.keys(data).slice(0, sample.length)) {
+    if (!names.has(name)) nameBytes += ((NAME_BYTES + name.length) * items.length) / sample.length
+    names.add(name)
+  }
+  return 48 + nameBytes + extrapolateBytes(sample, items.length, depth + 1, names)
 }
 
 /** Extrapolates the size of `count` values from `sample`. */
-function extrapolateBytes(sample: readonly unknown[], count: number, depth: number): number {
-  const bytes = sample.reduce<number>((sum, data) => sum + dataBytes(data, depth), 0)
+function extrapolateBytes(
+  sample: readonly unknown[],
+  count: number,
+  depth: number,
+  names: Set<string>,
+): number {
+  const bytes = sample.reduce<number>((sum, data) => sum + dataBytes(data, depth, names), 0)
   return (bytes * count) / Math.max(1, sample.length)
 }
 
@@ -187,8 +204,9 @@ const GOLDEN = (Math.sqrt(5) - 1) / 2
 const KEY_BYTES = 250
 /** The bookkeeping of a durable key's records, and the first record during a start. */
 const STORED_BYTES = 550
-const FIELDS_MAX = 32
-const SLOT_BYTES = 80
+const SMALL_BYTES = 128
+/** The memory of a property's name that no other object has, without its characters. */
+const NAME_BYTES = 100
 const TOMBSTONE_BYTES = 230
 const LIFE_BYTES = 330
 const REGISTER_BYTES = 320
