@@ -209,6 +209,23 @@ describe('an overfull mirror', () => {
   })
 
   it(
+    'is repaired at once although its removed entries take as much room as its small entries did',
+    { tags: 'long' },
+    async () => {
+      await using t = await startLots(appWith())
+      await Promise.all(range(700).map((i) => t.client.lot(`${i}`).bid(i + 1)))
+      await t.deploy(smallAppWith(Prices))
+      expect(sizesOf(t, Prices)).toEqual(thrice('NOT_COMPLETE'))
+      await expect(t.run(t.nodes[0]!.data.get(Prices as never))).rejects.toThrow('lacks entries')
+      const Tenth = mirror('prices', ({ cents }: Lot) => (cents % 10 === 0 ? cents : undefined))
+
+      await t.deploy(smallAppWith(Tenth))
+
+      expect(sizesOf(t, Tenth)).toEqual(thrice(70))
+    },
+  )
+
+  it(
     'is whole before the setup of a release whose function returns less',
     { tags: 'long' },
     async () => {

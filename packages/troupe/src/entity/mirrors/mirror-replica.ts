@@ -87,9 +87,12 @@ export class MirrorReplica {
   get hasStoredRoom(): boolean {
     const { bytesMax, replicas } = this.#memory
     const ownBytes = this.map?.heapBytes ?? 0
+    // Entries that a repair has removed must not block it until they are forgotten.
+    let removedBytes = 0
+    for (const { map } of replicas) removedBytes += (map?.tombstones ?? 0) * VersionedMap.entryBytes
     return (
-      this.#bytesOfAll < STORED_SHARE * bytesMax ||
-      ownBytes < (SMALL_SHARE * bytesMax) / replicas.length
+      this.#bytesOfAll - Math.min(removedBytes, REMOVED_SHARE * bytesMax) <
+        STORED_SHARE * bytesMax || ownBytes < (SMALL_SHARE * bytesMax) / replicas.length
     )
   }
 
@@ -101,7 +104,8 @@ export class MirrorReplica {
     const { map } = this
     if (value === undefined) {
       // The removals of entries that were left out must not fill the heap either. A scan repeats the one that matters.
-      if (map?.versionOf(id) === undefined && !this.hasStoredRoom) return
+      const isFull = this.#bytesOfAll >= STORED_SHARE * this.#memory.bytesMax
+      if (isFull && map?.versionOf(id) === undefined) return
     } else {
       const isTooLarge = !this.hasStoredRoom && this.bytesOf(value) > this.bytesOf(map?.get(id))
       const error = isTooLarge ? this.#memoryError(id) : this.#countError(id, STORED_SHARE)
@@ -173,6 +177,8 @@ function mibOf(bytes: number): number {
 const ENTRIES_MAX = 1_000_000
 /** Stored states may exceed a mirror's limits by a quarter, because calls on several nodes can pass the check at once. */
 const STORED_SHARE = 1.25
+/** The share of the limit that removed entries may take, beyond `STORED_SHARE`. */
+const REMOVED_SHARE = 0.5
 /** The share of the limit that small mirrors may take together, beyond `STORED_SHARE`. */
 const SMALL_SHARE = 0.1
 /** In a larger cluster, a burst on one node would pass for a burst on all, and be refused by a mirror with much room. */
