@@ -68,6 +68,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/troupe/src/server/fast-ticks.ts',
   'packages/troupe/src/sockets/cork.ts',
   'packages/troupe/src/sockets/websocket-platform.ts',
+  'packages/troupe/src/node/default-store.ts',
   'packages/troupe/src/store/coordination/folder-store.ts',
   'packages/troupe/src/store/coordination/lease-store.ts',
   'packages/troupe/src/store/coordination/lock-file.ts',

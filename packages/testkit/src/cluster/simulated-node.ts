@@ -166,9 +166,12 @@ export class SimulatedNode implements Machine {
     const { settings, seedNodes } = this.#options
     const travel = (): Promise<void> =>
       new Promise((resolve) => platform.timers.start(timerTask(resolve), this.#storeMs))
+    // A simulated link needs no TLS, so a test may lack the variable that provides it.
+    const { tls, ...given } = (typeof settings === 'function' ? settings(this) : settings) ?? {}
     const cluster = await Cluster.start(system, {
       arbiter: internalsOf(this.#world).roster?.arbiterOf(this.name, travel),
-      ...(typeof settings === 'function' ? settings(this) : settings),
+      ...given,
+      ...(tls && { tls }),
       host: this.name,
       port: PORT,
       seeds: (await seedNodes?.(this)) ?? this.#seeds,
