@@ -122,6 +122,18 @@ describe("an actor's listener", () => {
     expect(await mailsOfOneChange()).toEqual(each(2))
   })
 
+  it('stays if the next instance subscribes only other code, as after the first use of a shared cache', async () => {
+    let isFirst = true
+    const { tell, mailsOfOneChange } = await fixture((data, mail) => {
+      if (isFirst) data.subscribe(Alarms, () => mail())
+      data.subscribe(Alarms, mail)
+    })
+    isFirst = false
+    for (const type of ['Bad', 'Wake'] as const) await tell(type)
+
+    expect(await mailsOfOneChange()).toEqual(each(2))
+  })
+
   it('ends on the node that a sharded actor has left, but not for an actor that runs on each node', async () => {
     const starts = new Set<unknown>()
     const { t, Desk, tell, mailsOfOneChange } = await fixture((data, mail) => {

@@ -1,10 +1,20 @@
 import type { ActorSystem } from '@troupe/actor'
 import { type ActorCell, ReceptionistCore, type SystemCore } from '@troupe/actor/spi'
+import { formatDigest } from '@troupe/crdt'
+import { hashName } from '../table/replica-table.ts'
 
 type End = () => void
 
 /**
- * Ends the listeners that an actor has added to a topic, such as `key NAME`, when its next instance adds one to that
+ * Names a listener by its source and its code. A listener with other code may come from a part of the actor that does
+ * not run again, such as a setup outside its supervisor, or a cache that the actor was the first to use.
+ */
+export function topicOf(source: string, listener: unknown): string {
+  return `${source} ${formatDigest(hashName(String(listener)))}`
+}
+
+/**
+ * Ends the listeners that an actor has added to a topic, when its next instance adds one to that
  * topic. A restart, a passivation and a move to another node all lead to a next instance, which has the same path.
  */
 export class ActorListeners {
