@@ -19,7 +19,7 @@ const unset = undefined as never
 const key = ServiceKey.create<ConsumerControllerCommand<unknown>>('workers')
 const secret = 'the secret of this test'
 const exposed = { host: '0.0.0.0', advertisedHost: '127.0.0.1' }
-const room = { state: 0, methods: { post: (_: unknown, _text: string) => {} } }
+const room = { state: 0, methods: { post: () => {} } }
 
 function newSystem() {
   const system = ActorSystem.create(Behaviors.empty, 'test')
