@@ -166,6 +166,20 @@ export const persistenceMutants: readonly Mutant[] = [
     tests: lmdb,
   },
   {
+    name: "regrouped record: in LMDB a removal counts on from its group's generation",
+    file: at('lmdb-tables'),
+    search: 'Math.max(last.generation, generation) + 1',
+    replacement: 'last.generation + 1',
+    tests: lmdb,
+  },
+  {
+    name: "regrouped record: in PostgreSQL a load leaves its group's generation behind",
+    file: at('postgres-store'),
+    search: "isAheadOfGroup && loaded.type === 'Loaded'",
+    replacement: "isAheadOfGroup && loaded.type === 'Loaded' && epoch < 0",
+    tests: postgresRows,
+  },
+  {
     name: 'group fence: in LMDB a removal forgets its epoch',
     file: at('lmdb-tables'),
     search: 'Math.max(last.epoch, epoch)',
