@@ -177,7 +177,7 @@ export const persistenceMutants: readonly Mutant[] = [
     file: at('postgres-store'),
     search: "isAheadOfGroup && loaded.type === 'Loaded'",
     replacement: "isAheadOfGroup && loaded.type === 'Loaded' && epoch < 0",
-    tests: postgresRows,
+    tests: postgres,
   },
   {
     name: 'group fence: in LMDB a removal forgets its epoch',
