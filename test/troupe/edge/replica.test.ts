@@ -380,15 +380,21 @@ describe('the connection of an edge client', () => {
     'keeps its reconnect backoff even if a status listener calls connect()',
     { tags: 'long' },
     async () => {
-      await using field = await startField(app)
       const ways = [
         (edge: Edge) => edge.connect(),
         (edge: Edge) => Promise.resolve().then(() => edge.connect()),
         (edge: Edge) => (edge.disconnect(), edge.connect()),
       ]
       const clients = ways.map((reconnect) => ({ reconnect, attempts: 0 }))
-      for (const client of clients) {
-        const edge = await field.client({ token: () => (client.attempts++, 'wrong') })
+      await using field = await startField({
+        ...app,
+        edge: {
+          ...app.edge,
+          authorize: ({ token }) => (clients[Number(token)]!.attempts++, false),
+        },
+      })
+      for (const [index, client] of clients.entries()) {
+        const edge = await field.client({ token: () => `${index}` })
         edge.onStatus(
           (status) => status === 'offline' && client.attempts < 100 && client.reconnect(edge),
         )
