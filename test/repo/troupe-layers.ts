@@ -9,6 +9,7 @@ export const TROUPE_LAYERS: readonly (readonly string[])[] = [
   ['server'],
   ['node'],
   ['actors', 'entity'],
+  ['shape'],
   ['record'],
   ['crash-guard'],
   ['store'],

@@ -62,6 +62,19 @@ export class Timers {
     }
   }
 
+  /** Awaits a call of the store, but rejects after `timeoutMs`, or when the system terminates. */
+  within<T>(timeoutMs: number, call: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const stop = (): void => reject(new Error('the node has stopped'))
+      const cancel = this.after(
+        timeoutMs,
+        () => reject(new Error(`the store did not respond within ${timeoutMs} ms`)),
+        stop,
+      )
+      call.finally(cancel).then(resolve, reject)
+    })
+  }
+
   /** Returns whether background work has used up its time slice. If so, await `yield` and check again. */
   mustYield(): boolean {
     const startedAt = this.elapsed()

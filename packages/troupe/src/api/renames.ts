@@ -43,6 +43,19 @@ export class Renames {
     return this.isEmpty ? value : this.#renamed(value, false)
   }
 
+  /** Calls `use` for each renamed field of each object in `value`, which has the code's names. */
+  visit(
+    value: unknown,
+    use: (object: object, name: string, stored: string, owner: Renames) => void,
+  ): void {
+    if (this.isEmpty) return
+    if (!hasFields(value)) return void withItems(value, (item) => this.at(EACH).visit(item, use))
+    for (const [name, item] of Object.entries(value)) this.at(name).visit(item, use)
+    // A stored name may be the name of another field in the code.
+    for (const [name, stored] of this.declared)
+      if (!this.declared.has(stored)) use(value, name, stored, this)
+  }
+
   #renamed(value: unknown, isToStored: boolean): unknown {
     if (!hasFields(value)) {
       const each = this.inner.get(EACH)
@@ -79,7 +92,7 @@ export class Renames {
 export const NO_RENAMES: Renames = new Renames()
 
 /** Returns a copy of an array, `Set` or `Map` with each item or value changed, and any other value as it is. */
-export function withItems(value: unknown, change: (item: unknown) => unknown): unknown {
+function withItems(value: unknown, change: (item: unknown) => unknown): unknown {
   if (Array.isArray(value)) return value.map((item) => change(item))
   // `instanceof` fails for values of another realm (Jest).
   const kind = Object.prototype.toString.call(value)

@@ -16,6 +16,8 @@ import { BLOCKED, Watchdog, type Watched } from './watchdog.ts'
 
 export interface GuardOptions {
   readonly name: string
+  /** Undefined before the join. */
+  readonly cluster?: Pick<Cluster, 'isFenced'> | undefined
   /** The `store` option of `start`. */
   readonly store: string | object
   /** The coordination records. Undefined for a custom store, which disables the guard. */
@@ -24,20 +26,20 @@ export interface GuardOptions {
 
 export function startGuard(
   app: App,
-  cluster: Cluster,
-  { name, store, records }: GuardOptions,
+  system: ActorSystem,
+  { name, cluster, store, records }: GuardOptions,
 ): CrashGuard {
   if (typeof store !== 'string' || records === undefined) return NO_GUARD
   if (definitionsOf(app).size === 0) return NO_GUARD
-  const settings = { name, uid: cluster.self.uid, store: isPostgres(store) ? store : records.place }
+  const settings = { name, uid: system.uid, store: isPostgres(store) ? store : records.place }
   let watchdog: Watchdog
   try {
     watchdog = Watchdog.get()
   } catch (error) {
-    warnUnguarded(cluster.system.log, error)
+    warnUnguarded(system.log, error)
     return NO_GUARD
   }
-  return new NodeGuard(cluster, settings, new CulpritList(records), watchdog)
+  return new NodeGuard(system, cluster, settings, new CulpritList(records), watchdog)
 }
 
 /**
@@ -47,20 +49,29 @@ export function startGuard(
 class NodeGuard implements CrashGuard, Watched {
   readonly settings: GuardedNode
   readonly #system: ActorSystem
-  readonly #cluster: Cluster
+  readonly #cluster: GuardOptions['cluster']
   readonly #list: CulpritList
   readonly #watchdog: Watchdog
   readonly #timers: Timers
   readonly #number: number
   readonly #open = new OpenIncidents()
   readonly #blames = sharedReads(async () =>
-    blamesFor(await this.#limited(this.#list.read()), this.settings.uid, this.#timers.now()),
+    blamesFor(
+      await this.#timers.within(STORE_TIMEOUT_MS, this.#list.read()),
+      this.settings.uid,
+      this.#timers.now(),
+    ),
   )
   #isWithdrawing = false
   #hasReportedInspector = false
 
-  constructor(cluster: Cluster, settings: GuardedNode, list: CulpritList, watchdog: Watchdog) {
-    const { system } = cluster
+  constructor(
+    system: ActorSystem,
+    cluster: GuardOptions['cluster'],
+    settings: GuardedNode,
+    list: CulpritList,
+    watchdog: Watchdog,
+  ) {
     this.settings = settings
     this.#system = system
     this.#cluster = cluster
@@ -104,13 +115,14 @@ class NodeGuard implements CrashGuard, Watched {
   heartbeat(): void {
     if (this.#isWithdrawing || this.#open.isEmpty) return
     const survived = this.#open.survived(this.#timers.elapsed(), {
-      isFenced: this.#cluster.isFenced,
+      isFenced: this.#cluster?.isFenced === true,
       isStopping: this.#system.coordinatedShutdown.reason !== undefined,
     })
     if (survived === undefined) return
     this.#isWithdrawing = true
     const { label, at } = survived
-    void this.#limited(this.#list.withdraw({ key: keyOf(label), at }))
+    void this.#timers
+      .within(STORE_TIMEOUT_MS, this.#list.withdraw({ key: keyOf(label), at }))
       .then(() => this.#open.withdrawn(survived))
       // Ignore failures: the next heartbeat retries, and store outages are reported elsewhere.
       .catch(() => {})
@@ -128,17 +140,6 @@ class NodeGuard implements CrashGuard, Watched {
 
   failed(error: unknown): void {
     warnUnguarded(this.#system.log, error)
-  }
-
-  #limited<T>(call: Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const cancel = this.#timers.after(
-        STORE_TIMEOUT_MS,
-        () => reject(new Error(`the store did not respond within ${STORE_TIMEOUT_MS} ms`)),
-        () => reject(new Error('the node has stopped')),
-      )
-      call.finally(cancel).then(resolve, reject)
-    })
   }
 }
 

@@ -9,6 +9,8 @@ export const OWN_PREFIX = '$troupe|'
 export interface OwnRecord {
   /** The stored text. Undefined if the record was never written. */
   readonly text: string | undefined
+  /** Rises with each write. */
+  readonly revision: number
   /** Stores `text`, unless another node has written since the load. Resolves with whether `text` is stored. */
   replace(text: string): Promise<boolean>
 }
@@ -25,6 +27,7 @@ export async function loadOwnRecord(
   const known = loaded.state && Buffer.from(loaded.state.bytes).toString()
   return {
     text: known,
+    revision: loaded.revision,
     async replace(text) {
       if (text === known) return true
       const state = { bytes: Buffer.from(text), version }

@@ -42,6 +42,8 @@ export interface Backend {
   /** Replaces all network delays. The link between two nodes gets the larger of their delays. */
   delay(msByNode: ReadonlyMap<string, number>): void
   heal(): void
+  /** Returns the roles that a node has when it runs `release`. */
+  rolesOf(name: string, release: Release): readonly string[]
   stop(): Promise<void>
 }
 

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest'
-import { NO_DEFAULTS } from '../../api/defaults.ts'
 import { RowWatch } from './row-watch.ts'
 
 it.each([
@@ -8,7 +7,7 @@ it.each([
 ])('RowWatch keeps few of 1,000 unchanged rows of %i characters', (length, most) => {
   const watch = new RowWatch()
   const text = JSON.stringify({ note: 'x'.repeat(length) })
-  const rows = Array.from({ length: 1_000 }, (_, i) => watch.lend(`${i}`, text, NO_DEFAULTS))
+  const rows = Array.from({ length: 1_000 }, (_, i) => watch.lend(`${i}`, text, undefined))
 
   // A change shows whether the row is still kept.
   const kept = (rows as { note: string }[]).filter((row) => {

@@ -42,7 +42,7 @@ export interface DataSamples {
 
 /** Reads sample rows from the store while calls continue, so the rows may slightly lag the state. */
 export async function readSamples(entity: StoredEntity): Promise<DataSamples> {
-  const { definition } = entity.owner
+  const { definition, environment } = entity.owner
   const era = entity.record.data?.era
   const names = [...definition.streams]
   const bounds = names.map((name) => entity.record.data?.bounds(name) ?? { trimmed: 0, last: 0 })
@@ -50,8 +50,8 @@ export async function readSamples(entity: StoredEntity): Promise<DataSamples> {
   const hasRows = era !== undefined && limit > 0
   if (hasRows) await entity.durable()
   const collections: CollectionSample[] = []
-  for (const name of definition.collections) {
-    const paths = startingWith(collectionPath(name, ''))
+  for (const [name, { storedName }] of environment.layouts.of(definition).collections) {
+    const paths = startingWith(collectionPath(storedName, ''))
     const range = { ...inEra(era ?? '', paths), limit: limit + 1, bytesMax: READ_BYTES }
     const page = hasRows ? await entity.firstRows(range, range.limit, range.bytesMax) : []
     const rows = page.slice(0, limit).map(({ key, bytes }) => ({
