@@ -63,6 +63,9 @@ afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
 it('troupe init creates a project whose tests and type check pass', async () => {
   expect(await succeed(shop, ['npm', 'test'])).toContain('1 passed | 1 skipped')
+  expect(readFileSync(join(shop, 'troupe.types.json'), 'utf8')).toContain(
+    'order/collections/notes.text',
+  )
   expect(await succeed(shop, ['npm', 'run', 'test:steady'])).toContain('2 passed')
   const cache = join(shop, 'node_modules/.cache/node')
   expect(readdirSync(cache, { recursive: true }).length).toBeGreaterThan(500)

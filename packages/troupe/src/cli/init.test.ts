@@ -44,6 +44,20 @@ it.each<[Record<string, string>, string, string[]]>([
   },
 )
 
+it('init makes npm test run troupe types, which writes the first troupe.types.json', () => {
+  const { root } = initAmong({})
+  const read = (file: string) => readFileSync(join(root, file), 'utf8')
+  expect(JSON.parse(read('package.json')).scripts.test).toMatch(/^troupe types && vitest run/)
+  expect(existsSync(join(root, 'troupe.types.json'))).toBe(false)
+  for (const guide of ['README.md', 'AGENTS.md']) expect(read(guide)).toContain('troupe.types.json')
+})
+
+it('init lists troupe types among the next steps of an existing project', () => {
+  expect(initAmong({ 'package.json': '{}' }).output).toContain(
+    '  npx troupe types\n  npx vitest run',
+  )
+})
+
 it('init sets up a new project for pnpm when it is run through pnpm', () => {
   const { output, settings } = initAmong({}, { agent: 'pnpm/12.0.0 npm/?' })
   expect(output).toContain('  pnpm install')
