@@ -110,10 +110,9 @@ describe('a new index', () => {
 
   it.each([
     [undefined, /is undefined.*under defaults$/],
-    [NaN, /is NaN.*under defaults$/],
     [null, /or a Temporal.Instant$/],
   ])(
-    'rejects an invalid key part with INVALID_KEY, and suggests the `defaults` option only for undefined or NaN (key part: %s)',
+    'rejects an invalid key part with INVALID_KEY, and suggests the `defaults` option only for undefined (key part: %s)',
     async (part, message) => {
       await using t = await testApp(indexed, { nodes: 1 })
       await expect(t.client.item('a').set(part as number)).rejects.toMatchObject({

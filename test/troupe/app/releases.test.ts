@@ -1,4 +1,4 @@
-import { defineApp, entity } from 'troupe'
+import { defineApp, entity, type Self } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
@@ -178,33 +178,27 @@ describe("an entity's field defaults (the defaults and rowDefaults options)", ()
 it('after a rollback, find() still returns an entity whose state has a newer version, but reading that state throws', async () => {
   await using t = await withBoards()
   await (await t.deploy(second({ version: 2, indexVersion: 1 }))).board('a').join('bob')
+  // A lower version starts only if no node runs the higher one.
+  for (const node of t.nodes) await node.leave()
   await t.deploy(v1)
   const [a, b] = await all(t.client.board.find('byTitle'))
   expect([a?.id, b?.state]).toEqual(['a', { title: 'b' }])
   expect(() => a?.state).toThrow('board|a is stored in version 2')
 })
 
-it('a node warns once per undeclared entity type that it finds in the store, and once per field that it cannot fill', async () => {
+it('a node warns once per field that it cannot fill, which fails a test', async () => {
   const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
-  const typeOf = (name: string, state: object = {}, options: object = {}) =>
-    entity(name, {
-      ...options,
-      state,
-      methods: {
-        save: (self) => void (self.state = { ...self.state }),
-        erase: (self) => self.delete(),
-      },
-    })
-  const entities = { a: typeOf('a'), ab: typeOf('ab'), gone: typeOf('gone'), z: typeOf('z') }
-  await using t = await testApp(defineApp({ name: 'app', entities }), { nodes: 1, strict: false })
-  for (const type of Object.values(t.client)) for (const id of ['1', '2']) await type(id).save()
-  for (const id of ['1', '2']) await t.client.gone(id).erase()
-  const a = typeOf('a', { count: 0, optional: undefined }, { version: 2, migrate: () => ({}) })
-  await t.deploy(defineApp({ name: 'app', entities: { a, z: typeOf('renamed') } }))
+  const release = (state: object, options: object = {}) => {
+    const methods = { save: (self: Self<object>) => void (self.state = { ...self.state, n: 1 }) }
+    return defineApp({ name: 'app', entities: { a: entity('a', { ...options, state, methods }) } })
+  }
+  await using t = await testApp(release({}), { nodes: 1, strict: false })
+  for (const id of ['1', '2']) await t.client.a(id).save()
+  // The function handles the initial state, so the start is not refused.
+  const migrate = (old: object) => ('n' in old ? {} : { count: 0 })
+  await t.deploy(release({ count: 0, optional: undefined }, { version: 2, migrate }))
   for (const id of ['1', '2', 'new']) await t.client.a(id).save()
   expect(printed.mock.calls.map(([line]) => JSON.parse(/\{.*/.exec(line)![0]))).toEqual([
-    { entity: 'ab', id: '1' },
-    { entity: 'z', id: '1' },
     { entity: 'a', id: '1', field: 'count' },
   ])
   expect(t.errors).toMatchObject([{ message: expect.stringContaining('"field":"count"') }])
@@ -330,16 +324,18 @@ describe('a state field added in a later release', () => {
     },
   )
 
-  it('causes one warning per field if migrate returns undefined or NaN for it', async () => {
+  it('causes one warning per field if migrate returns undefined for it for some entities', async () => {
     const { logger } = complaints()
     const warn = vi.spyOn(logger, 'warn')
-    await using t = await testApp(release({}), { nodes: 1, logger, strict: false })
-    for (const id of ['ann', 'bob']) await t.client.profile(id).set('name', undefined)
+    const first = release({}, { points: 0, name: '' })
+    await using t = await testApp(first, { nodes: 1, logger, strict: false })
+    for (const id of ['ann', 'bob'])
+      for (const field of ['name', 'points']) await t.client.profile(id).set(field, undefined)
     const migrate = ({ points, name, note }: Record<string, number>) => ({
       name,
       note,
       credits: points,
-      wallet: { cents: points! * 100 },
+      wallet: { cents: points },
     })
     await t.deploy(
       release({ version: 2, migrate }, { name: '', note: null, credits: 0, wallet: { cents: 0 } }),

@@ -341,12 +341,12 @@ describe("erasing an entity's expired call results", () => {
     expect(actors()).toBe(before)
   })
 
-  it("logs only one warning, about the unknown type, if the app does not declare the entity's type", async () => {
+  it("logs nothing if the app has retired the entity's type", async () => {
     const { store } = await storeWithResult()
     const { logger, phrases } = complaints()
-    await using t = await testApp(app, { store, nodes: 1, logger })
+    await using t = await testApp({ ...app, retired: ['note'] }, { store, nodes: 1, logger })
     await t.clock.advance('20m')
     await t.clock.advance('1m')
-    expect(phrases).toEqual([expect.stringContaining('a type that the app lacks')])
+    expect(phrases).toEqual([])
   })
 })

@@ -534,7 +534,7 @@ describe("the operator's repair actions for tasks", () => {
   it('list a task as failing while the deployed release does not declare that task', async () => {
     const store = withMethods(memoryStore(), { close: async () => {} })
     await (await running({ store })).stop()
-    const bare = entity('job', { state: [], methods: {} })
+    const bare = entity('job', { state: [], methods: {}, retired: ['main'] })
     const t = await start(bare as never, { store })
     await t.clock.advance('30s')
     expect(await toolsOf(t).list(true)).toMatchObject([

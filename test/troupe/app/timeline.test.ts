@@ -251,6 +251,7 @@ describe('the error list of testApp (t.errors)', () => {
       version: 2,
       migrate: (): number => JSON.parse('{'),
       methods: {},
+      retired: ['refuse'],
     })
     await using t = await testApp(defineApp({ name: 'shop', entities: { order: next } }), {
       store,

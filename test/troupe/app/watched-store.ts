@@ -1,4 +1,5 @@
 import { memoryStore, type Write } from 'troupe/persistence'
+import { OWN_PREFIX } from '../../../packages/troupe/src/store/own-record.ts'
 import type { ProbedStore } from '../../../packages/troupe/src/store/row-probe.ts'
 
 export const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
@@ -35,11 +36,13 @@ export function watchedStore(before: (write: Write) => unknown = () => {}) {
     events: (...args) => inner.events(...args).then(read),
     async load(...args) {
       const loaded = await inner.load(...args)
+      if (args[0].startsWith(OWN_PREFIX)) return loaded
       counts.loads++
       read([loaded.type === 'Loaded' && loaded.state])
       return loaded
     },
     async write(write) {
+      if (write.id.startsWith(OWN_PREFIX)) return inner.write(write)
       counts.writes++
       counts.bytesWritten += sizeOf([write.state, ...write.events, ...(write.rows ?? [])])
       await before(write)

@@ -104,7 +104,8 @@ it.each(['passes on', 'rejects'])(
     await t.client.list('a').set()
     await t.restart()
     expect(await t.client.list('a').get()).toBe(1)
-    expect(await inner.ids({ limit: 10 })).toEqual(['list|a'])
+    const ids = await inner.ids({ limit: 10 })
+    expect(ids.filter((id) => id !== '$troupe|shapes')).toEqual(['list|a'])
   },
 )
 
