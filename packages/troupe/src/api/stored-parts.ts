@@ -80,19 +80,30 @@ export function optionPath(
   return (isShared ? `${kind}/` : '') + (all.join('.') || 'state')
 }
 
+/** Returns whether an entry of `retired` names a field, collection or stream that is declared under its stored name. */
+export function isDeclared(parts: readonly StoredPart[], entry: string): boolean {
+  const { steps, named } = resolved(parts, entry)
+  return named.some(({ kind, name, storedName, sample, renames }) => {
+    const below = kind === 'state' ? steps : steps.slice(1)
+    const has = (value: unknown, names: Renames, [step, ...rest]: readonly string[]): boolean =>
+      step === undefined ||
+      (hasFields(value) &&
+        Object.hasOwn(value, step) &&
+        (rest.length > 0 || names.storedName(step) === step) &&
+        has(value[step], names.at(step), rest))
+    return below.length === 0 ? name === storedName : has(sample, renames, below)
+  })
+}
+
 export function isName(name: unknown): name is string {
   return typeof name === 'string' && /^[a-z][\w-]{0,63}$/i.test(name)
 }
 
 /** Returns why the rename is invalid, or adds it to its part. */
 function addRename(parts: readonly Draft[], key: string, stored: unknown): string | undefined {
-  const [, kind, path = ''] = /^(?:(state|collections|streams)\/)?(.*)$/s.exec(key) ?? []
-  const steps = path.split('.')
-  const named = partsNamed(parts, steps[0] as string).filter(
-    (each) => (kind ?? each.kind) === each.kind,
-  )
+  const { kind, steps, named } = resolved(parts, key)
   if (named.length > 1)
-    return `is ambiguous; write ${named.map((each) => `'${each.kind}/${path}'`).join(' or ')}`
+    return `is ambiguous; write ${named.map((each) => `'${each.kind}/${steps.join('.')}'`).join(' or ')}`
   // The initial state lacks an optional field.
   const part = named[0] ?? ((kind ?? 'state') === 'state' ? parts[0] : undefined)
   if (part === undefined) return `names none of the ${kind}`
@@ -110,6 +121,19 @@ function addRename(parts: readonly Draft[], key: string, stored: unknown): strin
   else if (!isName(stored)) return 'must be the earlier name of the collection'
   else part.storedName = stored
   return undefined
+}
+
+/** Splits a path of the options, and lists the parts that it could mean. */
+function resolved<P extends StoredPart>(
+  parts: readonly P[],
+  key: string,
+): { readonly kind: string | undefined; readonly steps: string[]; readonly named: P[] } {
+  const [, kind, path = ''] = /^(?:(state|collections|streams)\/)?(.*)$/s.exec(key) ?? []
+  const steps = path.split('.')
+  const named = partsNamed(parts, steps[0] as string).filter(
+    (each) => (kind ?? each.kind) === each.kind,
+  )
+  return { kind, steps, named }
 }
 
 /** Lists the parts that a path with this first step could mean. */

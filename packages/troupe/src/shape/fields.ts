@@ -53,17 +53,28 @@ export function fieldsOf(sample: unknown, root: string): Fields {
   )
 }
 
+export interface StartKind {
+  /** Under `troupe dev`, the latest initial values count. */
+  readonly isDev?: boolean
+  /** An old node that restarts, or a rollback, brings back the fields that were given up only when it takes effect. */
+  readonly isRepeat?: boolean
+}
+
 /** Returns the recorded fields after a start with `declared`. A start gives up no field, and changes no kind. */
-export function afterStart(recorded: Fields | undefined, declared: Fields, isDev: boolean): Fields {
+export function afterStart(
+  recorded: Fields | undefined,
+  declared: Fields,
+  { isDev, isRepeat }: StartKind,
+): Fields {
   const fields = new Map(recorded)
   for (const [path, field] of fields)
     if (!declared.has(path) && field.fill === undefined)
       fields.set(path, { ...field, fill: isInBlank(declared, path) ? 'Never' : 'Removed' })
   for (const [path, { kind, value }] of declared) {
     const fill = recorded && (isInBlank(recorded, path) ? 'Never' : 'Added')
-    const field = recorded?.get(path) ?? { kind, fill }
+    const field: Field = recorded?.get(path) ?? { kind, fill }
     const unsettled = (isDev || !field.isSettled) && { value, isSettled: undefined }
-    fields.set(path, { ...field, ...unsettled, isRetired: undefined })
+    fields.set(path, { ...field, ...unsettled, isRetired: isRepeat ? field.isRetired : undefined })
   }
   return fields
 }
@@ -74,7 +85,7 @@ export function afterEffect(
   declared: Fields,
   isFirst: boolean,
 ): Fields {
-  const fields = new Map(afterStart(recorded, declared, false))
+  const fields = new Map(afterStart(recorded, declared, {}))
   for (const [path, field] of fields) {
     const own = declared.get(path)
     if (own !== undefined) {

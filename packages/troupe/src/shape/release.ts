@@ -9,6 +9,7 @@ import { type App, definitionsOf } from '../api/app.ts'
 import type { Definition } from '../api/entity.ts'
 import { type AnyMirror, nameOfMirror } from '../api/mirror.ts'
 import type { Renames } from '../api/renames.ts'
+import { isDeclared } from '../api/stored-parts.ts'
 import { STATE } from '../record/paths.ts'
 import { digest } from '../record/protocol.ts'
 import { decode, encode } from '../values.ts'
@@ -20,13 +21,14 @@ import {
   ancestorIn,
   ANY,
   declaredFields,
+  type Field,
   type Fields,
   fieldsOf,
   fits,
 } from './fields.ts'
 import { type History, rowsKey, stateKey, versionsOf } from './history.ts'
 import { Layout } from './layout.ts'
-import { fieldsAfterMigrate, type Sampled, Trial } from './trial.ts'
+import { fieldsAfterMigrate, type Sampled, tryMigrate } from './trial.ts'
 
 /** Declarations that are compared and recorded together. */
 interface Shape {
@@ -84,12 +86,13 @@ export class Release {
     const questions: Question[] = []
     for (const shape of this.#shapes) {
       const recorded = new Map(shape.tables.keys().flatMap((key) => tables.get(key) ?? []))
-      const own = started.has(shape.digest) || recorded.size === 0 ? [] : shape.compare(recorded)
+      const isRepeat = started.has(shape.digest)
+      const own = isRepeat || recorded.size === 0 ? [] : shape.compare(recorded)
       questions.push(...own)
       // `troupe dev` lets a change pass while no data has the field. It must ask again once some has.
       if (!isDev || own.length === 0) started.add(shape.digest)
       for (const [key, fields] of shape.tables)
-        tables.set(key, afterStart(tables.get(key), fields, isDev))
+        tables.set(key, afterStart(tables.get(key), fields, { isDev, isRepeat }))
     }
     for (const { definition, digest: code } of untried) {
       const layout = new Layout(definition, history)
@@ -98,8 +101,7 @@ export class Release {
         !questions.some(
           (each) => each.path !== undefined && each.type === type && each.name === name,
         )
-      for (const from of layout.earlier.keys())
-        questions.push(...new Trial(layout, history, from, code).run(sample, elapsed).filter(isNew))
+      questions.push(...tryMigrate(layout, history, code, sample, elapsed).filter(isNew))
     }
     for (const { trial } of this.#migrations) started.add(trial)
     return questions
@@ -142,7 +144,11 @@ function addMigratedFields(history: History, definition: Definition): void {
   const fields = earlier
     .slice(Math.max(0, earlier.findLastIndex(hasTakenEffect)))
     .flatMap((from) => [...fieldsAfterMigrate(layout, table(from) as Fields, from)])
-  history.tables.set(stateKey(name, version), new Map([...fields, ...(table(version) ?? [])]))
+  const merged = new Map([...fields, ...(table(version) ?? [])])
+  // The earlier versions may have given up a field, or brought it back, since a canary of this one.
+  for (const [path, { isRetired }] of fields)
+    merged.set(path, { ...(merged.get(path) as Field), isRetired })
+  history.tables.set(stateKey(name, version), merged)
 }
 
 function dataShape(definition: Definition): Shape {
@@ -155,14 +161,23 @@ function dataShape(definition: Definition): Shape {
   return shapeOf(tables, (recorded) => compare(recorded, declared, definition))
 }
 
-function handlersShape({ name: type, methods, reminders, tasks, retired }: Definition): Shape {
+function handlersShape({
+  name: type,
+  methods,
+  reminders,
+  tasks,
+  retired,
+  parts,
+}: Definition): Shape {
   const handlers = Object.entries({ send: methods, reminder: reminders, task: tasks }).flatMap(
     ([kind, table]) => Array.from(table.keys(), (name) => `${kind} ${name}`),
   )
   return namesShape(`${type}/handlers`, handlers, (work) => {
     const name = work.slice(work.indexOf(' ') + 1)
-    const text = `the ${work} is pending, and its handler is gone. Keep ${name} until that work has run. To let it fail until you drop it, add retired: [${quoted(name)}]`
-    return retired.includes(name) ? [] : [{ type, name, text, needs: { work } }]
+    const text = `the ${work} is pending, and its handler is gone. Keep ${name} until that work has run. To let it fail until you drop it, add retired: [${quoted(isDeclared(parts, name) ? work : name)}]`
+    return retired.includes(name) || retired.includes(work)
+      ? []
+      : [{ type, name, text, needs: { work } }]
   })
 }
 

@@ -75,7 +75,10 @@ export function inputOfMigrate(
   stored: StoredState,
   late: Map<string, string | undefined> = new Map(),
 ): unknown {
-  let state = withAddedFields(stored, earlier.get(stored.version) ?? [])
+  let state = withAddedFields(
+    stored,
+    earlier.find(([version]) => version === stored.version)?.[1] ?? [],
+  )
   const addLate = (fill: Fill): string | undefined | false =>
     fill.fill === 'Added' &&
     !fill.isRetired &&

@@ -60,16 +60,19 @@ describe('an added field', () => {
     }
   })
 
-  it('does not keep the mistyped value of a pod that failed', async () => {
-    const store = await storeWith()
-    await using t = await run(release({ due: 0 }), { store })
-    await t.client.wallet('idle').set({ due: 1 })
-    await failInSetup(release({ due: 0, commission: 1500 }), store)
+  it.each([{}, { version: 2, migrate: identity }])(
+    'does not keep the mistyped value of a pod that failed: %j',
+    async (parts) => {
+      const store = await storeWith()
+      await using t = await run(release({ due: 0 }), { store })
+      await t.client.wallet('idle').set({ due: 1 })
+      await failInSetup(release({ due: 0, commission: 1500 }), store)
 
-    await t.deploy(release({ due: 0, commission: 15 }))
+      await t.deploy(release({ due: 0, commission: 15 }, parts))
 
-    expect(await t.client.wallet('idle').get()).toEqual({ due: 1, commission: 15 })
-  })
+      expect(await t.client.wallet('idle').get()).toEqual({ due: 1, commission: 15 })
+    },
+  )
 
   it('keeps the value that defaults has corrected, also once that line is gone', async () => {
     await using t = await run(release({ due: 0 }))
@@ -149,6 +152,19 @@ describe('a field that the code has left out', () => {
     ])
   })
 
+  it('does not return in a row after a failed pod that lacked it, and is no key of that row', async () => {
+    const store = await storeWith()
+    await using t = await run(release({}, { collections: { lines: { cents: 0, coupon: 'W' } } }), {
+      store,
+    })
+    await t.client.wallet('ann').put('lines', { cents: 5 })
+    await failInSetup(release({}, { collections: { lines: { cents: 0 } } }), store)
+
+    await t.restart()
+
+    expect(await t.client.wallet('ann').row('lines')).toStrictEqual({ cents: 5 })
+  })
+
   it('does not return after migrate has dropped it', async () => {
     await using t = await run(release({ orders: 0 }))
     await t.deploy(release({ orders: 0, coupon: 'W' }))
@@ -173,6 +189,17 @@ describe('a removed field', () => {
     { collections: { holds: { cents: 0, fee: 0 } } },
   )
   const second = release({ limits: { day: 100 } }, { collections: { holds: { cents: 0 } } })
+
+  it('is filled before migrate if it returns with a new version', async () => {
+    await using t = await run(release({ n: 0, fee: 15 }))
+    await (await t.deploy(release({ n: 0 }))).wallet('bob').set({ n: 1 })
+
+    await t.deploy(
+      release({ n: 0, fee: 15 }, { accepts: ['fee: number'], version: 2, migrate: identity }),
+    )
+
+    expect(await t.client.wallet('bob').get()).toEqual({ n: 1, fee: 15 })
+  })
 
   it('keeps its stored values', async () => {
     await using t = await run(first)

@@ -152,6 +152,23 @@ describe('a name that was given up', () => {
     expect(await wallet('ann').row('holds')).toBeUndefined()
   })
 
+  it('stays given up after the restart of an old node, and after a failed pod of the next version', async () => {
+    const store = await storeWith()
+    const [first, raised] = [
+      { n: 0, streak: 0 },
+      { version: 2, migrate: (state: Any) => state },
+    ]
+    await using t = await run(release(first), { store })
+    await failInSetup(release(first, raised), store)
+    await t.deploy(release({ n: 0 }))
+    await failInSetup(release(first), store)
+
+    expect(await refusalOf(t, release({ ...first, more: 0 }, raised))).toContain(
+      'streak was given up',
+    )
+    expect(await refusalOf(t, release({ n: 0, more: 0 }, raised))).toBeUndefined()
+  })
+
   it('is refused if it returns in a new version whose migrate passes the old values on', async () => {
     await using t = await run(release({ n: 0, streak: 0 }))
     await t.client.wallet('ann').set({ streak: 9 })
@@ -164,7 +181,7 @@ describe('a name that was given up', () => {
         next((old: Any) => old),
       ),
     ).toContain('streak was given up')
-    await t.deploy(next((old: Any) => ({ ...old, streak: 0 })))
+    await t.deploy(next(({ streak: _, ...rest }: Any) => ({ ...rest, streak: 0 })))
     expect(await t.client.wallet('ann').get()).toEqual({ n: 0, streak: 0 })
   })
 })

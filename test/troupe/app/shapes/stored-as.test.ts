@@ -163,6 +163,8 @@ it.each([
   [{ storedAs: { 'streams/holds.a': 'x' } }, 'names none of the streams'],
   [{ storedAs: { log: 'journal' } }, 'names a stream'],
   [{ storedAs: ['balance'] }, 'storedAs must map'],
+  [{ retired: ['note'] }, 'retired lists note, which the type declares'],
+  [{ retired: ['holds'] }, 'retired lists holds, which the type declares'],
   [{ retired: 'legacy' }, 'retired must list names'],
   [{ retired: ['ref: string'] }, 'a kind belongs in accepts'],
   [{ accepts: ['ref'] }, 'accepts must list fields with their stored kind'],

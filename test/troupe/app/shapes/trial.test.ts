@@ -81,6 +81,23 @@ describe('a wrong migrate', () => {
     },
   )
 
+  it.each([
+    ['two versions', (state: Any) => ({ n: state.missing.n })],
+    [
+      'an old version',
+      (state: Any, from: number) => (from === 1 ? JSON.parse('version 1 is gone') : state),
+    ],
+  ])('is refused if it fails on each entity of %s', async (_name, migrate) => {
+    await using t = await run(release({ n: 0 }))
+    for (const id of 'abc') await t.client.wallet(id).set({ n: 1 })
+    await t.deploy(release({ n: 0 }, { version: 2, migrate: (state: Any) => state }))
+    for (const id of 'def') await t.client.wallet(id).set({ n: 1 })
+
+    expect(await refusalOf(t, release({ n: 0 }, { version: 3, migrate }))).toContain(
+      'for version 1, migrate fails',
+    )
+  })
+
   it('is refused after a pod with the same fields and a right one has failed', async () => {
     const store = await storeWith()
     await using t = await run(release({ cents: 0 }), { store })
