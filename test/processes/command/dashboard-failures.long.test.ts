@@ -200,6 +200,23 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', { timeout: 180_000 
     expect(await isInTimeline('BeforeKill')).toBe(true)
   })
 
+  it('shows the line to add when a reload is refused', async () => {
+    const file = join(folder, 'app.ts')
+    const source = readFileSync(file, 'utf8')
+    const withWallet = (field: string) =>
+      `${source.replace(/entities: \{/, '$& wallet, ').replace('export default', `const wallet = entity('wallet', { state: { ${field}: 0 }, methods: { add: (self) => ++self.state.${field} } })\n$&`)}`
+    writeFileSync(file, withWallet('cents'))
+    await dev.ready()
+    await post('entities/wallet/ann/add')
+
+    writeFileSync(file, withWallet('balance'))
+
+    await shows(/The reload failed[^]*add storedAs: \{ balance: 'cents' \}/)
+    expect(await post('entities/wallet/ann/add')).toBe(2)
+    writeFileSync(file, source)
+    await hides('The reload failed')
+  })
+
   it('shows a failed reload on every page until a good save, and keeps the messages from before the reload', async () => {
     const file = join(folder, 'app.ts')
     const source = readFileSync(file, 'utf8')

@@ -150,10 +150,17 @@ it('a migrate function that has crashed a node makes calls fail with STATE_UNREA
     await node.stop('SIGTERM')
     return text
   }
-  const harmful = 'version: 2, migrate: () => (count(), process.exit(1)),'
+  const harmful =
+    'version: 2, migrate: (state) => (state === 1 ? (count(), process.exit(1)) : state),'
+  const alwaysHarmful = 'version: 2, migrate: () => process.exit(1),'
   await reportOn('')
-  await expect(reportOn(harmful)).rejects.toThrow('fetch failed')
+  // The trial at the start is the first to run it. The next start leaves that entity out.
+  await expect(reportOn(harmful)).rejects.toThrow('no line with node is ready')
+  await expect(reportOn(alwaysHarmful)).rejects.toThrow('no line with node is ready')
 
+  await expect(reportOn(alwaysHarmful)).rejects.toThrow(
+    'in its trial, migrate called process.exit()',
+  )
   expect(await reportOn(harmful)).toMatch(/STATE_UNREADABLE.*migrate .*change that function/)
   expect(runs()).toBe(1)
   expect(await reportOn('version: 2, migrate: (state) => state + 10,')).toContain('12')

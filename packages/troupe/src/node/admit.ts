@@ -16,7 +16,7 @@ import {
   versionsOf,
 } from '../shape/history.ts'
 import type { Release } from '../shape/release.ts'
-import { isWhole, type Sampled } from '../shape/trial.ts'
+import { isWhole, type Sample } from '../shape/trial.ts'
 import { loadOwnRecord, OWN_PREFIX } from '../store/own-record.ts'
 import type { Timers } from '../timers.ts'
 import { mayBeStored, readPendingWork, readSample } from './shape-evidence.ts'
@@ -96,7 +96,7 @@ async function tryToAdmit(
     return undefined
   const record = await loadOwnRecord(store, HISTORY_NAME, HISTORY_FORMAT)
   const [history, questions] = historyIn(record.text)
-  const samples = new Map<string, readonly Sampled[]>()
+  const samples = new Map<string, Sample>()
   for (const definition of release.typesToTry(history))
     samples.set(definition.name, await readSample(store, definition, guard?.() ?? NO_GUARD))
   const asked = release.start(history, { isDev, samples, elapsed: () => timers.elapsed() })
@@ -153,7 +153,7 @@ export async function refuseLowerVersion(
     history !== undefined && versionsOf(history, name).some((each) => each > version)
   for (const definition of release.definitions.values().filter(isLower)) {
     const { name: type, version } = definition
-    const sample = await readSample(store, definition, NO_GUARD)
+    const { entities: sample } = await readSample(store, definition, NO_GUARD)
     const hasNewer = sample.some((each) => (each.version ?? 0) > version)
     if (!hasNewer && isWhole(sample)) continue
     const others = serving.flatMap((versions) =>

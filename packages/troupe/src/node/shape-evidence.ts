@@ -7,7 +7,7 @@ import { inEra, startingWith, textOf } from '../record/data/layout.ts'
 import { isLastPage } from '../record/data/merged-rows.ts'
 import { rootOf, STATE, stepsOf, valueAt } from '../record/paths.ts'
 import { decodeRecordAndState, qualified } from '../record/record.ts'
-import { SAMPLE_BYTES, SAMPLE_MAX, type Sampled, sampled } from '../shape/trial.ts'
+import { SAMPLE_BYTES, SAMPLE_MAX, type Sample, type Sampled, sampled } from '../shape/trial.ts'
 import { decode } from '../values.ts'
 import { DUE_TAG } from '../record/tags.ts'
 import { storedWork } from './work-reader.ts'
@@ -17,7 +17,7 @@ export async function readSample(
   store: PersistenceStore,
   definition: Definition,
   guard: CrashGuard,
-): Promise<Sampled[]> {
+): Promise<Sample> {
   const ids = await store.ids({ tag: definition.name, limit: SAMPLE_MAX })
   const use = async (id: string, state: Stored | undefined): Promise<Sampled> => {
     const execution = migrationOf(definition, id)
@@ -25,7 +25,12 @@ export async function readSample(
     if ((await guard.blame(execution)) !== undefined) return { version: state.version }
     return { ...sampled(id, state), guarded: (code) => guard.run(execution, code) }
   }
-  return await readEach(store, ids, use, SAMPLE_BYTES)
+  const execution = migrationOf(definition, qualified(definition.name, '(made up)'))
+  return {
+    entities: await readEach(store, ids, use, SAMPLE_BYTES),
+    blame: (await guard.blame(execution))?.reason,
+    guarded: (code) => guard.run(execution, code),
+  }
 }
 
 /** Returns `TYPE KIND NAME` for the work that is due first, and for that of the first entities of `types`. */

@@ -28,7 +28,7 @@ import {
 } from './fields.ts'
 import { type History, rowsKey, stateKey, versionsOf } from './history.ts'
 import { Layout } from './layout.ts'
-import { fieldsAfterMigrate, type Sampled, tryMigrate } from './trial.ts'
+import { fieldsAfterMigrate, type Sample, tryMigrate } from './trial.ts'
 
 /** Declarations that are compared and recorded together. */
 interface Shape {
@@ -49,8 +49,8 @@ interface Migration {
 export interface Start {
   /** Whether the node runs under `troupe dev`, where the latest initial values count. */
   readonly isDev: boolean
-  /** The first entities of each type that `typesToTry` lists. */
-  readonly samples: ReadonlyMap<string, readonly Sampled[]>
+  /** The sample of each type that `typesToTry` lists. */
+  readonly samples: ReadonlyMap<string, Sample>
   readonly elapsed: () => number
 }
 
@@ -81,9 +81,19 @@ export class Release {
   /** Adds a start of this release to `history`. Returns what speaks against that start. */
   start(history: History, { isDev, samples, elapsed }: Start): Question[] {
     const { tables, started } = history
-    const untried = this.#untried(history)
-    for (const { definition } of untried) addMigratedFields(history, definition)
     const questions: Question[] = []
+    const untried = this.#untried(history).flatMap(({ definition, digest: code }) => {
+      const { entities = [], guarded = unguarded, blame } = samples.get(definition.name) ?? {}
+      if (blame === undefined) return { definition, code, entities, guarded }
+      questions.push({
+        type: definition.name,
+        name: '',
+        text: `in its trial, migrate ${blame}. Change that function`,
+      })
+      return []
+    })
+    for (const { definition, guarded } of untried)
+      guarded(() => addMigratedFields(history, definition))
     for (const shape of this.#shapes) {
       const recorded = new Map(shape.tables.keys().flatMap((key) => tables.get(key) ?? []))
       const isRepeat = started.has(shape.digest)
@@ -94,14 +104,15 @@ export class Release {
       for (const [key, fields] of shape.tables)
         tables.set(key, afterStart(tables.get(key), fields, { isDev, isRepeat }))
     }
-    for (const { definition, digest: code } of untried) {
+    for (const { definition, code, entities, guarded } of untried) {
       const layout = new Layout(definition, history)
-      const sample = samples.get(definition.name) ?? []
       const isNew = ({ type, name }: Question): boolean =>
         !questions.some(
           (each) => each.path !== undefined && each.type === type && each.name === name,
         )
-      questions.push(...tryMigrate(layout, history, code, sample, elapsed).filter(isNew))
+      questions.push(
+        ...guarded(() => tryMigrate(layout, history, code, entities, elapsed)).filter(isNew),
+      )
     }
     for (const { trial } of this.#migrations) started.add(trial)
     return questions
@@ -242,6 +253,10 @@ function shapeOf(tables: Shape['tables'], compareWith: Shape['compare']): Shape 
     Array.from(fields, ([path, { kind }]) => `${path} ${kind}`).sort(),
   ])
   return { digest: digest(JSON.stringify(lines)), tables, compare: compareWith }
+}
+
+function unguarded<T>(code: () => T): T {
+  return code()
 }
 
 function listed({ declared, inner }: Renames): unknown {

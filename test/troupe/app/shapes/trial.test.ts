@@ -222,6 +222,17 @@ describe('a right migrate', () => {
     },
   )
 
+  it('lets a later release of its version remove a field', async () => {
+    await using t = await run(release({ n: 0, old: 0 }))
+    await t.client.wallet('idle').set({ old: 1 })
+    const raised = { version: 2, migrate: (state: Any) => state }
+    await t.deploy(release({ n: 0, old: 0, extra: 0 }, raised))
+
+    expect(
+      await refusalOf(t, release({ m: 0, extra: 0 }, { ...raised, storedAs: { m: 'n' } })),
+    ).toBeUndefined()
+  })
+
   it('may add a field after an earlier one has dropped another', async () => {
     await using t = await run(release({ cents: 0, legacy: 0 }))
     await t.client.wallet('ann').set({ cents: 5 })
