@@ -264,6 +264,6 @@ const VISIT_MS = 10_000
  * The timeout for indexing one entity in the background. It must outlast a failover. Otherwise, timed-out requests
  * would accumulate in sharding's buffer, and later load too many entities at once.
  */
-const FILL_VISIT_MS = 60_000
+export const FILL_VISIT_MS = 60_000
 const VISITS_MAX = 64
 const PAGE = 1_000
