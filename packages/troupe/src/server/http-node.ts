@@ -20,7 +20,7 @@ import { keepTicksFast } from './fast-ticks.ts'
 
 keepTicksFast()
 
-export interface HttpOptions extends Pick<NodeOptions, 'allocation'> {
+export interface HttpOptions extends Pick<NodeOptions, 'allocation' | 'code'> {
   readonly host: string
   readonly port: number
   readonly access: Access
@@ -71,6 +71,7 @@ export async function serveNode(
       timeline: http.timeline,
       drainMs: http.drainMs,
       allocation: http.allocation,
+      code: http.code,
       loadRefusal: http.loadRefusal,
       onCreated: (created) => void (starting = created),
     })

@@ -47,7 +47,7 @@ export interface Backend {
   stop(): Promise<void>
 }
 
-export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
+export interface Release extends Pick<NodeOptions, 'code' | 'deps' | 'mismatchLog'> {
   readonly app: App
   /**
    * Whether this or an earlier release sets `cluster.roles`. If none does, a node without configured roles gets all the
