@@ -29,6 +29,8 @@ export class Auditor {
   readonly #store: PersistenceStore
   readonly #code: string
   readonly #types: AuditedType[] = []
+  /** When the pause after the last page ends. */
+  #pausesUntil = 0
   /** Receives the changes of members. Its registrations tell the other nodes this node's code and types. */
   readonly #marker: ActorRef<ClusterEvent> | undefined
 
@@ -83,6 +85,11 @@ export class Auditor {
     return timers.isStopped || system.coordinatedShutdown.reason !== undefined
   }
 
+  get #hasCalls(): boolean {
+    const { budget, caller } = this.#environment
+    return budget.waiting.calls > 0 || !caller.isIdle
+  }
+
   async #run(): Promise<void> {
     const { timers } = this.#environment
     while (!this.#isOver) {
@@ -114,8 +121,10 @@ export class Auditor {
     if (!audit.begin(alike, record?.text, timers.elapsed())) return
     const endsAt = timers.elapsed() + TURN_MS
     for (let after; (after = audit.position(timers.elapsed())) !== undefined;) {
-      if (this.#isOver || timers.elapsed() >= endsAt) break
+      await timers.sleep(Math.max(0, this.#pausesUntil - timers.elapsed()))
+      if (this.#isOver) break
       await this.#scan(type, after)
+      if (this.#pausesUntil >= endsAt) break
     }
     if (record && (await this.#optional(record.replace(audit.record)))) audit.saved()
   }
@@ -123,7 +132,7 @@ export class Auditor {
   async #scan(type: AuditedType, after: string): Promise<void> {
     const { persistence, system, timers } = this.#environment
     const { audit, counts, definition, reported } = type
-    const startedAt = timers.elapsed()
+    const [startedAt, hadCalls] = [timers.elapsed(), this.#hasCalls]
     const query = { tag: definition.name, ...(after !== '' && { after }), limit: PAGE }
     const ids = await persistence.ids(query)
     const outcomes = await auditPage(this.#environment, definition, ids)
@@ -137,7 +146,9 @@ export class Auditor {
       if (renewed + skipped > 0)
         system.log.info({ entity: definition.name, renewed, skipped }, 'indexes and tags audited')
     }
-    await timers.sleep(Math.min(PAUSE_FACTOR * (timers.elapsed() - startedAt), PAUSE_MS_MAX))
+    const now = timers.elapsed()
+    const factor = hadCalls || this.#hasCalls ? PAUSE_FACTOR : IDLE_PAUSE_FACTOR
+    this.#pausesUntil = now + Math.min(factor * (now - startedAt), PAUSE_MS_MAX)
   }
 
   async #membersWith(kind: string, name: string): Promise<Set<string>> {
@@ -194,6 +205,7 @@ const LIMITS = { timeoutMs: 10_000 }
 const POLL_MS = 1_000
 const TURN_MS = 5_000
 const PAGE = 256
-/** An audit works for a tenth of the time. A busy node or store makes a page slower, and so the pause longer. */
-const PAUSE_FACTOR = 9
+/** Beside calls, an audit works for a 15th of the time. A busy store makes a page slower, and so the pause longer. */
+const PAUSE_FACTOR = 14
+const IDLE_PAUSE_FACTOR = 2
 const PAUSE_MS_MAX = 30_000
