@@ -55,7 +55,7 @@ async function auditEntity(
   if (stored.state === undefined) return 'Current'
   const [blame, upgrade] = await Promise.all([
     guard.blame(execution),
-    upgraderOf(guard, definition, stored.state, storeId),
+    upgraderOf(environment, definition, stored.state, storeId),
   ])
   if (blame !== undefined) return 'Skipped'
   await timers.pace()
