@@ -115,7 +115,7 @@ describe('a new index', () => {
     'rejects an invalid key part with INVALID_KEY, and suggests the `defaults` option only for undefined (key part: %s)',
     async (part, message) => {
       await using t = await testApp(indexed, { nodes: 1 })
-      await expect(t.client.item('a').set(part as number)).rejects.toMatchObject({
+      await expect(t.client.item('a').set(part as never)).rejects.toMatchObject({
         code: 'INVALID_KEY',
         message: expect.stringMatching(message),
       })

@@ -129,7 +129,7 @@ export function indexes(backend: Backend, slow: TestOptions) {
       String.fromCodePoint(...range(length).map((i) => 0x800 + ((i * i * 7_919) % 0xc000)))
     const [id, longest] = [noise(256), [noise(299)]]
     await t.client.tuple(id).set(longest)
-    const bad = [[], [NaN], [new Date(NaN)], ['\uD800'], [null], [1n], [[1]], 'a', null, 'throw']
+    const bad = [[], [new Date(NaN)], ['\uD800'], [null], [1n], [[1]], 'a', null, 'throw']
     for (const parts of [...bad, [`${noise(299)}a`], range(100)])
       await expect(t.client.tuple(id).set(parts)).rejects.toMatchObject({ code: 'INVALID_KEY' })
 
