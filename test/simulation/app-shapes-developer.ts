@@ -60,7 +60,7 @@ export class Developer {
       for (const field of release.fields) field.home = storedName(field)
       const options = Object.entries(this.#edits(release, random))
       const edits: string[] = []
-      for (const wanted = 1 + random.below(3); edits.length < wanted; ) {
+      for (const wanted = 1 + random.below(3); edits.length < wanted;) {
         const [name, edit] = pick(random, options)!
         if (edit()) edits.push(name)
       }
@@ -75,14 +75,18 @@ export class Developer {
     for (const field of release.fields) {
       const known = this.#known.get(storedName(field))
       const isDeclared =
-        release.accepts.some((each) => each.startsWith(`${pathOf(release, field.id).join('.')}:`)) ||
-        release.steps.some(({ id }) => id === field.id)
+        release.accepts.some((each) =>
+          each.startsWith(`${pathOf(release, field.id).join('.')}:`),
+        ) || release.steps.some(({ id }) => id === field.id)
       const wasDeployed = fieldOf(this.deployed, field.id) !== undefined
       if (known && wasDeployed && !known.kinds.has(field.kind) && !isDeclared)
         throw new Error(`a change of kind was not refused: ${field.name}`)
       const kinds = new Set([...(known?.kinds ?? []), field.kind])
       if (kinds.size > 1) this.#unsettled.add(field.id)
-      const version = Math.max(known?.version ?? 1, isInState(release, field.id) ? release.version : 1)
+      const version = Math.max(
+        known?.version ?? 1,
+        isInState(release, field.id) ? release.version : 1,
+      )
       this.#known.set(storedName(field), { field, kinds, version, isGivenUp: false })
     }
     this.#started.add(shapeOf(release))
@@ -143,7 +147,8 @@ export class Developer {
       this.#count('refused: a change of kind')
       const mayMigrate = isInState(release, field.id) && !this.#isNew(field)
       const hasStep = release.steps.some((each) => each.id === field.id)
-      if (!mayMigrate || hasStep || random.below(3) === 0) return void release.accepts.push(accepted)
+      if (!mayMigrate || hasStep || random.below(3) === 0)
+        return void release.accepts.push(accepted)
       this.#raise(release, random)
       release.steps.push({ version: release.version, id: field.id, kind: field.kind })
     }
@@ -157,7 +162,10 @@ export class Developer {
       return undefined
     const renamed = release.fields.find(({ home }) => home === name)
     if (renamed === undefined)
-      return () => (this.#count('refused: a removal beside an addition'), release.retired.push(path))
+      return () => (
+        this.#count('refused: a removal beside an addition'),
+        release.retired.push(path)
+      )
     const offered = /If it was renamed, add storedAs: \{ '?(.*?)'?: '(.*?)' \}/.exec(line)
     const right = `${pathOf(release, renamed.id).join('.')},${name}`
     if (offered && offered.slice(1).join() !== right)
@@ -190,7 +198,10 @@ export class Developer {
   #edits(release: Release, random: Random): Record<string, () => unknown> {
     const touched = new Set<number>()
     const withField = (fits: (field: Field) => boolean, edit: (field: Field) => unknown) => () => {
-      const field = pick(random, release.fields.filter((each) => !touched.has(each.id) && fits(each)))
+      const field = pick(
+        random,
+        release.fields.filter((each) => !touched.has(each.id) && fits(each)),
+      )
       if (field) void (touched.add(field.id), edit(field))
       return field
     }
@@ -205,7 +216,9 @@ export class Developer {
     const within = ({ id }: Field) =>
       release.fields.filter((each) => chainOf(release, each.id).some((outer) => outer.id === id))
     const isFree = (field: Field) =>
-      within(field).every(({ id }) => id !== INDEXED && !release.steps.some((each) => each.id === id))
+      within(field).every(
+        ({ id }) => id !== INDEXED && !release.steps.some((each) => each.id === id),
+      )
     const mayGo = (field: Field) =>
       isFree(field) &&
       field.kind !== 'stream' &&
@@ -214,7 +227,8 @@ export class Developer {
       const gone = within(field)
       release.fields = release.fields.filter((each) => !gone.includes(each))
     }
-    const isScalar = ({ kind, id }: Field) => (kind === 'number' || kind === 'string') && id !== INDEXED
+    const isScalar = ({ kind, id }: Field) =>
+      (kind === 'number' || kind === 'string') && id !== INDEXED
     const inState = ({ id }: Field) => isInState(release, id)
     const isUnused = (name: string) =>
       !this.#reserved.has(name) && !release.fields.some((each) => each.name === name)
@@ -260,7 +274,10 @@ export class Developer {
       'remove a field of the state': withField((each) => mayGo(each) && inState(each), remove),
       'remove a field of rows': withField((each) => mayGo(each) && isInRow(each), remove),
       'remove a collection': withField((each) => mayGo(each) && each.parent === PARTS, remove),
-      'change an initial value': withField(isScalar, (each) => (each.initial = --this.#last.initial)),
+      'change an initial value': withField(
+        isScalar,
+        (each) => (each.initial = --this.#last.initial),
+      ),
       "change a later field's initial value": withField(
         (each) => isScalar(each) && each.id > FIRST.fields.length,
         (each) => (each.initial = --this.#last.initial),
@@ -280,7 +297,9 @@ export class Developer {
         (each) => each.storedAs !== undefined && isLeaf(each) && isUnused(each.storedAs),
         ({ parent, storedAs }) => add(parent, 'number', storedAs),
       ),
-      'add a field with a given-up name': withGivenUp(({ parent, kind }, name) => add(parent, kind, name)),
+      'add a field with a given-up name': withGivenUp(({ parent, kind }, name) =>
+        add(parent, kind, name),
+      ),
       'rename a field to a given-up name': withGivenUp((old, name) =>
         withField(
           (each) => each.parent === old.parent && each.kind === old.kind,

@@ -91,7 +91,9 @@ export class Model {
     const stored = this.#part(id, part.id)
     const [keys, expected] = [Object.keys(rows).sort(), [...stored.keys()].sort()]
     if (!isDeepStrictEqual(keys, expected))
-      throw new Error(`wrong keys: ${id} has [${keys.join()}] in ${part.name}, not [${expected.join()}]`)
+      throw new Error(
+        `wrong keys: ${id} has [${keys.join()}] in ${part.name}, not [${expected.join()}]`,
+      )
     for (const [key, row] of stored) this.#match(`${id}/${key}`, release, part.id, row, rows[key]!)
   }
 
@@ -106,7 +108,10 @@ export class Model {
           if (operation.deletes.includes(field.id)) cells.set(field.id, 'Deleted')
           else if (!isLeaf(field)) change(field.id)
           else if (operation.sets.includes(field.id))
-            cells.set(field.id, { ...initialOf(release, field), number: writtenBy(operation, field) })
+            cells.set(field.id, {
+              ...initialOf(release, field),
+              number: writtenBy(operation, field),
+            })
       }
       change(part)
       this.#part(id, part).set(key, { version: part === STATE ? release.version : 1, cells })
@@ -123,9 +128,16 @@ export class Model {
   #match(id: string, release: Release, parent: number, stored: Stored, actual: Values) {
     return fieldsIn(release, parent).flatMap((field): [number, Cell][] => {
       const [cell, value] = [stored.cells.get(field.id), actual[field.name]]
-      const place = isInState(release, field.id) ? (parent === STATE ? 'top-level' : 'nested') : 'row'
+      const place = isInState(release, field.id)
+        ? parent === STATE
+          ? 'top-level'
+          : 'nested'
+        : 'row'
       const fail = (expected: unknown[]): never => {
-        const [path, texts] = [pathOf(release, field.id), expected.map((each) => JSON.stringify(each))]
+        const [path, texts] = [
+          pathOf(release, field.id),
+          expected.map((each) => JSON.stringify(each)),
+        ]
         const origin = cell === undefined ? 'filled' : cell === 'Deleted' ? 'deleted' : 'stored'
         throw new Error(
           `wrong value of a ${origin} ${place} field: release ${release.number} reads ${path.join('.')} of ${id} (version ${stored.version}) as ${JSON.stringify(value)}, not ${texts.map(String).join(' or ')}`,
@@ -141,7 +153,8 @@ export class Model {
         migrated(release, field, each),
       )
       const values = allowed.map(({ kind, number }) => valueOf(field, kind, number))
-      const found = allowed[values.findIndex((each) => isDeepStrictEqual(each, value))] ?? fail(values)
+      const found =
+        allowed[values.findIndex((each) => isDeepStrictEqual(each, value))] ?? fail(values)
       if (!cell) this.#count(`read a filled ${place} field`)
       if (!cell && found.number !== field.initial) this.#count('read an earlier initial value')
       if (cell && cell.kind !== found.kind) this.#count('read a converted value')

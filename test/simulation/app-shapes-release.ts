@@ -109,7 +109,9 @@ export function declarationsOf(release: Release) {
   const { version, fields, steps, retired, accepts, flaw } = release
   const samples = (kind: Kind) =>
     Object.fromEntries(
-      fields.flatMap((each) => (each.kind === kind ? [[each.name, sampleOf(release, each.id)]] : [])),
+      fields.flatMap((each) =>
+        each.kind === kind ? [[each.name, sampleOf(release, each.id)]] : [],
+      ),
     )
   const storedAs = fields.flatMap(({ id, name, storedAs: stored = name, item = ITEM }) => {
     const path = pathOf(release, id).join('.')
@@ -265,7 +267,13 @@ const declared: [parent: number, name: string, kind: Kind][] = [
 export const FIRST: Release = {
   number: 1,
   version: 1,
-  fields: declared.map(([parent, name, kind], i) => ({ id: i + 1, parent, name, kind, initial: ~i })),
+  fields: declared.map(([parent, name, kind], i) => ({
+    id: i + 1,
+    parent,
+    name,
+    kind,
+    initial: ~i,
+  })),
   steps: [],
   retired: [],
   accepts: [],

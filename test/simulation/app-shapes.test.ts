@@ -48,6 +48,7 @@ const SITUATIONS = [
   'rollback of a canary',
   'restart of an old node',
   'restart of all nodes',
+  'crash of all nodes',
   'pod that fails in setup',
   'reverted the code',
   'corrected the code',

@@ -1,3 +1,34 @@
+/**
+ * Random histories of an app: a developer edits its fields, and declares a change only when it is refused. Deploys,
+ * canaries, pods that fail in `setup`, rollbacks and restarts run beside calls, and sometimes beside faults.
+ *
+ * | File | Job |
+ * |---|---|
+ * | `app-shapes-release.ts` | Describes a release by its logical fields, and builds its app |
+ * | `app-shapes-developer.ts` | Edits releases, answers refusals, and checks that each has a reason and offers the right line |
+ * | `app-shapes-model.ts` | Checks each value that a method, a query, `find` or a stream shows |
+ *
+ * This file also checks that no rollback or restart within a version is refused, and that a refusal stops no node.
+ *
+ * The histories exclude what no comparison of declarations can notice:
+ *
+ * - An undeclared rename in two releases. It is a removal and an addition, and each is harmless.
+ * - An undeclared rename of a field of array items, or a new one. No sample shows these fields, so `troupe types` checks
+ *   them. The developer declares such a rename at once. For the same reason, no object or row is declared as `{}`.
+ * - A name for another field before it was given up, or in a shape that has started before. The first looks like no
+ *   change, and the second like a rollback.
+ * - Two edits of one field in one release. A refusal finds the successor of a field by its kind.
+ * - A line of `retired` or `accepts` that outlives its release. It would also answer a later question about that name.
+ * - The removal of a field that `migrate` converts or fills. A release whose `migrate` skips that step would store a
+ *   value that its rollback misreads.
+ *
+ * The model is lenient where the outcome depends on timing:
+ *
+ * - Until a field has taken effect, an entity may get its initial value from any release that has served. After a change
+ *   of its kind or its return, that holds permanently.
+ * - A field is certainly given up only if a new shape has replaced the old nodes without faults. Otherwise an old node
+ *   may have started later, and a question about the field has a reason.
+ */
 import type { Random } from '@troupe/actor'
 import type { App } from 'troupe'
 import type { SimulateAppOptions, SimulatedApp, TestNode } from 'troupe/test'
@@ -90,7 +121,7 @@ class Run {
     const target = pick(random, earlier.slice(-3))
     if (roll < 2 && target?.version === current.version) await this.#rollBack(target)
     else if (roll < 2 && target) await this.#lowerVersion(target)
-    else if (roll === 2) await this.#during(() => this.#restartAll())
+    else if (roll === 2) await this.#restartAll()
     else if (roll < 5) await this.#failedPod()
     else if (roll < 8) await this.#canary()
     else await this.#deploy()
@@ -141,7 +172,7 @@ class Run {
     const outcome = await rolling.then(() => 'it has started', String)
     if (!outcome.includes(SETUP_FAILURE)) throw new Error(`a pod did not fail in setup: ${outcome}`)
     this.#isRaising = false
-    await this.#roll(previous)
+    await this.#during(() => this.#roll(previous), true)
     this.#developer.start(previous)
     this.#chooseHead(release, previous)
   }
@@ -163,8 +194,10 @@ class Run {
   }
 
   async #restartAll(): Promise<void> {
-    this.#note('restart of all nodes')
-    await this.#t.deploy(this.#appOf(this.#developer.deployed))
+    const isCrash = this.#random.below(2) === 0
+    this.#note(isCrash ? 'crash of all nodes' : 'restart of all nodes')
+    if (isCrash) await this.#t.restart()
+    else await this.#during(() => this.#t.deploy(this.#appOf(this.#developer.deployed)))
   }
 
   /** Drafts a release, and answers its refusals. Resolves when its deploy to `nodes` has begun. */
@@ -206,7 +239,9 @@ class Run {
 
   /** Replaces the nodes that run another release, the oldest first. */
   async #roll(release: Release): Promise<void> {
-    const nodes = this.#byAge().filter((node) => !node.isRunning || releaseOn.get(node.system) !== release)
+    const nodes = this.#byAge().filter(
+      (node) => !node.isRunning || releaseOn.get(node.system) !== release,
+    )
     await this.#t.deploy(this.#appOf(release), { nodes })
   }
 
@@ -229,9 +264,9 @@ class Run {
   }
 
   /** Runs `work` beside calls and reads, and sometimes beside faults. Resolves with true if there were no faults. */
-  async #during(work: () => Promise<unknown>): Promise<boolean> {
+  async #during(work: () => Promise<unknown>, forbidsFaults = false): Promise<boolean> {
     const [t, random] = [this.#t, this.#random]
-    const isCalm = random.below(4) > 0
+    const isCalm = forbidsFaults || random.below(4) > 0
     if (!isCalm) this.#note('faults')
     // The first two entities stay as the first release has stored them, and the others rest most of the time.
     const ids = IDS.slice(2).filter(() => random.below(3) === 0)
@@ -274,7 +309,10 @@ class Run {
 
   /** Reads an entity in one of four ways. Nothing changes that entity meanwhile. */
   async #read(id: string): Promise<void> {
-    const [model, way] = [this.#model, pick(this.#random, ['read', 'query', 'find', 'stream'] as const)!]
+    const [model, way] = [
+      this.#model,
+      pick(this.#random, ['read', 'query', 'find', 'stream'] as const)!,
+    ]
     await this.#retried(async () => {
       if (way === 'read' || way === 'query') {
         const snapshot = await thingsOf(this.#t)(id, { timeout: '20s' })[way]()
@@ -282,16 +320,25 @@ class Run {
         if (way === 'query') return model.checkState(id, release, snapshot.state)
         return model.check(id, release, snapshot)
       }
-      const node = pick(this.#random, this.#t.nodes.filter(({ isRunning }) => isRunning))
+      const node = pick(
+        this.#random,
+        this.#t.nodes.filter(({ isRunning }) => isRunning),
+      )
       if (node === undefined) return
       const release = releaseOn.get(node.system)!
       if (way === 'stream') {
-        const entries = await Array.fromAsync(thingsOf(node).stream(id, STREAM), ({ entry }) => entry)
+        const entries = await Array.fromAsync(
+          thingsOf(node).stream(id, STREAM),
+          ({ entry }) => entry,
+        )
         const stream = release.fields.find(({ kind }) => kind === 'stream')!
         return model.checkPart(id, release, stream, Object.fromEntries(entries.entries()))
       }
-      const found = (await Array.fromAsync(thingsOf(node).find('byValue'))).filter((each) => each.id === id)
-      if (found.length !== Number(model.has(id))) throw new Error(`find has ${id} ${found.length} times`)
+      const found = (await Array.fromAsync(thingsOf(node).find('byValue'))).filter(
+        (each) => each.id === id,
+      )
+      if (found.length !== Number(model.has(id)))
+        throw new Error(`find has ${id} ${found.length} times`)
       if (found[0]) model.checkState(id, release, found[0].state)
     })
     this.#count(`checked by ${way === 'read' ? 'method' : way}`)
