@@ -32,6 +32,7 @@ import { repairMutants } from './repairs.ts'
 import { replicationMutants } from './replication.ts'
 import { reportMutants } from './reports.ts'
 import { routingMutants } from './routing.ts'
+import { shapeMutants } from './shapes.ts'
 import { shardReportMutants } from './shard-reports.ts'
 import { singletonAndShardMutants } from './singletons-and-shards.ts'
 import { storeCopyMutants } from './store-copies.ts'
@@ -77,6 +78,7 @@ export const mutants: readonly Mutant[] = [
   ...replicationMutants,
   ...reportMutants,
   ...routingMutants,
+  ...shapeMutants,
   ...shardReportMutants,
   ...singletonAndShardMutants,
   ...storeCopyMutants,

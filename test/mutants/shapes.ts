@@ -1,0 +1,68 @@
+import type { Mutant } from './mutant.ts'
+
+function mutant(name: string, file: string, search: string, replacement = ''): Mutant {
+  return {
+    name: `shapes: ${name}`,
+    file: `packages/troupe/src/${file}.ts`,
+    search,
+    replacement,
+    tests: ['test/simulation/app-shapes.test'],
+    simulation: 'a changed app keeps its data, or is refused',
+  }
+}
+
+/** Each removes one rule that keeps stored values right when an app's declarations change. */
+export const shapeMutants: readonly Mutant[] = [
+  mutant(
+    'a start gives up the fields that it lacks',
+    'shape/fields',
+    'return fields\n}\n\n/** Returns the recorded fields after `declared` has served',
+    'for (const [path, field] of fields) if (!declared.has(path) && !isInBlank(declared, path)) fields.set(path, { ...field, isRetired: true })\n  return fields\n}\n\n/** Returns the recorded fields after `declared` has served',
+  ),
+  mutant(
+    'a shape takes effect on any member',
+    'node/shape-follower',
+    'each.upNumber > self.upNumber',
+    'each.upNumber !== self.upNumber',
+  ),
+  mutant(
+    'a later initial value replaces a settled one',
+    'shape/fields',
+    '(isKept ? recorded.value : undefined) ?? own.value',
+    'own.value',
+  ),
+  mutant(
+    'a deleted nested field is not listed',
+    'record/absent-fields',
+    "if (typeof first === 'object' && !hasAll(value[name], first)) return false",
+  ),
+  mutant(
+    'a field that a row has left out is filled',
+    'shape/layout',
+    ' && fill.value && UNDEFINED',
+    ' && false',
+  ),
+  mutant(
+    'a field is not filled after the rollback of its removal',
+    'shape/layout',
+    " || fill === 'Removed'",
+  ),
+  mutant(
+    'migrate does not get the fields of the versions between',
+    'shape/upgrade-state',
+    'if (version > stored.version) state',
+    'if (version < 0) state',
+  ),
+  mutant(
+    'a name that was given up returns with its old values',
+    'shape/compare',
+    '      field.isRetired &&\n',
+    '      false &&\n',
+  ),
+  mutant(
+    'a refusal offers one of several possible renames',
+    'shape/compare',
+    'alike.length === 1 && rivals.length === 1',
+    'alike.length >= 1',
+  ),
+]
