@@ -177,7 +177,7 @@ export function appOf(release: Release, failsInSetup = false): App {
     for (const field of fieldsIn(release, id)) {
       const { name } = field
       if (operation.deletes.includes(field.id)) delete object[name]
-      else if (!isLeaf(field)) object[name] && change(object[name] as Values, field.id, operation)
+      else if (!isLeaf(field)) change((object[name] ?? {}) as Values, field.id, operation)
       else if (operation.sets.includes(field.id))
         object[name] = valueOf(field, field.kind, writtenBy(operation, field))
     }

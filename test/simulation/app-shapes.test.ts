@@ -46,6 +46,8 @@ const SITUATIONS = [
   'rollback',
   'promotion of a canary',
   'rollback of a canary',
+  'removal of a canary',
+  'deploy over a failed pod',
   'restart of an old node',
   'restart of all nodes',
   'crash of all nodes',

@@ -53,7 +53,7 @@ import {
 
 export const NAME = 'a changed app keeps its data, or is refused'
 
-const STEPS = 10
+const STEPS = 8
 const IDS = ['t0', 't1', 't2', 't3', 't4', 't5', 't6', 't7']
 const FIRST_APP = appOf(FIRST)
 /** An old node reports a newer state, and a node warns of a deleted field that `migrate` has moved. */
@@ -129,7 +129,9 @@ class Run {
   }
 
   async #deploy(): Promise<void> {
-    const { release, rolling } = await this.#release(this.#byAge())
+    // A node that is down would restart with the release that has failed there, so replace it first.
+    const nodes = this.#byAge().toSorted((a, b) => Number(a.isRunning) - Number(b.isRunning))
+    const { release, rolling } = await this.#release(nodes)
     this.#note('deploy')
     this.#model.serve(release)
     await this.#finish(release, await this.#during(() => rolling))
@@ -144,6 +146,7 @@ class Run {
     this.#model.serve(release)
     const restarted = [oldest!, second!].slice(0, this.#random.below(3))
     const isPromoted = this.#isRaising || this.#random.below(2) === 0
+    const isRemoved = !isPromoted && this.#random.below(2) === 0
     const isCalm = await this.#during(async () => {
       await rolling
       await this.#t.clock.advance('3s')
@@ -153,6 +156,7 @@ class Run {
           if (!this.#isRaising || !/running nodes have version/.test(String(error))) throw error
         })
       }
+      if (isRemoved) return
       this.#note(isPromoted ? 'promotion of a canary' : 'rollback of a canary')
       await this.#roll(isPromoted ? release : previous)
     })
@@ -161,8 +165,12 @@ class Run {
     if (isPromoted) return await this.#finish(release, isOrderly)
     if (isOrderly) this.#model.withdraw(release)
     else this.#developer.mayTakeEffect(release)
-    this.#developer.start(previous)
     this.#chooseHead(release, previous)
+    if (!isRemoved) return this.#developer.start(previous)
+    this.#note('removal of a canary')
+    await youngest!.leave()
+    await this.#t.clock.advance('3s')
+    await this.#deploy()
   }
 
   async #failedPod(): Promise<void> {
@@ -172,9 +180,14 @@ class Run {
     const outcome = await rolling.then(() => 'it has started', String)
     if (!outcome.includes(SETUP_FAILURE)) throw new Error(`a pod did not fail in setup: ${outcome}`)
     this.#isRaising = false
+    this.#chooseHead(release, previous)
+    // A start of the old release declares its fields again, which could hide what the pod has done to the record.
+    if (this.#random.below(2) === 0) {
+      this.#note('deploy over a failed pod')
+      return await this.#deploy()
+    }
     await this.#during(() => this.#roll(previous), true)
     this.#developer.start(previous)
-    this.#chooseHead(release, previous)
   }
 
   async #rollBack(release: Release): Promise<void> {
