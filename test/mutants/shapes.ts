@@ -14,10 +14,16 @@ function mutant(name: string, file: string, search: string, replacement = ''): M
 /** Each removes one rule that keeps stored values right when an app's declarations change. */
 export const shapeMutants: readonly Mutant[] = [
   mutant(
+    'a shape takes effect when it starts',
+    'shape/release',
+    'afterStart(tables.get(key), fields, { isDev, isRepeat })',
+    'afterEffect(tables.get(key), fields, !isRepeat)',
+  ),
+  mutant(
     'a start gives up the fields that it lacks',
     'shape/fields',
-    'return fields\n}\n\n/** Returns the recorded fields after `declared` has served',
-    'for (const [path, field] of fields) if (!declared.has(path) && !isInBlank(declared, path)) fields.set(path, { ...field, isRetired: true })\n  return fields\n}\n\n/** Returns the recorded fields after `declared` has served',
+    "{ ...field, fill: isInBlank(declared, path) ? 'Never' : 'Removed' }",
+    "{ ...field, fill: isInBlank(declared, path) ? 'Never' : 'Removed', isRetired: true }",
   ),
   mutant(
     'a shape takes effect on any member',
@@ -39,8 +45,8 @@ export const shapeMutants: readonly Mutant[] = [
   mutant(
     'a field that a row has left out is filled',
     'shape/layout',
-    ' && fill.value && UNDEFINED',
-    ' && false',
+    'isMarked(fill) && UNDEFINED',
+    'isFilled(fill) && isMarked(fill) && UNDEFINED',
   ),
   mutant(
     'a field is not filled after the rollback of its removal',
