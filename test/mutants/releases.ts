@@ -8,18 +8,12 @@ const APP = { tests: ['test/troupe/app/releases.test'] }
 const BACKFILL = { tests: ['packages/troupe/src/cli/backfill-run.test'] }
 
 const TABLE = [
-  [
-    'a loaded state gets no defaults',
-    'entity/upgrade',
-    'defaults.fill(state)',
-    'state',
-    SIMULATION,
-  ],
+  ['a loaded state gets no defaults', 'shape/upgrade-state', 'defaults.fill(named)', 'named', APP],
   [
     'a deleted field is filled again',
-    'record/absent-fields',
-    '!Object.hasOwn(absent, field)',
-    'field',
+    'shape/upgrade-state',
+    'isNew(fill) && !isAbsent(stored, fill)',
+    'isNew(fill)',
     { tests: ['test/troupe/app/added-fields.test'] },
   ],
   [
@@ -32,7 +26,7 @@ const TABLE = [
   [
     'a row gets no defaults',
     'entity/data/row-watch',
-    'const value = defaults.fill(decode(text))',
+    'const value = read ? read(decode(text)) : decode(text)',
     'const value = decode(text)',
     SIMULATION,
   ],
@@ -50,7 +44,6 @@ const TABLE = [
     'false',
     SIMULATION,
   ],
-  ['a migrated state gets no defaults', 'entity/upgrade', 'defaults.fill(copy)', 'copy', APP],
   ['find fills no defaults', 'entity/indexes/find-reader', 'definition.defaults.fill(', '(', APP],
   [
     'assigning a migrated state stores nothing',
