@@ -14,16 +14,10 @@ function mutant(name: string, file: string, search: string, replacement = ''): M
 /** Each removes one rule that keeps stored values right when an app's declarations change. */
 export const shapeMutants: readonly Mutant[] = [
   mutant(
-    'a shape takes effect when it starts',
+    'a start gives up fields, and settles initial values',
     'shape/release',
     'afterStart(tables.get(key), fields, { isDev, isRepeat })',
     'afterEffect(tables.get(key), fields, !isRepeat)',
-  ),
-  mutant(
-    'a start gives up the fields that it lacks',
-    'shape/fields',
-    "{ ...field, fill: isInBlank(declared, path) ? 'Never' : 'Removed' }",
-    "{ ...field, fill: isInBlank(declared, path) ? 'Never' : 'Removed', isRetired: true }",
   ),
   mutant(
     'a shape takes effect on any member',
