@@ -348,8 +348,8 @@ export const callMutants: readonly Mutant[] = [
   mutant(
     'record: a migration is stored without a change',
     'record/loaded-record',
-    'this.#unmigrated?.state ?? this.#storedState()',
-    'this.#storedState()',
+    'this.#unmigrated?.state ??',
+    '',
   ),
   mutant(
     'record: a write commits later changes',
