@@ -141,7 +141,8 @@ describe.skipIf(programs === undefined)('a changed app on real nodes', { timeout
       const node = await startOn(first, v1)
       await node.client.wallet('ann').add()
       await node.stop()
-      await troupe(v1, ['export', '--store', first, '--out', 'all.jsonl']).ended
+      const exported = await troupe(v1, ['export', '--store', first, '--out', 'all.jsonl']).ended
+      expect(exported.output).toContain('Exported 1 entity ')
       expect(await troupe(v1, ['import', 'all.jsonl', '--store', second]).ended).toMatchObject({
         code: 0,
       })

@@ -3,6 +3,7 @@ import { isPostgres } from '../store-setting.ts'
 import { TroupeError } from '../../errors.ts'
 import { DraftFile, type InputFile, isStoreFile, openInput } from './export-file.ts'
 import { Decoder, Encoder, LineError } from './format.ts'
+import { OWN_PREFIX } from '../own-record.ts'
 import { type Counts, describe, type Item, type Source, type Target } from './items.ts'
 import { rosterOf } from './settings.ts'
 
@@ -41,19 +42,23 @@ export async function exportStore(
       throw new Error('that name is reserved for a file of the store; choose another')
     const draft = (file = new DraftFile(out))
     signal?.addEventListener('abort', () => draft.discard())
-    let [done, total] = [0, 0]
+    let [done, total, own] = [0, 0, 0]
     const encoder: Encoder = new Encoder((bytes) => {
       draft.write(bytes)
       progress('Exporting', encoder.counts, total > 0 ? Math.min(done / total, 1) : undefined)
     }, createdAt)
     const add = (item: Item): void => {
       done++
+      if (isOwnRecord(item)) own++
       encoder.add(item)
     }
     await source.read(add, (items) => (total = items))
     encoder.finish()
     draft.publish()
-    return { place: source.place, counts: encoder.counts }
+    return {
+      place: source.place,
+      counts: { ...encoder.counts, entity: encoder.counts.entity - own },
+    }
   } catch (cause) {
     const message = `cannot export the store (${source.place}) to ${out}: ${reasonOf(cause)}`
     throw new TroupeError('EXPORT_FAILED', message, { cause })
@@ -61,6 +66,11 @@ export async function exportStore(
     file?.discard()
     await source.close()
   }
+}
+
+/** A summary does not count these among the entities. */
+function isOwnRecord(item: Item): boolean {
+  return item.kind === 'entity' && item.id.startsWith(OWN_PREFIX)
 }
 
 /** Imports a file, checking all of it before changing the store. Rejects with IMPORT_FAILED. */
@@ -83,9 +93,11 @@ export async function importStore(
     outcome = 'No node starts on the store until troupe import is run again and succeeds'
     const records = new Map<string, string>()
     const slots: string[] = []
+    let own = 0
     const counts = await read(file, target, (items, soFar, share) => {
       progress('Importing', soFar, share)
       for (const item of items) {
+        if (isOwnRecord(item)) own++
         if (item.kind === 'slot') slots.push(item.slot)
         if (item.kind === 'setting') records.set(item.name, item.value)
       }
@@ -94,7 +106,7 @@ export async function importStore(
     if (slots.length > 0) records.set(...rosterOf(slots))
     progress('Finishing', counts, undefined)
     await target.finish(records)
-    return { place: target.place, counts, slots }
+    return { place: target.place, counts: { ...counts, entity: counts.entity - own }, slots }
   } catch (cause) {
     const message = `cannot import ${path} into the store (${target.place}): ${reasonOf(cause)}. ${outcome}`
     throw new TroupeError('IMPORT_FAILED', message, { cause })
