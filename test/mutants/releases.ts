@@ -26,8 +26,8 @@ const TABLE = [
   [
     'a row gets no defaults',
     'entity/data/row-watch',
-    'const value = read ? read(decode(text)) : decode(text)',
-    'const value = decode(text)',
+    'const value = reader.decode(text)',
+    'const value: unknown = JSON.parse(text)',
     SIMULATION,
   ],
   [

@@ -17,7 +17,7 @@ export const shapeMutants: readonly Mutant[] = [
     'a start gives up fields, and settles initial values',
     'shape/release',
     'afterStart(tables.get(key), fields, { isDev, isRepeat })',
-    'afterEffect(tables.get(key), fields, !isRepeat)',
+    'afterEffect(tables.get(key), fields, shape.digest, !isRepeat)',
   ),
   mutant(
     'a shape takes effect on any member',
@@ -38,13 +38,13 @@ export const shapeMutants: readonly Mutant[] = [
   ),
   mutant(
     'a field that a row has left out is filled',
-    'shape/layout',
-    'isMarked(fill) && UNDEFINED',
-    'isFilled(fill) && isMarked(fill) && UNDEFINED',
+    'shape/row-format',
+    "fill.fill !== 'Never' &&",
+    'isFilled(fill) &&',
   ),
   mutant(
     'a field is not filled after the rollback of its removal',
-    'shape/layout',
+    'shape/fill',
     " || fill === 'Removed'",
   ),
   mutant(

@@ -108,25 +108,27 @@ describe.each(storeKinds(KINDS))(
       )
       expect(await findings(broken, store)).toEqual([
         'TYPE_MISSING note null 1',
-        'FIELD_MISSING order count 29',
         'HANDLER_MISSING order expire 2',
         'HANDLER_MISSING order fail 2',
         'HANDLER_MISSING order ship 2',
-        'INDEX_CHANGED order byCents 3',
         'MIGRATE_FAILS order null 1',
         'ROWS_UNDECLARED order lines 2',
         'ROWS_UNDECLARED order log 2',
+        'START_REFUSED order lines 1',
+        'START_REFUSED order log 1',
       ])
       const renamed = project(
         `state: { cents: 0, credits: 0 }, version: 2, indexVersion: 1, migrate: ({ cents, points }) => ({ cents, credits: points })`,
       )
-      expect(await findings(renamed, store)).toEqual(['FIELD_LOST order credits 30'])
-      const ignored = ['note', 'order.count', 'HANDLER_MISSING', 'log'].flatMap((name) => [
+      expect(await findings(renamed, store)).toEqual([
+        'FIELD_LOST order credits 30',
+        'START_REFUSED order credits 1',
+      ])
+      const ignored = ['note', 'START_REFUSED', 'HANDLER_MISSING', 'log'].flatMap((name) => [
         '--ignore',
         name,
       ])
       expect(await findings(broken, store, '--limit', '1', ...ignored)).toEqual([
-        'INDEX_CHANGED order byCents 1',
         'ROWS_UNDECLARED order lines 1',
       ])
       expect(contentOf(await exported(store))).toEqual(before)
@@ -166,17 +168,18 @@ it(
 )
 
 it(
-  'troupe check warns that a new index can cause FIELD_MISSING or UNKNOWN_INDEX errors during a deploy',
+  'troupe check fails for an index function that throws, and notes a new index and a changed one',
   { timeout: 60_000 },
   async () => {
     const store = newPath()
     await using node = await serve(project(), store)
     await node.client.order('a').add(1)
     const next = project(
-      'state: { cents: 0, notes: [] }, version: 2, indexVersion: 1, migrate: (old) => old, indexes: { byNotes: (state) => [state.notes.length], all: () => [0] }',
+      'state: { cents: 0, notes: [] }, version: 2, indexVersion: 1, migrate: (old) => old, indexes: { byNotes: (state) => [state.note.length], all: () => [0], byCents: (state) => [-state.cents] }',
     )
     const { output } = await troupe(next, ['check', '--store', store]).ended
     expect.soft(output).toMatch(/INDEX_CHANGED order.byNotes.*\n.*FIELD_MISSING/)
+    expect.soft(output).toMatch(/Note on order.byCents.*\n.*an audit renews/)
     expect(output).toMatch(/Note on order.all.*\n.*UNKNOWN_INDEX/)
   },
 )

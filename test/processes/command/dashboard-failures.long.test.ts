@@ -206,14 +206,16 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', { timeout: 180_000 
     const withWallet = (field: string) =>
       `${source.replace(/entities: \{/, '$& wallet, ').replace('export default', `const wallet = entity('wallet', { state: { ${field}: 0 }, methods: { add: (self) => ++self.state.${field} } })\n$&`)}`
     writeFileSync(file, withWallet('cents'))
-    await dev.ready()
+    await expect
+      .poll(async () => (await fetch(`${dev.url}/_troupe/entities/wallet`)).status, PATIENT)
+      .toBe(200)
     await post('entities/wallet/ann/add')
 
     writeFileSync(file, withWallet('balance'))
 
     await shows(/The reload failed[^]*add storedAs: \{ balance: 'cents' \}/)
     expect(await post('entities/wallet/ann/add')).toBe(2)
-    writeFileSync(file, source)
+    writeFileSync(file, source.replace('defineApp({', "$& retired: ['wallet'],"))
     await hides('The reload failed')
   })
 

@@ -76,7 +76,8 @@ describe.skipIf(programs === undefined)('running nodes on PostgreSQL', () => {
     await servers.start('older', PORT)
     await servers.expectAllStop()
     expect(await late).toBe('refused')
-    expect(await sql(servers.url, 'select id from troupe.entities')).toEqual([
+    expect(await sql(servers.url, 'select id from troupe.entities order by id')).toEqual([
+      { id: '$troupe|shapes' },
       { id: 'counter|ada' },
     ])
   })

@@ -16,10 +16,10 @@ import {
   versionsOf,
 } from '../shape/history.ts'
 import type { Release } from '../shape/release.ts'
-import { isWhole, type Sample } from '../shape/trial.ts'
+import { isWhole, type Sample } from '../shape/sample.ts'
 import { loadOwnRecord, OWN_PREFIX } from '../store/own-record.ts'
 import type { Timers } from '../timers.ts'
-import { mayBeStored, readPendingWork, readSample } from './shape-evidence.ts'
+import { hasEntities, mayBeStored, readPendingWork, readSample } from './shape-evidence.ts'
 import { READY_MS } from './start-wait.ts'
 
 export interface AdmitOptions {
@@ -62,13 +62,9 @@ export async function admit(
     } catch (error) {
       if (error instanceof ReleaseRefused) throw error
       reason = reasonOf(error)
-      const listing =
-        isCustom &&
-        timers.within(
-          STORE_MS,
-          Promise.try(() => store.ids({ limit: 1 })),
-        )
-      rejections = listing && (await listing.catch(() => false)) ? rejections + 1 : 0
+      const isRejected =
+        isCustom && (await timers.within(STORE_MS, lacksRecord(store)).catch(() => false))
+      rejections = isRejected ? rejections + 1 : 0
       if (rejections === REJECTIONS_MAX) {
         log.warn(
           { id: OWN_PREFIX + HISTORY_NAME, reason },
@@ -76,7 +72,7 @@ export async function admit(
         )
         return { release, history: undefined }
       }
-      if (rejections === 0) await timers.sleep(RETRY_MS)
+      await timers.sleep(RETRY_MS)
     }
     if (timers.isStopped || timers.elapsed() > deadline)
       throw new TroupeError(
@@ -84,6 +80,11 @@ export async function admit(
         `the release could not be added to the store's record of shapes: ${reason}`,
       )
   }
+}
+
+/** Resolves with true if the store answers, and has no record of shapes. Its id sorts before those of entities. */
+async function lacksRecord(store: PersistenceStore): Promise<boolean> {
+  return !(await store.ids({ limit: 1_000 })).includes(OWN_PREFIX + HISTORY_NAME)
 }
 
 async function tryToAdmit(
@@ -99,7 +100,15 @@ async function tryToAdmit(
   const samples = new Map<string, Sample>()
   for (const definition of release.typesToTry(history))
     samples.set(definition.name, await readSample(store, definition, guard?.() ?? NO_GUARD))
-  const asked = release.start(history, { isDev, samples, elapsed: () => timers.elapsed() })
+  const olderTypes = new Set<string>()
+  for (const type of release.unrecordedTypes(history))
+    if (await hasEntities(store, type)) olderTypes.add(type)
+  const asked = release.start(history, {
+    isDev,
+    samples,
+    olderTypes,
+    elapsed: () => timers.elapsed(),
+  })
   questions.push(...(await withEvidence(store, asked, isDev)))
   if (questions.length > 0 && !isAccepted(questions, accepted, isDev))
     throw refusal(questions, isDev)
@@ -128,7 +137,7 @@ async function withEvidence(
   const pending = types.size > 0 ? await readPendingWork(store, types) : undefined
   const matters = async ({ type, path, needs }: Question): Promise<boolean | undefined> => {
     if (typeof needs === 'object') return pending?.has(`${type} ${needs.work}`)
-    if (needs === 'Entities') return (await store.ids({ tag: type, limit: 1 })).length > 0
+    if (needs === 'Entities') return await hasEntities(store, type)
     // In production, the running nodes may store the field at any time.
     if (!isDev) return true
     return needs !== 'Nodes' && (path === undefined || (await mayBeStored(store, type, path)))
@@ -197,5 +206,5 @@ function digestOf(questions: readonly Question[]): string {
 
 /** The timeout of one pass over the record of shapes, with the reads that it needs. */
 export const STORE_MS = 30_000
-const RETRY_MS = 1_000
+const RETRY_MS = 500
 const REJECTIONS_MAX = 5

@@ -7,10 +7,16 @@ import { inEra, startingWith, textOf } from '../record/data/layout.ts'
 import { isLastPage } from '../record/data/merged-rows.ts'
 import { rootOf, STATE, stepsOf, valueAt } from '../record/paths.ts'
 import { decodeRecordAndState, qualified } from '../record/record.ts'
-import { SAMPLE_BYTES, SAMPLE_MAX, type Sample, type Sampled, sampled } from '../shape/trial.ts'
+import { SAMPLE_BYTES, SAMPLE_MAX, type Sample, type Sampled, sampled } from '../shape/sample.ts'
+import { HISTORY_NAME } from '../shape/history.ts'
+import { OWN_PREFIX } from '../store/own-record.ts'
 import { decode } from '../values.ts'
 import { DUE_TAG } from '../record/tags.ts'
 import { storedWork } from './work-reader.ts'
+
+export async function hasEntities(store: PersistenceStore, type: string): Promise<boolean> {
+  return (await store.ids({ tag: type, limit: 1 })).length > 0
+}
 
 /** Reads a type's first entities. One whose migration has ended a node before is not tried. */
 export async function readSample(
@@ -101,9 +107,16 @@ async function readEach<T>(
   headBytes?: number,
 ): Promise<T[]> {
   const results: T[] = []
+  const peek = async (id: string): Promise<Stored | undefined> =>
+    (await store.peek?.(id, headBytes))?.state
+  // A wrapped store may reject a damaged record. But if it rejects another one too, it is down, and nothing is known.
+  const peekAgain = async (id: string): Promise<Stored | undefined> => {
+    await peek(OWN_PREFIX + HISTORY_NAME)
+    return await peek(id).catch(() => undefined)
+  }
   for (let i = 0; i < ids.length; i += READS_MAX) {
     const read = async (id: string): Promise<T> =>
-      await use(id, (await store.peek?.(id, headBytes).catch(() => {}))?.state)
+      await use(id, await peek(id).catch(() => peekAgain(id)))
     results.push(...(await Promise.all(ids.slice(i, i + READS_MAX).map(read))))
   }
   return results

@@ -21,7 +21,10 @@ export function rootOf(path: string): string {
 
 /** Returns the names below the root. */
 export function stepsOf(path: string): string[] {
-  return path.split('.').slice(1).map(decodeURIComponent)
+  return path
+    .split('.')
+    .slice(1)
+    .map((step) => step.replaceAll('%2E', '.').replaceAll('%25', '%'))
 }
 
 export function valueAt(value: unknown, steps: readonly string[]): unknown {
@@ -37,13 +40,20 @@ export function lacks(value: unknown, steps: readonly string[]): boolean {
   return hasFields(parent) && !Object.hasOwn(parent, steps.at(-1) as string)
 }
 
-/** Lists `sample` and its fields at any depth, each object before its fields. */
+/** Lists `sample` and its fields at any depth, each object before its fields. Leaves out the keys of a dictionary. */
 export function* pathsOf(sample: unknown, path: string): Generator<readonly [string, unknown]> {
   yield [path, sample]
-  const fields = hasFields(sample) ? Object.entries(sample) : []
-  if (path === STATE || fields.length <= FIELDS_MAX)
-    for (const [name, value] of fields) yield* pathsOf(value, childOf(path, name))
+  if (!hasFields(sample) || (path !== STATE && countOf(sample) > FIELDS_MAX)) return
+  for (const [name, value] of Object.entries(sample)) yield* pathsOf(value, childOf(path, name))
 }
 
-/** An inner object or a row with more fields is a dictionary. */
-const FIELDS_MAX = 200
+/** Counts the fields at any depth, up to just above `FIELDS_MAX`. */
+function countOf(value: unknown): number {
+  let count = 0
+  for (const item of hasFields(value) ? Object.values(value) : [])
+    if ((count += 1 + countOf(item)) > FIELDS_MAX) break
+  return count
+}
+
+/** An inner object or a row with more fields, at any depth, is taken for a dictionary. */
+const FIELDS_MAX = 500

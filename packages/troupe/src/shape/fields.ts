@@ -1,7 +1,7 @@
 /** The fields that a release declares, and what the store remembers about those of all releases. Pure. */
 import { hasFields } from '../api/defaults.ts'
 import type { StoredPart } from '../api/stored-parts.ts'
-import { parentOf, pathsOf, STATE, stepsOf } from '../record/paths.ts'
+import { parentOf, pathsOf, STATE } from '../record/paths.ts'
 import { encode } from '../values.ts'
 
 export interface Field {
@@ -13,13 +13,15 @@ export interface Field {
   readonly isListed?: true | undefined
   /**
    * Why stored values may lack the field: it was `Added` later, or a later release has `Removed` it. Both are filled.
-   * With `Never`, the field belongs to what was declared as `{}`, which says nothing about the stored values.
+   * With `Never`, nothing is known about them: the field belongs to what was declared as `{}`, or is older than the record.
    */
   readonly fill?: 'Added' | 'Removed' | 'Never' | undefined
   /** Set once a shape with this field has taken effect. From then on, only the defaults change `value`. */
   readonly isSettled?: true | undefined
   /** Set while the field is given up. Its values are still stored. */
   readonly isRetired?: true | undefined
+  /** The digest of the shape that last gave it up. That shape does so again if a rollback has brought the field back. */
+  readonly retiredBy?: string | undefined
 }
 
 /** Fields by their paths, each object before its fields. Handlers and types are fields too, without a kind. */
@@ -67,22 +69,40 @@ export function afterStart(
   { isDev, isRepeat }: StartKind,
 ): Fields {
   const fields = new Map(recorded)
+  const [isInOwnBlank, isInOldBlank] = [blankTest(declared), blankTest(recorded ?? fields)]
   for (const [path, field] of fields)
     if (!declared.has(path) && field.fill === undefined)
-      fields.set(path, { ...field, fill: isInBlank(declared, path) ? 'Never' : 'Removed' })
+      fields.set(path, { ...field, fill: isInOwnBlank(path) ? 'Never' : 'Removed' })
   for (const [path, { kind, value }] of declared) {
-    const fill = recorded && (isInBlank(recorded, path) ? 'Never' : 'Added')
-    const field: Field = recorded?.get(path) ?? { kind, fill }
+    const field: Field = recorded?.get(path) ?? {
+      kind,
+      fill: recorded && (isInOldBlank(path) ? 'Never' : 'Added'),
+    }
     const unsettled = (isDev || !field.isSettled) && { value, isSettled: undefined }
     fields.set(path, { ...field, ...unsettled, isRetired: isRepeat ? field.isRetired : undefined })
   }
   return fields
 }
 
-/** Returns the recorded fields after `declared` has served on the oldest member. `isFirst` gives the others up. */
+/**
+ * Returns the first recorded fields of a type that already has entities. Those may lack a nested field or a field of a
+ * row because the code has left it out, and only their top-level fields are listed. So the others are never filled.
+ */
+export function withUnknownPast(fields: Fields): Fields {
+  const isListed = (path: string): boolean => (parentOf(path) ?? STATE) === STATE
+  return new Map(
+    Array.from(fields, ([path, field]) => [
+      path,
+      isListed(path) ? field : { ...field, fill: 'Never' },
+    ]),
+  )
+}
+
+/** Returns the recorded fields after the shape `digest` has served on the oldest member. `isFirst` gives the others up. */
 export function afterEffect(
   recorded: Fields | undefined,
   declared: Fields,
+  digest: string,
   isFirst: boolean,
 ): Fields {
   const fields = new Map(afterStart(recorded, declared, {}))
@@ -91,8 +111,10 @@ export function afterEffect(
     if (own !== undefined) {
       const kind = own.kind === ANY ? field.kind : own.kind
       fields.set(path, { ...field, kind, value: fillValue(field, own), isSettled: true })
-    } else if (isFirst && declared.get(ancestorIn(declared, path) ?? path)?.kind !== ANY)
-      fields.set(path, { ...field, isRetired: true })
+    } else if (field.isRetired || !(isFirst || field.retiredBy === digest)) continue
+    // A `null` or `{} as Row` in the place of its object says nothing about the field.
+    else if (declared.get(ancestorIn(declared, path) ?? path)?.kind !== ANY)
+      fields.set(path, { ...field, isRetired: true, retiredBy: digest })
   }
   return fields
 }
@@ -113,13 +135,17 @@ export function ancestorIn(fields: Fields, path: string): string | undefined {
   return parent === undefined || fields.has(parent) ? parent : ancestorIn(fields, parent)
 }
 
-/** Returns whether `path` is within a dictionary, or within a row that has no sample. */
-function isInBlank(fields: Fields, path: string): boolean {
-  const ancestor = ancestorIn(fields, path)
-  if (ancestor === undefined || ancestor === STATE) return false
-  const { kind } = fields.get(ancestor) as Field
-  if (kind !== 'object') return kind === ANY && stepsOf(ancestor).length === 0
-  return !fields.keys().some((each) => parentOf(each) === ancestor)
+/** Returns a test for whether a path is within a dictionary of `fields`, or within a row that has no sample. */
+function blankTest(fields: Fields): (path: string) => boolean {
+  const parents = new Set(fields.keys().map(parentOf))
+  return (path) => {
+    const ancestor = ancestorIn(fields, path)
+    if (ancestor === undefined || ancestor === STATE) return false
+    const { kind } = fields.get(ancestor) as Field
+    return kind === 'object'
+      ? !parents.has(ancestor)
+      : kind === ANY && parentOf(ancestor) === undefined
+  }
 }
 
 function kindOf(value: unknown): string {

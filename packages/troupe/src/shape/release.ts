@@ -7,36 +7,16 @@
  */
 import { type App, definitionsOf } from '../api/app.ts'
 import type { Definition } from '../api/entity.ts'
-import { type AnyMirror, nameOfMirror } from '../api/mirror.ts'
 import type { Renames } from '../api/renames.ts'
-import { isDeclared } from '../api/stored-parts.ts'
-import { STATE } from '../record/paths.ts'
 import { digest } from '../record/protocol.ts'
-import { decode, encode } from '../values.ts'
-import { attempt, madeUp } from './attempt.ts'
-import { compare, type Question, quoted } from './compare.ts'
-import {
-  afterEffect,
-  afterStart,
-  ancestorIn,
-  ANY,
-  declaredFields,
-  type Field,
-  type Fields,
-  fieldsOf,
-  fits,
-} from './fields.ts'
+import type { Question } from './compare.ts'
+import { afterEffect, afterStart, withUnknownPast } from './fields.ts'
 import { type History, rowsKey, stateKey, versionsOf } from './history.ts'
 import { Layout } from './layout.ts'
-import { fieldsAfterMigrate, type Sample, tryMigrate } from './trial.ts'
-
-/** Declarations that are compared and recorded together. */
-interface Shape {
-  readonly digest: string
-  readonly tables: ReadonlyMap<string, Fields>
-  /** Compares the shape with the recorded fields of all its tables. */
-  readonly compare: (recorded: Fields) => readonly Question[]
-}
+import { addMigratedFields } from './migrated-fields.ts'
+import type { Sample } from './sample.ts'
+import { dataShape, handlersShape, mirrorShape, type Shape, typesShape } from './shapes.ts'
+import { tryMigrate } from './trial.ts'
 
 interface Migration {
   readonly definition: Definition
@@ -51,6 +31,8 @@ export interface Start {
   readonly isDev: boolean
   /** The sample of each type that `typesToTry` lists. */
   readonly samples: ReadonlyMap<string, Sample>
+  /** The types that have entities, of those that `unrecordedTypes` lists. */
+  readonly olderTypes?: ReadonlySet<string>
   readonly elapsed: () => number
 }
 
@@ -78,8 +60,12 @@ export class Release {
     return this.#untried(history).map(({ definition }) => definition)
   }
 
+  unrecordedTypes(history: History): string[] {
+    return [...this.definitions.keys()].filter((type) => versionsOf(history, type).length === 0)
+  }
+
   /** Adds a start of this release to `history`. Returns what speaks against that start. */
-  start(history: History, { isDev, samples, elapsed }: Start): Question[] {
+  start(history: History, { isDev, samples, olderTypes = new Set(), elapsed }: Start): Question[] {
     const { tables, started } = history
     const questions: Question[] = []
     const untried = this.#untried(history).flatMap(({ definition, digest: code }) => {
@@ -104,6 +90,9 @@ export class Release {
       for (const [key, fields] of shape.tables)
         tables.set(key, afterStart(tables.get(key), fields, { isDev, isRepeat }))
     }
+    for (const { name, version } of this.definitions.values())
+      for (const key of olderTypes.has(name) ? [stateKey(name, version), rowsKey(name)] : [])
+        tables.set(key, withUnknownPast(tables.get(key) ?? new Map()))
     for (const { definition, code, entities, guarded } of untried) {
       const layout = new Layout(definition, history)
       const isNew = ({ type, name }: Question): boolean =>
@@ -122,7 +111,10 @@ export class Release {
   takeEffect({ tables, effective, drops }: History): void {
     for (const shape of this.#shapes) {
       for (const [key, fields] of shape.tables)
-        tables.set(key, afterEffect(tables.get(key), fields, !effective.has(shape.digest)))
+        tables.set(
+          key,
+          afterEffect(tables.get(key), fields, shape.digest, !effective.has(shape.digest)),
+        )
       effective.add(shape.digest)
     }
     for (const migration of this.#migrations) {
@@ -139,120 +131,6 @@ export class Release {
         versionsOf(history, name).some((each) => each < version),
     )
   }
-}
-
-/**
- * Until a version has taken effect, adds to its recorded fields those that `migrate` brings along from the versions in
- * use. The release is then compared with them like any other.
- */
-function addMigratedFields(history: History, definition: Definition): void {
-  const { name, version } = definition
-  const table = (each: number): Fields | undefined => history.tables.get(stateKey(name, each))
-  const hasTakenEffect = (each: number): boolean => table(each)?.get(STATE)?.isSettled === true
-  if (hasTakenEffect(version)) return
-  const earlier = versionsOf(history, name).filter((each) => each < version)
-  const layout = new Layout(definition, history)
-  const fields = earlier
-    .slice(Math.max(0, earlier.findLastIndex(hasTakenEffect)))
-    .flatMap((from) => [...fieldsAfterMigrate(layout, table(from) as Fields, from)])
-  const merged = new Map([...fields, ...(table(version) ?? [])])
-  // The earlier versions may have given up a field, or brought it back, since a canary of this one.
-  for (const [path, { isRetired }] of fields)
-    merged.set(path, { ...(merged.get(path) as Field), isRetired })
-  history.tables.set(stateKey(name, version), merged)
-}
-
-function dataShape(definition: Definition): Shape {
-  const [state, ...rows] = definition.parts.map((part) => [...declaredFields(part)])
-  const tables = new Map([
-    [stateKey(definition.name, definition.version), new Map(state)],
-    [rowsKey(definition.name), new Map(rows.flat())],
-  ])
-  const declared = new Map([state ?? [], ...rows].flat())
-  return shapeOf(tables, (recorded) => compare(recorded, declared, definition))
-}
-
-function handlersShape({
-  name: type,
-  methods,
-  reminders,
-  tasks,
-  retired,
-  parts,
-}: Definition): Shape {
-  const handlers = Object.entries({ send: methods, reminder: reminders, task: tasks }).flatMap(
-    ([kind, table]) => Array.from(table.keys(), (name) => `${kind} ${name}`),
-  )
-  return namesShape(`${type}/handlers`, handlers, (work) => {
-    const name = work.slice(work.indexOf(' ') + 1)
-    const text = `the ${work} is pending, and its handler is gone. Keep ${name} until that work has run. To let it fail until you drop it, add retired: [${quoted(isDeclared(parts, name) ? work : name)}]`
-    return retired.includes(name) || retired.includes(work)
-      ? []
-      : [{ type, name, text, needs: { work } }]
-  })
-}
-
-/** Nodes with other roles may declare other types. */
-function typesShape(app: App, roles: readonly string[]): Shape {
-  return namesShape(`roles:${roles.toSorted().join()}`, [...definitionsOf(app).keys()], (type) => {
-    const text = `the app lacks this type, and the store has entities of it. To rename it, keep entity('${type}', …) and change its key in entities. To give the entities up, add retired: ['${type}'] to defineApp`
-    return app.retired?.includes(type) ? [] : [{ type, name: '', text, needs: 'Entities' }]
-  })
-}
-
-/** Returns undefined if the mirror has no entry for the initial state, and none for a made-up one. */
-function mirrorShape(
-  { name: type, initialState }: Definition,
-  mirror: AnyMirror,
-): Shape | undefined {
-  const entryOf = (state: unknown): Fields | undefined =>
-    attempt(() => {
-      const entry = mirror.entryOf(state, 'sample')
-      return entry === undefined ? undefined : fieldsOf(decode(encode(entry, 'entry')), STATE)
-    }).value
-  const entry = entryOf(decode(initialState)) ?? entryOf(madeUp(decode(initialState)))
-  if (entry === undefined) return undefined
-  const name = nameOfMirror(mirror)
-  const fields = new Map(Array.from(entry, ([path, { kind }]) => [path, { kind }]))
-  const text = `the entries of mirror ${name} have other fields than before, and each release would read those of the other. Give it a new name: mirror(${quoted(`${name}-2`)}, …)`
-  return shapeOf(new Map([[`mirror:${name}`, fields]]), (recorded) => {
-    const open = new Map([...recorded].filter(([, { isRetired }]) => !isRetired))
-    return isCovered(open, fields) && isCovered(fields, open)
-      ? []
-      : [{ type, name, text, needs: 'Nodes' }]
-  })
-}
-
-/** Returns whether `others` has each of `fields`, or a `null` in the place of its object. */
-function isCovered(fields: Fields, others: Fields): boolean {
-  return fields.entries().every(([path, { kind }]) => {
-    const other = others.get(path)
-    return other
-      ? fits(kind, other.kind)
-      : others.get(ancestorIn(others, path) ?? path)?.kind === ANY
-  })
-}
-
-function namesShape(
-  key: string,
-  names: readonly string[],
-  askAbout: (gone: string) => Question[],
-): Shape {
-  const fields = new Map(names.map((name) => [name, { kind: '' }]))
-  return shapeOf(new Map([[key, fields]]), (recorded) =>
-    [...recorded].flatMap(([name, { isRetired }]) =>
-      isRetired || fields.has(name) ? [] : askAbout(name),
-    ),
-  )
-}
-
-/** The digest leaves out the order of the fields, and their initial values. */
-function shapeOf(tables: Shape['tables'], compareWith: Shape['compare']): Shape {
-  const lines = Array.from(tables, ([key, fields]) => [
-    key,
-    Array.from(fields, ([path, { kind }]) => `${path} ${kind}`).sort(),
-  ])
-  return { digest: digest(JSON.stringify(lines)), tables, compare: compareWith }
 }
 
 function unguarded<T>(code: () => T): T {

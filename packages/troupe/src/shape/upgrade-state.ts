@@ -7,7 +7,8 @@ import { refuseNewNaN } from '../record/nan.ts'
 import { parentOf, STATE } from '../record/paths.ts'
 import type { AbsentFields } from '../record/record.ts'
 import { decode, encode, STATE_BYTES_MAX } from '../values.ts'
-import { type Fill, filled, isFilled, type Layout } from './layout.ts'
+import { type Fill, filled, isFilled } from './fill.ts'
+import type { Layout } from './layout.ts'
 
 /** A stored state, with the `version` and `absent` of its record. */
 export interface StoredState {
@@ -27,6 +28,8 @@ export interface UpgradedState {
   readonly filled: readonly string[]
   /** The paths of the fields that `migrate` made `undefined`, probably by reading a missing field. */
   readonly lost: readonly string[]
+  /** What `migrate` has returned. */
+  readonly migrated?: unknown
 }
 
 /** The stored version must not be newer than the definition's. */
@@ -61,6 +64,7 @@ export function upgradeState(layout: Layout, stored: StoredState): UpgradedState
   const names = hasFields(result.state) ? Object.keys(result.state) : []
   return {
     ...result,
+    migrated: copy,
     filled: names.filter((name) => !Object.hasOwn(copy as object, name)),
     lost: undefinedFields(definition.sample, copy).filter((path) => !cleared.includes(path)),
   }

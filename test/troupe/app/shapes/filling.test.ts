@@ -165,6 +165,43 @@ describe('a field that the code has left out', () => {
     expect(await t.client.wallet('ann').row('lines')).toStrictEqual({ cents: 5 })
   })
 
+  it('is no key of its row for a later release, which rowDefaults fills, while an explicit undefined stays', async () => {
+    const lines = (sample: object, more = {}) =>
+      release({}, { collections: { lines: sample }, ...more })
+    await using t = await run(lines({ cents: 0, quantity: 1, due: 0 }))
+    await t.client.wallet('ann').put('lines', { cents: 5, due: undefined })
+
+    await t.deploy(lines({}))
+    expect(await t.client.wallet('ann').row('lines')).toStrictEqual({ cents: 5, due: undefined })
+    await t.deploy(
+      lines({ cents: 0, quantity: 1, due: 0 }, { rowDefaults: { lines: { quantity: 2 } } }),
+    )
+    expect(await t.client.wallet('ann').row('lines')).toStrictEqual({
+      cents: 5,
+      due: undefined,
+      quantity: 2,
+    })
+  })
+
+  it('does not return in data that is older than the record of shapes', async () => {
+    const store = await storeWith({ ann: { coupons: {} } })
+    await using t = await run(release({ coupons: { WELCOME: 1, SHIP: 1 } }), { store })
+    await failInSetup(release({ coupons: { SHIP: 1 } }), store)
+
+    await t.restart()
+
+    expect(await t.client.wallet('ann').get()).toEqual({ coupons: {} })
+  })
+
+  it('does not return if its name looks like a path', async () => {
+    await using t = await run(release({ '.env.local': 1, '.a.100%': 1 }))
+
+    await t.client.wallet('ann').replace({})
+    await t.restart()
+
+    expect(await t.client.wallet('ann').get()).toEqual({})
+  })
+
   it('does not return after migrate has dropped it', async () => {
     await using t = await run(release({ orders: 0 }))
     await t.deploy(release({ orders: 0, coupon: 'W' }))

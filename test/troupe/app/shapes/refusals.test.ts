@@ -2,7 +2,15 @@ import { entity, mirror } from 'troupe'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 import { complaints, range } from '../watched-store.ts'
-import { type Any, failInSetup, refusalOf, release, run, storeWith } from './releases.ts'
+import {
+  type Any,
+  failInSetup,
+  refusalOf,
+  release,
+  run,
+  storedText,
+  storeWith,
+} from './releases.ts'
 
 describe('a release with an undeclared change', () => {
   const state = { cents: 0, limits: { day: 0 }, note: '' }
@@ -109,6 +117,22 @@ describe('a release with an undeclared change', () => {
     expect(refusal).not.toContain('storedAs: {')
   })
 
+  it('is refused if it renames a field that a canary of its version has stored', async () => {
+    await using t = await run(release({ euros: 0 }), { nodes: 2 })
+    const second = (field: string) =>
+      release(
+        { [field]: 0 },
+        {
+          version: 2,
+          migrate: ({ euros }: Any) => ({ [field]: euros * 100 }),
+          storedAs: { other: `of-${field}` },
+        },
+      )
+    await t.deploy(second('cents'), { nodes: ['b'] })
+
+    expect(await refusalOf(t, second('balance'))).toContain("storedAs: { balance: 'cents' }")
+  })
+
   it('is refused at its start if no node runs', async () => {
     const store = await storeWith()
     await (await run(release({ cents: 0 }), { store })).stop()
@@ -150,6 +174,20 @@ describe('a name that was given up', () => {
     expect(refusal).toContain("To start afresh, add storedAs: { holds: 'holds2' }")
     expect(await wallet('ann').get()).toMatchObject({ streak: 1 })
     expect(await wallet('ann').row('holds')).toBeUndefined()
+  })
+
+  it.each([
+    ['nodes with two roles', { nodes: 4, roles: { api: ['a', 'b'], worker: ['c', 'd'] } }, 0],
+    ['a rollback and a second deploy', {}, 1],
+  ])('is given up after a deploy on %s', async (_name, options, rollbacks) => {
+    const [first, second] = [release({ n: 0, streak: 0 }), release({ n: 0 })]
+    await using t = await run(first, options)
+    for (const app of [second, first, second].slice(0, 1 + 2 * rollbacks)) await t.deploy(app)
+
+    expect(await refusalOf(t, release({ n: 0, streak: 0, email: '' }))).toContain(
+      'streak was given up',
+    )
+    expect(await refusalOf(t, release({ n: 0, email: '' }))).toBeUndefined()
   })
 
   it('stays given up after the restart of an old node, and after a failed pod of the next version', async () => {
@@ -345,6 +383,26 @@ describe('the record of shapes', () => {
 
     expect(await wallet('ann').get()).toEqual({ cents: 5, points: 1 })
     expect(phrases).toContainEqual(expect.stringContaining('rejects the record of shapes'))
+  })
+
+  it('is waited for if a custom store that has it fails for a while', async () => {
+    const store = await storeWith()
+    await (await run(release({ cents: 0 }), { store })).stop()
+    const load = store.load.bind(store)
+    let failures = 12
+    store.load = (id, ...rest) =>
+      id.startsWith('$') && failures-- > 0 ? Promise.reject(new Error('down')) : load(id, ...rest)
+
+    await expect(run(release({ balance: 0 }), { store })).rejects.toThrow('cents is gone')
+  })
+
+  it('takes a large object of the initial state for a dictionary', async () => {
+    const store = await storeWith()
+    const table = (count: number, value: object) =>
+      Object.fromEntries(range(count).map((i) => [i, value]))
+    await using _ = await run(release({ seats: table(50, table(100, { cents: 0 })) }), { store })
+
+    expect(await storedText(store, '$troupe|shapes')).not.toContain('.seats.')
   })
 
   it.each([

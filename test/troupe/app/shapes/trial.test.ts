@@ -32,6 +32,12 @@ describe('a wrong migrate', () => {
     ['always leaves lines undefined', state, ({ cents, limits }) => ({ cents, limits })],
     ["storedAs: { balance: 'cents' }", renamed, (old) => old],
     ['cents is stored as number, and declared as string', { ...state, cents: '' }, (old) => old],
+    [
+      'keeps nothing of cents, and does not return the new field balance',
+      renamed,
+      ({ cents: _, ...rest }) => rest,
+    ],
+    ['keeps nothing of cents', renamed, ({ cents, ...rest }) => ({ ...rest, balanse: cents })],
     ['would hold NaN at cents', state, (old) => ({ ...old, cents: old.euros * 100 })],
     [
       'fails on most stored entities',
@@ -96,6 +102,76 @@ describe('a wrong migrate', () => {
     expect(await refusalOf(t, release({ n: 0 }, { version: 3, migrate }))).toContain(
       'for version 1, migrate fails',
     )
+  })
+
+  it.each([{ cents: 0 }, { cents: 0, coupon: undefined }])(
+    'is refused if it drops an optional field that entities have: %j',
+    async (fields) => {
+      await using t = await run(release(fields))
+      await t.client.wallet('ann').set({ coupon: 'W' })
+      const raised = (migrate: Any) => release(fields, { version: 2, migrate })
+
+      expect(
+        await refusalOf(
+          t,
+          raised(({ cents }: Any) => ({ cents })),
+        ),
+      ).toContain('migrate drops coupon')
+      expect(
+        await refusalOf(
+          t,
+          raised(({ cents, coupon: _ }: Any) => ({ cents })),
+        ),
+      ).toBeUndefined()
+    },
+  )
+
+  it('is not excused by a line of retired', async () => {
+    await using t = await run(release({ euros: 0 }))
+    await t.client.wallet('ann').set({ euros: 1 })
+    const migrate = (old: Any) => ({ ...old, cents: (old.euro ?? 0) * 100 })
+
+    const refusal = await refusalOf(
+      t,
+      release({ cents: 0 }, { version: 2, migrate, retired: ['euros'] }),
+    )
+
+    expect(refusal).toContain('migrate never reads euros')
+  })
+
+  it('is refused if it has lost the step of the version before, or applies it twice', async () => {
+    await using t = await run(release({ price: 0, id: '' }))
+    await t.client.wallet('idle').set({ price: 5 })
+    const step = (old: Any) => ({ price: old.price * 100, id: old.id + Math.random() })
+    await t.deploy(release({ price: 0, id: '' }, { version: 2, migrate: step }))
+    const third = (migrate: Any, accepts: string[] = []) =>
+      release({ price: 0, id: '' }, { version: 3, migrate, accepts })
+    const corrected = (old: Any, from: number) =>
+      from < 2 ? { ...step(old), price: old.price * 10 } : old
+
+    for (const migrate of [(old: Any) => old, step, corrected])
+      expect(await refusalOf(t, third(migrate))).toContain('migrate gives another price')
+    await t.deploy(
+      third((old: Any, from: number) => (from < 2 ? step(old) : old)),
+      { nodes: [] },
+    )
+    await t.deploy(third(corrected, ['price: corrected']))
+    expect(await t.client.wallet('idle').get()).toMatchObject({ price: 50 })
+  })
+
+  it('is refused if the store is down during its trial, until the store is back', async () => {
+    const store = await storeWith({ a: { n: 1 }, b: { n: 2 } })
+    await using t = await run(release({ n: 0 }), { store })
+    const peek = store.peek!.bind(store)
+    let failures = 6
+    store.peek = (...args) => (failures-- > 0 ? Promise.reject(new Error('down')) : peek(...args))
+
+    const refusal = await refusalOf(
+      t,
+      release({ n: 0 }, { version: 2, migrate: (old: Any) => old.m.n }),
+    )
+
+    expect(refusal).toContain('migrate fails on most')
   })
 
   it('is refused after a pod with the same fields and a right one has failed', async () => {
@@ -190,6 +266,14 @@ describe('a right migrate', () => {
       { n: 0, level: 0 },
       (old) => Object.assign(old, { n: old.n * 2, level: 0 }),
       { n: 2, level: 0 },
+    ],
+    [
+      'leaves a converted field behind, beside a new one',
+      { euros: 0 },
+      { euros: 2 },
+      { cents: 0, points: 0 },
+      (old) => ({ ...old, cents: old.euros * 100 }),
+      { euros: 2, cents: 200, points: 0 },
     ],
     ['converts a state without fields', 0, 2, { n: 0 }, (n) => ({ n }), { n: 2 }],
   ])('deploys if it %s', async (_name, before, stored, after, migrate, expected) => {

@@ -1,6 +1,6 @@
 import { objectsIn } from '@troupe/crdt/spi'
 import type { RowReader } from '../../record/data/layout.ts'
-import { decode, encode } from '../../values.ts'
+import { encode } from '../../values.ts'
 
 /**
  * Finds a row that one run has read or set, and then changed in place to no effect. A row is a copy, so the change has
@@ -20,9 +20,9 @@ export class RowWatch {
   #writtenAt: Map<string, number> | undefined
 
   /** Decodes a row for the method, and watches it. */
-  lend(path: string, text: string, read: RowReader): unknown {
-    const value = read ? read(decode(text)) : decode(text)
-    this.#watch(path, value, text, read)
+  lend(path: string, text: string, reader: RowReader): unknown {
+    const value = reader.decode(text)
+    this.#watch(path, value, text, reader)
     return value
   }
 
@@ -30,7 +30,7 @@ export class RowWatch {
   written(path: string, value?: unknown, text?: string): void {
     this.used(value)
     if (this.#rows.length > 0) (this.#writtenAt ??= new Map()).set(path, ++this.#eventCount)
-    if (text !== undefined) this.#watch(path, value, text, undefined)
+    if (text !== undefined) this.#watch(path, value, text)
   }
 
   /** Records that the method has stored or sent `value`. */
@@ -59,7 +59,7 @@ export class RowWatch {
     )?.path
   }
 
-  #watch(path: string, value: unknown, text: string, read: RowReader): void {
+  #watch(path: string, value: unknown, text: string, reader?: RowReader): void {
     if (typeof value !== 'object' || value === null) return
     const newest = this.#isOver(1) ? this.#rows.at(-1) : undefined
     if (newest !== undefined && !this.#hasUnusedChange(newest)) {
@@ -67,7 +67,7 @@ export class RowWatch {
       this.#characters -= newest.text.length
     }
     if (this.#isOver(2)) return
-    this.#rows.push({ path, value, text, read, since: this.#eventCount })
+    this.#rows.push({ path, value, text, reader, since: this.#eventCount })
     this.#characters += text.length
   }
 
@@ -90,19 +90,19 @@ export class RowWatch {
 interface Watched {
   readonly path: string
   readonly value: object
-  /** The row as it is before `read`. */
+  /** The row as it is stored, or as it was set. */
   readonly text: string
-  readonly read: RowReader
+  readonly reader: RowReader | undefined
   /** The last event before the method got or set the row. */
   readonly since: number
 }
 
-function hasChanged({ value, text, read }: Watched): boolean {
+function hasChanged({ value, text, reader }: Watched): boolean {
   try {
     // Most rows are plain JSON without missing fields, and need neither a second decoding nor the slower `encode`.
     if (!text.includes('$type') && JSON.stringify(value) === text) return false
     const now = encode(value, 'row', Infinity)
-    return now !== text && (!read || now !== encode(read(decode(text)), 'row', Infinity))
+    return now !== text && (!reader || now !== encode(reader.decode(text), 'row', Infinity))
   } catch {
     // The row could be encoded before.
     return true

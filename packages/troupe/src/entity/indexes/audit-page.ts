@@ -29,9 +29,11 @@ export async function auditPage(
     peeks.push(persistence.peek(id, SMALL_BYTES).then(ifSmall, () => undefined))
   }
   const small = await Promise.all(peeks)
-  const indexing = indexingOf(definition, '')
+  // A function that ends a node stops the whole audit. With a blame for each entity, each would end another node.
+  const execution = indexingOf(definition, qualified(definition.name, '(audit)'))
+  if ((await environment.guard.blame(execution)) !== undefined) return ids.map(() => 'Failed')
   const audit = (entity: string, peeked: Peeked | undefined): Promise<Outcome> =>
-    auditEntity(environment, definition, { ...indexing, entity }, peeked).catch(() => 'Failed')
+    auditEntity(environment, definition, execution, entity, peeked).catch(() => 'Failed')
   const outcomes = await Promise.all(ids.flatMap((id, i) => (small[i] ? audit(id, small[i]) : [])))
   for (const id of ids.filter((_, i) => !small[i])) outcomes.push(await audit(id, undefined))
   return outcomes
@@ -47,14 +49,14 @@ async function auditEntity(
   environment: Environment,
   definition: Definition,
   execution: Execution,
+  storeId: string,
   peeked: Peeked | undefined,
 ): Promise<Outcome> {
   const { caller, guard, persistence, timers } = environment
-  const storeId = execution.entity
   const stored = peeked ?? (await persistence.peek(storeId))
   if (stored.state === undefined) return 'Current'
   const [blame, upgrade] = await Promise.all([
-    guard.blame(execution),
+    guard.blame({ ...execution, entity: storeId }),
     upgraderOf(environment, definition, stored.state, storeId),
   ])
   if (blame !== undefined) return 'Skipped'
