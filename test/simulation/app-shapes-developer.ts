@@ -128,7 +128,9 @@ export class Developer {
   }
 
   #answerTo(release: Release, line: string, random: Random): (() => void) | undefined {
-    const gone = (/^(\S+) is gone/.exec(line) ?? /migrate never reads (\S+),/.exec(line))?.[1]
+    const gone = (
+      /^(\S+) is gone/.exec(line) ?? /migrate (?:never reads|keeps nothing of) (\S+),/.exec(line)
+    )?.[1]
     if (gone !== undefined) return this.#answerToGone(release, line, gone)
     const path = line.slice(0, line.indexOf(' '))
     const field = release.fields.find(({ id }) => pathOf(release, id).join('.') === path)

@@ -1,7 +1,7 @@
 import { hasFields } from '../api/defaults.ts'
 import type { StoredPart } from '../api/stored-parts.ts'
 import type { RowReader } from '../record/data/layout.ts'
-import { childOf, stepsOf, valueAt } from '../record/paths.ts'
+import { childOf, lacks, stepsOf, valueAt } from '../record/paths.ts'
 import { storedText } from '../record/stored-text.ts'
 import { decode, revived } from '../values.ts'
 import { rootOfPart } from './fields.ts'
@@ -29,15 +29,13 @@ export class RowFormat implements RowReader {
   }
 
   mayChange(text: string): boolean {
-    return !this.#isPlain || text.includes(MARK_END)
+    return !this.#isPlain || hasMarks(text)
   }
 
   decode(text: string): unknown {
     if (!this.mayChange(text)) return decode(text)
     const json: unknown = JSON.parse(text)
-    const marked = text.includes(MARK_END)
-      ? new Set(takeMarks(json, rootOfPart(this.#part)))
-      : undefined
+    const marked = hasMarks(text) ? new Set(takeMarks(json, rootOfPart(this.#part))) : undefined
     const row = filled(
       revived(json, text),
       this.#fills,
@@ -46,26 +44,34 @@ export class RowFormat implements RowReader {
     return this.#part.defaults.fill(this.#part.renames.toCode(row))
   }
 
-  /** Returns the stored form of `row`, which is encoded as `text`. */
-  encode(row: unknown, text: string): string {
+  /**
+   * Returns the stored form of `row`, which is encoded as `text`. It keeps the marks of the stored row `before`, because
+   * another release may have those fields.
+   */
+  encode(row: unknown, text: string, before?: string): string {
     const { renames } = this.#part
     const stored = storedText(renames, text)
-    if (this.#fills.length === 0) return stored
-    const missing: Fill[] = []
-    filled(renames.toStored(row), this.#fills, (fill) => {
-      if (fill.fill !== 'Never' && fill.value !== undefined) missing.push(fill)
-      return undefined
-    })
+    const missing =
+      before === undefined ? [] : [...takeMarks(JSON.parse(before), rootOfPart(this.#part))]
+    if (this.#fills.length > 0)
+      filled(renames.toStored(row), this.#fills, (fill) => {
+        if (fill.fill !== 'Never' && fill.value !== undefined) missing.push(fill.path)
+        return undefined
+      })
     if (missing.length === 0) return stored
     const json: unknown = JSON.parse(stored)
-    for (const { path, name } of missing) {
-      const parent = valueAt(json, stepsOf(path).slice(0, -1))
+    for (const steps of missing.map(stepsOf)) {
+      const parent = valueAt(json, steps.slice(0, -1)) as object
       // The fields of a tagged object are not keys of the JSON.
-      if (hasFields(parent) && !('$type' in parent))
-        Object.defineProperty(parent, name, { value: MARK, enumerable: true })
+      if (lacks(json, steps) && !('$type' in parent))
+        Object.defineProperty(parent, steps.at(-1) as string, { value: MARK, enumerable: true })
     }
     return JSON.stringify(json)
   }
+}
+
+export function hasMarks(text: string): boolean {
+  return text.includes('isAbsent":true}')
 }
 
 /** Deletes the marks in `json`, and lists their paths. */
@@ -81,4 +87,3 @@ function* takeMarks(json: unknown, path: string): Generator<string> {
 
 /** Release 0.13.1 reads this as `undefined`. */
 const MARK = { $type: 'undefined', isAbsent: true }
-const MARK_END = 'isAbsent":true}'

@@ -183,6 +183,25 @@ describe('a field that the code has left out', () => {
     })
   })
 
+  it('does not return in a row that a release without the field has changed', async () => {
+    const first = release({}, { collections: { lines: { cents: 0, coupon: 'W' } } })
+    const add = async (self: Any) => {
+      const row = await self.collection('lines').get('a')
+      self.collection('lines').set('a', { ...row, cents: row.cents + 1 })
+    }
+    await using t = await run(first)
+    await t.client.wallet('ann').put('lines', { cents: 5 })
+    await (
+      await t.deploy(release({}, { collections: { lines: { cents: 0 } }, methods: { add } }))
+    )
+      .wallet('ann')
+      .add()
+
+    await t.deploy(first)
+
+    expect(await t.client.wallet('ann').row('lines')).toStrictEqual({ cents: 6 })
+  })
+
   it('does not return in data that is older than the record of shapes', async () => {
     const store = await storeWith({ ann: { coupons: {} } })
     await using t = await run(release({ coupons: { WELCOME: 1, SHIP: 1 } }), { store })
