@@ -21,6 +21,17 @@ const HARMLESS: readonly Change[] = [
   ['a brand', value('string | number[]'), value('(string & Brand) | (number[] & Brand)')],
   ['a branded object', value('{ a: 1 }'), value('{ a: 1 } & Brand')],
   ['an enum with the same values', value("'open' | 'paid'"), value('Status')],
+  ['a renamed member of a string enum', value('Status'), value('Worded')],
+  ['a member at the end of a numeric enum', value('Step'), value('Appended')],
+  ['a numeric member that is renamed in place', value('Step'), value('InPlace')],
+  ['numbers that become an enum', value('0 | 1 | 2'), value('Step')],
+  ['an enum that becomes numbers', value('Step'), value('0 | 1 | 2')],
+  [
+    'an optional key at the end of an enum',
+    value('Partial<Record<Step, 1>>'),
+    value('Partial<Record<Appended, 1>>'),
+  ],
+  ['keys that become an enum', value('Record<0 | 1 | 2, 1>'), value('Record<Step, 1>')],
   ['a tuple that becomes an array', value('[number, number]'), value('number[]')],
   ['an optional element of a tuple', value('[number]'), value('[number, string?]')],
   ['fields that become a dictionary', value("Record<'a' | 'b', 1>"), value('Record<string, 1>')],
@@ -101,6 +112,44 @@ const HARMFUL: readonly Change[] = [
     value("'open' | 'payed'"),
     value('Status'),
     "v.* may still be 'payed'.",
+  ],
+  [
+    'a member that is inserted into a numeric enum',
+    value('Step'),
+    value('Inserted'),
+    'v.* changes its meaning: 1 was Paid and is now Held; 2 was Sent and is now Paid. Keep the numbers',
+  ],
+  [
+    'a reordered enum in an argument',
+    method('m(_, a: Step) {}'),
+    method('m(_, a: Reordered) {}'),
+    'm(0) changes its meaning',
+  ],
+  [
+    'a reordered enum in a result',
+    method('m: () => 0 as Step'),
+    method('m: () => 0 as Reordered'),
+    'm() changes its meaning',
+  ],
+  [
+    'a reordered enum in rows and entries',
+    'state: {}, collections: { c: {} as { a: Step } }, streams: { s: 0 as Step }',
+    'state: {}, collections: { c: {} as { a: Reordered } }, streams: { s: 0 as Reordered }',
+    'c.a changes its meaning',
+    's changes its meaning',
+  ],
+  [
+    'reordered tags of a union',
+    value('{ k: Step.Paid } | { k: Step.Sent }'),
+    value('{ k: Reordered.Paid } | { k: Reordered.Sent }'),
+    'v.*.k changes its meaning: 1 was Paid',
+    'v.*.k changes its meaning: 2 was Sent',
+  ],
+  [
+    'a member that is inserted into the keys of a Record',
+    value('Partial<Record<Step, 1>>'),
+    value('Partial<Record<Inserted, 1>>'),
+    'v.*.(keys) changes its meaning',
   ],
   ['a removed member', value(`${BANK} | ${CARD}`), value(CARD), 'v.* may still be object#bank.'],
   [
@@ -236,6 +285,12 @@ export interface Line { readonly sku: string; readonly tags: ReadonlySet<string>
 declare const brand: unique symbol
 export type Brand = { [brand]: true }
 export enum Status { Open = 'open', Paid = 'paid' }
+export enum Worded { Open = 'open', Settled = 'paid' }
+export enum Step { New, Paid, Sent }
+export enum Appended { New, Paid, Sent, Lost }
+export enum InPlace { New, Settled, Sent }
+export enum Inserted { New, Held, Paid, Sent }
+export enum Reordered { New, Sent, Paid }
 export interface Tree<T> { item: T; children: Tree<T>[] }
 export interface Renamed { value: 1; children: Renamed[] }
 export type Json = string | null | Json[] | { [key: string]: Json }
@@ -253,6 +308,7 @@ function release(side: 1 | 2): string {
   return `import { defineApp, entity, mirror } from 'troupe'
 import { z } from 'zod'
 import type { Brand, Dense0, Endless, Json, Line, Renamed, Status, Tree } from './model.ts'
+import type { Appended, InPlace, Inserted, Reordered, Step, Worded } from './model.ts'
 ${entities.join('\n')}
 export default defineApp({ name: 'shop', entities: { ${listed.join(', ')} } })`
 }

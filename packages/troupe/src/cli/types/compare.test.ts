@@ -114,6 +114,16 @@ describe('compare', () => {
     ).toEqual([expect.stringContaining('order.a may still be number')])
   })
 
+  it('notices a removed field that returns with other numbers for its enum', () => {
+    expect(
+      problemsOf(
+        [{ 'state.a': '0=New 1=Paid undefined' }],
+        [{}],
+        [{ 'state.a': '0=Paid 1=New undefined' }],
+      ),
+    ).toEqual([expect.stringContaining('order.a changes its meaning')])
+  })
+
   it('requires a value for the new field even if the old one is retired', () => {
     expect(
       problemsOf([{ 'state.a': 'number' }], [{ 'state.b': 'number' }, { retired: ['a'] }]),

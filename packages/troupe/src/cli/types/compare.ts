@@ -167,7 +167,9 @@ function judge(
           ? 'Keep that in its type, or convert the stored values with version and migrate.'
           : 'Keep that in its type until a backfill has converted the stored rows.')
       if (lost.length > 0) report(each.name, `may still be ${lost.join(' or ')}. ${cure}`)
-    } else if (
+    } else if (each.type === 'Renumbered')
+      report(each.name, `changes its meaning: ${each.kinds.join('; ')}. ${ENUM_CURE}`)
+    else if (
       each.type === 'Added' &&
       isMissing(each) &&
       !renamed.has(each) &&
@@ -237,5 +239,6 @@ const CURES: Readonly<Partial<Record<Group, string>>> = {
   results: 'Old nodes and open pages still expect the old form, so return both for one release.',
   mirrors: 'Old and new entries would mix, so give the mirror a new name.',
 }
+const ENUM_CURE = 'Keep the numbers of the enum, and add new members at its end.'
 const HIDDEN_TEXT =
   'has no type that the compiler can see, so it cannot be compared. Remove what hides it, such as any, or the annotation Entity or App.'

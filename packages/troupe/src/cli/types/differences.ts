@@ -5,6 +5,7 @@ import type { StoredPart } from '../../api/stored-parts.ts'
 import {
   fieldPath,
   fieldsOf,
+  KEYS,
   type Member,
   membersAt,
   REMOVED,
@@ -43,7 +44,12 @@ export interface Added extends Located {
   readonly isFilled: boolean
 }
 
-export type Difference = Narrowed | Gone | Added
+/** A number now means another member of its enum. `kinds` describes each such change. */
+export interface Renumbered extends Located {
+  readonly type: 'Renumbered'
+}
+
+export type Difference = Narrowed | Gone | Added | Renumbered
 
 interface Place {
   readonly before: string
@@ -103,6 +109,8 @@ export class Differences {
       const results = fitting.map((each) => this.#containers(member, each, place, outer))
       return results.sort((a, b) => weightOf(a) - weightOf(b))[0] ?? []
     })
+    const moved = renumbered(old, now)
+    if (moved.length > 0) inner.push({ type: 'Renumbered', steps: place.steps, kinds: moved })
     if (lost.length === 0) return inner
     const hasGained = now.some(
       (each) =>
@@ -129,12 +137,15 @@ export class Differences {
       const name = renames.codeName(stored)
       const [before, path] = [fieldPath(from, stored), fieldPath(to, stored)]
       const [wasNamed, isNamed] = [olds.includes(stored), news.includes(stored)]
+      if (stored === KEYS && wasNamed !== isNamed) return []
       // A field may become an entry of a dictionary, and a tuple an array.
       const after = isNamed ? path : fieldPath(to, EACH)
       const steps = [...place.steps, part && now.kind === 'Array' ? EACH : name]
       const isOld = had(stored, REMOVED)
       if (!this.#after.has(after)) {
-        const kinds = membersAt(this.#before, before).map(({ kind }) => kind)
+        const kinds = membersAt(this.#before, before).map((each) =>
+          each.name ? `${each.kind}=${each.name}` : each.kind,
+        )
         const isRecursive = this.#isRecursive(from)
         return [{ type: 'Gone', steps: [...place.steps, stored], kinds, path, isOld, isRecursive }]
       }
@@ -194,6 +205,21 @@ export function baseOf(kind: string): string {
 /** Returns whether old values lack a field that the type requires. */
 export function isMissing({ kinds, isFilled }: Added): boolean {
   return !isFilled && !kinds.includes('undefined') && !kinds.includes('unknown')
+}
+
+/** Describes each number that gets the name of another member. A member may be renamed in place. */
+function renumbered(old: readonly Member[], now: readonly Member[]): string[] {
+  const has = (members: readonly Member[], name?: string): boolean =>
+    name !== undefined && members.some((each) => each.name === name)
+  // The tag of a union shows only a part of its enum, so a rename needs a member that stays.
+  const isSameEnum = old.some(({ name }) => has(now, name))
+  return old.flatMap(({ kind, name }) => {
+    const heirs = now.filter((each) => each.kind === kind && each.name)
+    const heir = heirs[0]?.name
+    if (name === undefined || heir === undefined || has(heirs, name)) return []
+    const isRenamed = isSameEnum && !has(now, name) && !has(old, heir)
+    return isRenamed ? [] : `${kind} was ${name} and is now ${heir}`
+  })
 }
 
 /** Ranks the members of a union. One that takes an old value whole weighs nothing. */

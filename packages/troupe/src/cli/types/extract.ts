@@ -149,6 +149,8 @@ class Extractor {
   #kind(type: Type): string {
     if (type.isStringLiteralType()) return `'${type.value}'`
     if (type.isBigIntLiteralType()) return 'bigint'
+    if (type.isLiteralType() && this.#is(type, 'EnumLiteral'))
+      return `${type.value}=${type.getSymbol()?.name}`
     if (type.isLiteralType()) return String(type.value)
     const primitive = PRIMITIVES.find(([flag]) => this.#is(type, flag))
     if (primitive !== undefined) return primitive[1]
@@ -176,6 +178,12 @@ class Extractor {
         ([, field]) => !this.#is(field, 'Undefined') && field.getCallSignatures().length === 0,
       )
       .sort(([a], [b]) => (a < b ? -1 : 1))
+    const keys = type.isMappedType() ? type.getConstraintType() : undefined
+    if (
+      keys &&
+      this.#members(keys).some((key) => key.isNumberLiteralType() && this.#is(key, 'EnumLiteral'))
+    )
+      named.push([KEYS, keys])
     const isFixed = type.isTupleType() && type.getTarget().elementFlags.length === named.length
     const items = isFixed ? undefined : type.getIndexInfos()[0]?.valueType
     return items ? [...named, [EACH, items]] : named

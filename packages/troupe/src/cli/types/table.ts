@@ -5,9 +5,9 @@ import { TroupeError } from '../../errors.ts'
 /**
  * The kinds of value at each path, and its marks. A path is a root and its steps, as in `order/state.lines.*.count`.
  *
- * A kind is a literal (`'paid'`, `3`), a name (`string`, `Date`), or a container: `object`, `Array`, `Set` or `Map`. The
- * fields of a container are below its path. Those of `object#card`, one of several in a union, are below `PATH#card`.
- * Those of `object@OTHER`, a repeated or recursive type, are below `OTHER`.
+ * A kind is a literal (`'paid'`, `3`), a member of a numeric enum (`3=Paid`), a name (`string`, `Date`), or a container:
+ * `object`, `Array`, `Set` or `Map`. The fields of a container are below its path. Those of `object#card`, one of several
+ * in a union, are below `PATH#card`. Those of `object@OTHER`, a repeated or recursive type, are below `OTHER`.
  */
 export type Table = ReadonlyMap<string, readonly string[]>
 
@@ -17,19 +17,23 @@ export const SAMPLED = '(sampled)'
 export const REMOVED = '(removed)'
 /** Marks a root whose type the compiler does not know. */
 export const HIDDEN = '(hidden)'
-/** The step to the keys of a `Map`. */
+/** The step to the keys of a `Map`, or of a `Record` over a numeric enum. */
 export const KEYS = '(keys)'
 
 export interface Member {
   readonly kind: string
   /** The path below which the fields of a container are. */
   readonly home?: string
+  /** The name of a member of a numeric enum. */
+  readonly name?: string
 }
 
 export function membersAt(table: Table, path: string): Member[] {
   return (table.get(path) ?? []).flatMap((text) => {
     const [, kind, label = '', other] = /^(object|Array|Set|Map)(?:(#.*)|@(.*))?$/s.exec(text) ?? []
     if (kind !== undefined) return { kind, home: other ?? path + label }
+    const [, number, name = ''] = /^(-?\d[^=]*)=(.*)$/s.exec(text) ?? []
+    if (number !== undefined) return { kind: number, name }
     return text.startsWith('(') ? [] : { kind: text }
   })
 }
