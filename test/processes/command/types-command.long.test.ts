@@ -24,7 +24,8 @@ describe('troupe types', { timeout: 120_000 }, () => {
     "customer/state": ["object"],
     "customer/state.cents": ["number", "(sampled)"],
     "customer/state.lines": ["Array", "(sampled)"],
-    "customer/state.lines.*": ["'a'", "null"]
+    "customer/state.lines.*": ["'a'", "null"],
+    "customer/version": ["1"]
   }
 }
 `)

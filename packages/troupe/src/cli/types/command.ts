@@ -5,7 +5,7 @@ import { dirname, join, resolve } from 'node:path'
 import { TroupeError } from '../../errors.ts'
 import { compileAndLoad } from '../../loader/load-app.ts'
 import { printable } from '../../terminal.ts'
-import { compare, type Problem } from './compare.ts'
+import { compare, type Problem, shellWord } from './compare.ts'
 import { compilerFor } from './compiler.ts'
 import { tableOf } from './extract.ts'
 import { formatTable, parseTable } from './table.ts'
@@ -64,8 +64,5 @@ function acceptAdvice(file: string, problems: readonly Problem[]): string {
     '--accept',
     ...new Set(problems.map(({ path }) => path)),
   ]
-  const quoted = words.map((word) =>
-    /^[\w./-]+$/.test(word) ? word : `"${word.replaceAll(/["$`]/g, '\\$&')}"`,
-  )
-  return `If the code handles these changes, or the old types were never deployed, run: troupe types ${quoted.join(' ')}`
+  return `If the code handles these changes, or the old types were never deployed, run: troupe types ${words.map(shellWord).join(' ')}`
 }

@@ -83,6 +83,39 @@ describe('compare', () => {
     expect(problems).not.toContain('storedAs: {')
   })
 
+  describe('when the version has risen', () => {
+    const RAISED = { version: 2, migrate: (old: object) => old }
+    const check = (path: string) =>
+      `Check that migrate converts it, then run with --accept ${path}.`
+
+    it('asks to check migrate for each field that is gone, and offers no line', () => {
+      const before = { 'state.euros': 'number', 'state.tip': 'string' }
+      expect(problemsOf([before], [{ 'state.cents': 'number' }, RAISED])).toEqual([
+        `order.euros is gone, and cents is new. ${check('order.euros')} Use storedAs instead only if migrate passes it on unchanged.`,
+        `order.tip is gone, and cents is new. ${check('order.tip')}`,
+      ])
+    })
+
+    it('asks to check migrate for a lost kind, and quotes its path', () => {
+      const items = (kind: string) => ({ 'state.a': 'Array', 'state.a.*': kind })
+      expect(problemsOf([items('number')], [items('string'), RAISED])).toEqual([
+        `order.a.* may still be number. ${check('"order.a.*"')}`,
+      ])
+    })
+
+    it('offers a line for rows, which are not migrated', () => {
+      expect(problemsOf(rows(['a']), rows(['b'], RAISED))[0]).toContain("storedAs: { b: 'a' }")
+    })
+
+    it('offers a line again once the file has that version', () => {
+      const [problem] = problemsOf(
+        [{ 'state.a': 'number' }, RAISED],
+        [{ 'state.b': 'number' }, RAISED],
+      )
+      expect(problem).toContain("storedAs: { b: 'a' }")
+    })
+  })
+
   it('offers the first stored name when a field is renamed a second time', () => {
     const [problem] = problemsOf(
       [{ 'state.cents': 'number' }, { storedAs: { balance: 'cents' } }],

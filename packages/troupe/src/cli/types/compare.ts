@@ -37,6 +37,9 @@ export function compare(before: Table, after: Table, app: App): Comparison {
   const problems: Problem[] = []
   for (const definition of definitions.values()) {
     const { name: type, parts, methods, queries, mirrors } = definition
+    const versionPath = rootPath(type, 'version', '')
+    const isRaised = definition.version > Number(before.get(versionPath)?.[0] ?? 1)
+    next.set(versionPath, [`${definition.version}`])
     const report = (name: string, text: string): void => {
       const path = `${type}.${name}`
       if (!problems.some((each) => each.path === path && each.text === text))
@@ -75,7 +78,7 @@ export function compare(before: Table, after: Table, app: App): Comparison {
         ),
       )
     const count = problems.length
-    for (const changes of [stored, ...others]) judge(changes, definition, report)
+    for (const changes of [stored, ...others]) judge(changes, definition, isRaised, report)
     // Stored values outlive their field. Accepting a removal says that they are converted, or never existed.
     for (const each of stored)
       if (
@@ -127,9 +130,14 @@ function rowChanges(before: Table, after: Table, { name: type, parts }: Definiti
 /** Reports the problems among all that one type stores, or within one argument list, result or mirror. */
 function judge(
   changes: readonly Named[],
-  { retired, accepts }: Definition,
+  { name: type, retired, accepts }: Definition,
+  isVersionRaised: boolean,
   report: (name: string, text: string) => void,
 ): void {
+  const advise = ({ name, group }: Named, fact: string, cure: string, otherwise = ''): void => {
+    const check = `Check that migrate converts it, then run with --accept ${shellWord(`${type}.${name}`)}.`
+    report(name, `${fact}. ${isVersionRaised && group === 'state' ? check + otherwise : cure}`)
+  }
   const added = changes.filter((each) => each.type === 'Added')
   // A result is often the state itself, so a retired field may leave it too.
   const gone = changes
@@ -155,8 +163,12 @@ function judge(
     const names = [...new Set((twins.length > 0 ? twins : candidates).map(({ name }) => name))]
     const news =
       names.length > 0 ? `, and ${names.join(', ')} ${names.length > 1 ? 'are' : 'is'} new` : ''
-    const cure = CURES[old.group] ?? renameCure(old, twins, isClear === true)
-    report(old.name, `${old.isOld ? 'was removed earlier' : 'is gone'}${news}. ${cure}`)
+    const obstacle = renameObstacle(old, twins)
+    const cure = CURES[old.group] ?? renameCure(old, obstacle, isClear ? twin.name : undefined)
+    const otherwise = obstacle
+      ? ''
+      : ' Use storedAs instead only if migrate passes it on unchanged.'
+    advise(old, `${old.isOld ? 'was removed earlier' : 'is gone'}${news}`, cure, otherwise)
   }
   for (const each of changes) {
     if (each.type === 'Narrowed') {
@@ -166,16 +178,16 @@ function judge(
         (each.group === 'state'
           ? 'Keep that in its type, or convert the stored values with version and migrate.'
           : 'Keep that in its type until a backfill has converted the stored rows.')
-      if (lost.length > 0) report(each.name, `may still be ${lost.join(' or ')}. ${cure}`)
+      if (lost.length > 0) advise(each, `may still be ${lost.join(' or ')}`, cure)
     } else if (each.type === 'Renumbered')
-      report(each.name, `changes its meaning: ${each.kinds.join('; ')}. ${ENUM_CURE}`)
+      advise(each, `changes its meaning: ${each.kinds.join('; ')}`, ENUM_CURE)
     else if (
       each.type === 'Added' &&
       isMissing(each) &&
       !renamed.has(each) &&
       each.group !== 'results'
     )
-      report(each.name, `is new, and older values lack it. ${missingCure(each)}`)
+      advise(each, 'is new, and older values lack it', missingCure(each))
   }
 }
 
@@ -203,18 +215,23 @@ function lostKinds(
   return kinds.filter((kind) => !isAccepted(baseOf(kind)))
 }
 
-function renameCure(gone: Named<Gone>, twins: readonly Named<Added>[], isClear: boolean): string {
+/** Returns why `storedAs` cannot keep the values of a field, or `undefined` if it can. */
+function renameObstacle(gone: Named<Gone>, twins: readonly Named<Added>[]): string | undefined {
+  if (gone.group === 'streams' && gone.steps.length === 0) return 'A stream cannot be renamed'
+  if (twins.length === 0)
+    return 'If it has moved or changed its kind, convert its values with migrate or a backfill'
+  if (gone.isRecursive)
+    return 'storedAs cannot reach every level of a recursive type, so keep the name, or convert the values'
+  return undefined
+}
+
+function renameCure(gone: Named<Gone>, obstacle?: string, newName?: string): string {
   const stored = quoted(gone.steps.at(-1) ?? gone.path.replace(/.*\//, ''))
-  const key = (name = ''): string => (/^[a-z_$][\w$]*$/i.test(name) ? name : quoted(name))
-  let cure = `If it was renamed, give its new name the value ${stored} in storedAs`
-  if (gone.group === 'streams' && gone.steps.length === 0) cure = 'A stream cannot be renamed'
-  else if (twins.length === 0)
-    cure = 'If it has moved or changed its kind, convert its values with migrate or a backfill'
-  else if (gone.isRecursive)
-    cure =
-      'storedAs cannot reach every level of a recursive type, so keep the name, or convert the values'
-  else if (isClear) cure = `If it was renamed, add storedAs: { ${key(twins[0]?.name)}: ${stored} }`
-  return `${cure}. If its values are no longer needed, add retired: [${quoted(gone.name)}].`
+  const key = newName && (/^[a-z_$][\w$]*$/i.test(newName) ? newName : quoted(newName))
+  const step = key
+    ? `add storedAs: { ${key}: ${stored} }`
+    : `give its new name the value ${stored} in storedAs`
+  return `${obstacle ?? `If it was renamed, ${step}`}. If its values are no longer needed, add retired: [${quoted(gone.name)}].`
 }
 
 function missingCure({ group, steps }: Named<Added>): string {
@@ -227,6 +244,10 @@ function missingCure({ group, steps }: Named<Added>): string {
 
 function isNothing(kind: string): boolean {
   return kind === 'undefined' || kind === 'null'
+}
+
+export function shellWord(word: string): string {
+  return /^[\w./-]+$/.test(word) ? word : `"${word.replaceAll(/["$`]/g, '\\$&')}"`
 }
 
 function quoted(text: string): string {

@@ -8,6 +8,8 @@ import { TroupeError } from '../../errors.ts'
  * A kind is a literal (`'paid'`, `3`), a member of a numeric enum (`3=Paid`), a name (`string`, `Date`), or a container:
  * `object`, `Array`, `Set` or `Map`. The fields of a container are below its path. Those of `object#card`, one of several
  * in a union, are below `PATH#card`. Those of `object@OTHER`, a repeated or recursive type, are below `OTHER`.
+ *
+ * The line `order/version` holds the type's `version`.
  */
 export type Table = ReadonlyMap<string, readonly string[]>
 
