@@ -10,6 +10,12 @@ const mirrored = (name: string, entry: string) =>
   `state: { n: 0 }, mirrors: [mirror('${name}0', () => 1), mirror('${name}', (state: { n: number }) => state.n > 0 ? ${entry} : undefined)]`
 const CARD = "{ kind: 'card'; last4: string }"
 const BANK = "{ kind: 'bank'; iban: string }"
+const union = (a: string, b: string, more = '') =>
+  `${value(`{ k: 'a'; ${a} } | { k: 'b'; ${b} }`)}, ${more}`
+const TOTAL = "storedAs: { 'v.*.total': 'amount' }"
+const ONE_MEMBER =
+  'storedAs cannot rename a field in only one member of a union, so rename it in all members, or convert it with version and migrate.'
+const DIVERTED = `gets another stored name from a line of storedAs. ${ONE_MEMBER}`
 
 const HARMLESS: readonly Change[] = [
   ['an optional field of items', value('{ a: number }'), value('{ a: number; b?: string }')],
@@ -32,6 +38,21 @@ const HARMLESS: readonly Change[] = [
     value('Partial<Record<Appended, 1>>'),
   ],
   ['keys that become an enum', value('Record<0 | 1 | 2, 1>'), value('Record<Step, 1>')],
+  [
+    'a line for all members of a union',
+    union('amount: 1', 'amount: 1'),
+    union('total: 1', 'total: 1', TOTAL),
+  ],
+  [
+    'a line for the only member with the field',
+    union('amount: 1', 'n: 1'),
+    union('total: 1', 'n: 1', TOTAL),
+  ],
+  [
+    'a line that was there before',
+    union('total: 1', 'amount: 1; total: 1', TOTAL),
+    union('total: 1', 'amount: 1; total: 1', TOTAL),
+  ],
   ['a tuple that becomes an array', value('[number, number]'), value('number[]')],
   ['an optional element of a tuple', value('[number]'), value('[number, string?]')],
   ['fields that become a dictionary', value("Record<'a' | 'b', 1>"), value('Record<string, 1>')],
@@ -150,6 +171,54 @@ const HARMFUL: readonly Change[] = [
     value('Partial<Record<Step, 1>>'),
     value('Partial<Record<Inserted, 1>>'),
     'v.*.(keys) changes its meaning',
+  ],
+  [
+    'a rename in all members of a union',
+    union('amount: 1', 'amount: 1'),
+    union('total: 1', 'total: 1'),
+    `v.*.amount is gone, and v.*.total is new. If it was renamed, add ${TOTAL}`,
+  ],
+  [
+    'a rename of a field that another member keeps',
+    union('amount: 1', 'amount: 1'),
+    union('total: 1', 'amount: 1'),
+    `v.*.amount is gone, and v.*.total is new. ${ONE_MEMBER}`,
+  ],
+  [
+    'a rename to a name that another member had',
+    union('amount: 1', 'total: 1'),
+    union('total: 1', 'total: 1'),
+    `v.*.amount is gone, and v.*.total is new. ${ONE_MEMBER}`,
+  ],
+  [
+    'a rename deep in one member',
+    union('p: { amount: 1 }[]', 'p: { amount: 1 }[]'),
+    union('p: { total: 1 }[]', 'p: { amount: 1 }[]'),
+    `v.*.p.*.amount is gone, and v.*.p.*.total is new. ${ONE_MEMBER}`,
+  ],
+  [
+    'a line for a field that another member keeps',
+    union('amount: 1', 'amount: 1'),
+    union('total: 1', 'amount: 1', TOTAL),
+    `v.*.amount ${DIVERTED}`,
+  ],
+  [
+    'such a line although the field is retired',
+    union('amount: 1', 'amount?: 1'),
+    union('total: 1', 'amount?: 1', `${TOTAL}, retired: ['v.*.amount']`),
+    `v.*.amount ${DIVERTED}`,
+  ],
+  [
+    'a line for a name that another member had',
+    union('amount: 1', 'total: 1'),
+    union('total: 1', 'total: 1', TOTAL),
+    `v.*.total ${DIVERTED}`,
+  ],
+  [
+    'a line that exchanges two fields of another member',
+    union('amount: 1', 'amount: 1; total: 1'),
+    union('total: 1', 'amount: 1; total: 1', TOTAL),
+    `v.*.amount ${DIVERTED}`,
   ],
   ['a removed member', value(`${BANK} | ${CARD}`), value(CARD), 'v.* may still be object#bank.'],
   [

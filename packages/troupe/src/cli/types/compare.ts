@@ -138,10 +138,14 @@ function judge(
     const check = `Check that migrate converts it, then run with --accept ${shellWord(`${type}.${name}`)}.`
     report(name, `${fact}. ${isVersionRaised && group === 'state' ? check + otherwise : cure}`)
   }
+  const diverted = changes.filter((each) => each.type === 'Diverted')
+  for (const each of diverted)
+    report(each.name, `gets another stored name from a line of storedAs. ${unionObstacle(each)}.`)
   const added = changes.filter((each) => each.type === 'Added')
   // A result is often the state itself, so a retired field may leave it too.
   const gone = changes
     .filter((each) => each.type === 'Gone')
+    .filter(({ name }) => !diverted.some((each) => each.name === name))
     .filter(
       ({ name, group, steps }) => !retired.includes(group === 'results' ? steps.join('.') : name),
     )
@@ -222,7 +226,12 @@ function renameObstacle(gone: Named<Gone>, twins: readonly Named<Added>[]): stri
     return 'If it has moved or changed its kind, convert its values with migrate or a backfill'
   if (gone.isRecursive)
     return 'storedAs cannot reach every level of a recursive type, so keep the name, or convert the values'
-  return undefined
+  return [gone, ...twins].some((each) => each.isElsewhere) ? unionObstacle(gone) : undefined
+}
+
+function unionObstacle({ group }: Named): string {
+  const means = group === 'state' ? 'version and migrate' : 'a backfill'
+  return `storedAs cannot rename a field in only one member of a union, so rename it in all members, or convert it with ${means}`
 }
 
 function renameCure(gone: Named<Gone>, obstacle?: string, newName?: string): string {

@@ -3,6 +3,7 @@ import { hasFields } from '../../api/defaults.ts'
 import { EACH, NO_RENAMES, type Renames } from '../../api/renames.ts'
 import type { StoredPart } from '../../api/stored-parts.ts'
 import {
+  EXCHANGED,
   fieldPath,
   fieldsOf,
   KEYS,
@@ -35,6 +36,8 @@ export interface Gone extends Located {
   /** Whether an earlier run has already found it gone. */
   readonly isOld: boolean
   readonly isRecursive: boolean
+  /** Whether another member of a union still has the field. */
+  readonly isElsewhere?: boolean
 }
 
 export interface Added extends Located {
@@ -42,6 +45,8 @@ export interface Added extends Located {
   readonly path: string
   /** Whether the runtime adds the field to old values. */
   readonly isFilled: boolean
+  /** Whether another member of a union already had the field. */
+  readonly isElsewhere?: boolean
 }
 
 /** A number now means another member of its enum. `kinds` describes each such change. */
@@ -49,12 +54,19 @@ export interface Renumbered extends Located {
   readonly type: 'Renumbered'
 }
 
-export type Difference = Narrowed | Gone | Added | Renumbered
+/** A line of `storedAs` for one member of a union changes the stored name of this field of another. */
+export interface Diverted extends Located {
+  readonly type: 'Diverted'
+}
+
+export type Difference = Narrowed | Gone | Added | Renumbered | Diverted
 
 interface Place {
   readonly before: string
   readonly after: string
   readonly steps: readonly string[]
+  /** The root, and the steps below it with the stored names. */
+  readonly route: readonly string[]
   readonly renames: Renames
   readonly sample: unknown
   /** The pairs of containers that are being compared further up. */
@@ -83,6 +95,7 @@ export class Differences {
       before: root,
       after: root,
       steps: [],
+      route: [root],
       renames,
       sample,
       outer: new Set(),
@@ -131,6 +144,8 @@ export class Differences {
     const [olds, news] = [this.#fieldsBefore.get(from) ?? [], this.#fieldsAfter.get(to) ?? []]
     const had = (name: string, mark: string): boolean =>
       this.#before.get(fieldPath(from, name))?.includes(mark) === true
+    const anyHad = (name: string): boolean => hasField(this.#before, [...place.route, name])
+    const anyHas = (name: string): boolean => hasField(this.#after, [...place.route, name])
     const isTop = place.steps.length === 0
     const wasBlank = !(isTop && part?.kind === 'state') && !olds.some((name) => had(name, SAMPLED))
     return [...new Set([...olds, ...news])].flatMap((stored): Difference[] => {
@@ -147,20 +162,32 @@ export class Differences {
           each.name ? `${each.kind}=${each.name}` : each.kind,
         )
         const isRecursive = this.#isRecursive(from)
-        return [{ type: 'Gone', steps: [...place.steps, stored], kinds, path, isOld, isRecursive }]
+        const gone = { kinds, path, isOld, isRecursive, isElsewhere: anyHas(stored) }
+        return [{ type: 'Gone', steps: [...place.steps, stored], ...gone }]
       }
+      // A member that has both names keeps its paths under such a line, so only the mark shows the change.
+      const isDiverted =
+        name !== stored &&
+        olds.includes(name) &&
+        (wasNamed
+          ? this.#after.get(path)?.includes(EXCHANGED) && !had(stored, EXCHANGED)
+          : !news.includes(name) && (anyHas(name) || anyHad(stored)))
+      if (isDiverted && !had(name, REMOVED)) return [{ type: 'Diverted', steps, kinds: [] }]
       const value = hasFields(sample) && Object.hasOwn(sample, name) ? sample[name] : undefined
       const hasDefault = isTop && part?.defaults.fields.some(([field]) => field === name) === true
       // A field that the sample already had stays deleted.
       const isFilled = hasDefault || (value !== undefined && !wasBlank && !had(stored, SAMPLED))
       const kinds = membersAt(this.#after, after).map(({ kind }) => kind)
       const isAdded = isNamed && stored !== EACH && (!wasNamed || isOld)
-      const added: Added[] = isAdded ? [{ type: 'Added', steps, kinds, path, isFilled }] : []
+      const added: Added[] = isAdded
+        ? [{ type: 'Added', steps, kinds, path, isFilled, isElsewhere: anyHad(stored) }]
+        : []
       const source = wasNamed ? before : fieldPath(from, EACH)
       const below = {
         before: source,
         after,
         steps,
+        route: [...place.route, stored],
         renames: renames.at(name),
         sample: value,
         outer,
@@ -205,6 +232,18 @@ export function baseOf(kind: string): string {
 /** Returns whether old values lack a field that the type requires. */
 export function isMissing({ kinds, isFilled }: Added): boolean {
   return !isFilled && !kinds.includes('undefined') && !kinds.includes('unknown')
+}
+
+/** Returns whether the steps lead from the root to a field, through any member of each union on the way. */
+function hasField(table: Table, [root = '', ...steps]: readonly string[]): boolean {
+  let paths = [root]
+  for (const step of steps) {
+    const homes = new Set(
+      paths.flatMap((path) => membersAt(table, path).flatMap(({ home }) => home ?? [])),
+    )
+    paths = Array.from(homes, (home) => fieldPath(home, step))
+  }
+  return paths.some((path) => table.get(path)?.includes(REMOVED) === false)
 }
 
 /** Describes each number that gets the name of another member. A member may be renamed in place. */

@@ -8,6 +8,7 @@ import { EACH, NO_RENAMES, type Renames } from '../../api/renames.ts'
 import { checkerFor, type Compiler } from './compiler.ts'
 import {
   escaped,
+  EXCHANGED,
   fieldPath,
   HIDDEN,
   KEYS,
@@ -131,6 +132,8 @@ class Extractor {
           depth: depth + 1,
         })
         if (isSampled) this.table.get(inner)?.push(SAMPLED)
+        if (renames.storedName(name) !== name && !renames.declared.has(name))
+          this.table.get(inner)?.push(EXCHANGED)
       }
   }
 

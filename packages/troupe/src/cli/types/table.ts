@@ -17,6 +17,8 @@ export type Table = ReadonlyMap<string, readonly string[]>
 export const SAMPLED = '(sampled)'
 /** Marks what the code no longer has, but the store may. */
 export const REMOVED = '(removed)'
+/** Marks a field that is stored under another name only because `storedAs` gives its own to another field. */
+export const EXCHANGED = '(exchanged)'
 /** Marks a root whose type the compiler does not know. */
 export const HIDDEN = '(hidden)'
 /** The step to the keys of a `Map`, or of a `Record` over a numeric enum. */
