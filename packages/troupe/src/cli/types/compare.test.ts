@@ -85,21 +85,21 @@ describe('compare', () => {
 
   describe('when the version has risen', () => {
     const RAISED = { version: 2, migrate: (old: object) => old }
-    const check = (path: string) =>
-      `Check that migrate converts it, then run with --accept ${path}.`
+    const check = (name: string, path = `order.${name}`) =>
+      `Check that migrate converts ${name}, then run with --accept ${path}.`
 
     it('asks to check migrate for each field that is gone, and offers no line', () => {
       const before = { 'state.euros': 'number', 'state.tip': 'string' }
       expect(problemsOf([before], [{ 'state.cents': 'number' }, RAISED])).toEqual([
-        `order.euros is gone, and cents is new. ${check('order.euros')} Use storedAs instead only if migrate passes it on unchanged.`,
-        `order.tip is gone, and cents is new. ${check('order.tip')}`,
+        `order.euros is gone, and cents is new. ${check('euros')} Use storedAs instead only if migrate passes it on unchanged.`,
+        `order.tip is gone, and cents is new. ${check('tip')}`,
       ])
     })
 
     it('asks to check migrate for a lost kind, and quotes its path', () => {
       const items = (kind: string) => ({ 'state.a': 'Array', 'state.a.*': kind })
       expect(problemsOf([items('number')], [items('string'), RAISED])).toEqual([
-        `order.a.* may still be number. ${check('"order.a.*"')}`,
+        `order.a.* may still be number. ${check('a.*', '"order.a.*"')}`,
       ])
     })
 

@@ -135,7 +135,7 @@ function judge(
   report: (name: string, text: string) => void,
 ): void {
   const advise = ({ name, group }: Named, fact: string, cure: string, otherwise = ''): void => {
-    const check = `Check that migrate converts it, then run with --accept ${shellWord(`${type}.${name}`)}.`
+    const check = `Check that migrate converts ${name}, then run with --accept ${shellWord(`${type}.${name}`)}.`
     report(name, `${fact}. ${isVersionRaised && group === 'state' ? check + otherwise : cure}`)
   }
   const diverted = changes.filter((each) => each.type === 'Diverted')
