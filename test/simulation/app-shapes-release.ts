@@ -205,6 +205,9 @@ export function appOf(release: Release, failsInSetup = false): App {
           if (!operation.parts.includes(id)) continue
           const stored = operation.replacesRow ? undefined : before.parts[id]![operation.key]
           const row = change(structuredClone(stored) ?? sampleOf(release, id), id, operation)
+          // A row that replaces one which the method has read would keep the list of its deleted fields.
+          if (kind !== 'stream' && operation.replacesRow)
+            self.collection(name).delete(operation.key)
           if (kind === 'stream') self.append(name, row)
           else self.collection(name).set(operation.key, row)
         }
