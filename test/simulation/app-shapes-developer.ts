@@ -114,13 +114,16 @@ export class Developer {
       field.storedAs = field.home ?? this.#name()
       return this.#count('refused: two fields with one stored name')
     }
-    const lines = message.split('\n').flatMap((line) => /^- thing: (.*)/.exec(line)?.[1] ?? [])
+    let lines = message.split('\n').flatMap((line) => /^- thing: (.*)/.exec(line)?.[1] ?? [])
     if (release.flaw && lines.some((line) => line.startsWith('for version'))) {
       this.#count(`refused: a migrate that ${release.flaw.type}`)
       release.flaw = undefined
       return
     }
     // Read all lines before the first answer changes the release.
+    // An undeclared rename of an object also makes a correct step of `migrate` miss that object.
+    const isRename = lines.some((line) => line.includes('If it was renamed'))
+    lines = lines.filter((line) => !(isRename && line.includes('migrate does not keep')))
     const answers = lines.map((line) => this.#answerTo(release, line, random))
     if (answers.length === 0 || answers.includes(undefined))
       throw new Error(`a refusal has no reason: ${lines[answers.indexOf(undefined)] ?? message}`)
@@ -129,7 +132,7 @@ export class Developer {
 
   #answerTo(release: Release, line: string, random: Random): (() => void) | undefined {
     const gone = (
-      /^(\S+) is gone/.exec(line) ?? /migrate (?:never reads|keeps nothing of) (\S+),/.exec(line)
+      /^(\S+) is gone/.exec(line) ?? /migrate (?:never reads|does not keep) (\S+),/.exec(line)
     )?.[1]
     if (gone !== undefined) return this.#answerToGone(release, line, gone)
     const path = line.slice(0, line.indexOf(' '))

@@ -232,6 +232,7 @@ interface Reader {
   collection(name: string): {
     entries(): AsyncIterable<readonly [string, Values]>
     set(key: string, row: Values): void
+    delete(key: string): void
   }
   stream(name: string): AsyncIterable<{ entry: Values }>
 }

@@ -148,7 +148,7 @@ function blankTest(fields: Fields): (path: string) => boolean {
   }
 }
 
-function kindOf(value: unknown): string {
+export function kindOf(value: unknown): string {
   if (value === undefined || value === null) return ANY
   if (typeof value !== 'object' || hasFields(value)) return typeof value
   return Object.prototype.toString.call(value).slice('[object '.length, -1)

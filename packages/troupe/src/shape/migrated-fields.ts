@@ -30,8 +30,8 @@ export function addMigratedFields(history: History, definition: Definition): voi
   )
   for (const from of earlier.slice(first))
     for (const [path, field] of fieldsAfterMigrate(layout, table(from) as Fields, from)) {
-      // What a canary of this version has stored lacks a field that the canary did not have.
-      const fill = field.fill ?? (recorded && 'Added')
+      // What a canary of this version has stored lacks a field that the canary did not have, as after its removal.
+      const fill = field.fill ?? (recorded && 'Removed')
       fields.set(path, {
         ...(recorded?.get(path) ?? { ...field, fill }),
         isRetired: field.isRetired,
@@ -77,14 +77,15 @@ function fieldsAfterMigrate(layout: Layout, old: Fields, version: number): Field
   // A declared field that the old version had is not new, even if `migrate` drops it from these states.
   const known = declared.entries().filter(([path]) => old.has(path) || runs.length === 0)
   const fields = new Map<string, Field>(known.map(([path, { kind }]) => [path, { kind }]))
+  const oldNames = new Set(old.keys().map((path) => stepsOf(path).at(-1)))
   const produced = new Map(runs.toReversed().flatMap(({ output }) => [...fieldsOf(output, STATE)]))
   for (const [path, { kind }] of produced) {
     const [steps, was] = [stepsOf(path), old.get(path)]
     const isSame = ({ input, output }: (typeof runs)[number]): boolean =>
       textOf(valueAt(input, steps)) === textOf(valueAt(output, steps))
     const passed = runs.every(isSame) ? was : undefined
-    // Any other field is an optional one.
-    if (was === undefined && !declared.has(path)) continue
+    // A field that is neither declared, nor has an old one's name, is an optional one.
+    if (!declared.has(path) && !oldNames.has(steps.at(-1))) continue
     // A spread leaves a field behind that `migrate` has converted to another.
     const isRetired = passed?.isRetired ?? (!declared.has(path) && isConverted(path))
     const fill = was?.fill === 'Never' ? 'Never' : undefined

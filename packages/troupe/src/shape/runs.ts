@@ -3,6 +3,7 @@ import { hasFields } from '../api/defaults.ts'
 import { pathsOf, STATE, stepsOf, valueAt } from '../record/paths.ts'
 import { decode, encode } from '../values.ts'
 import { attempt, madeUp, type Outcome } from './attempt.ts'
+import { fits, kindOf } from './fields.ts'
 import type { Layout } from './layout.ts'
 import {
   inputOfMigrate,
@@ -63,24 +64,31 @@ export class Runs {
     return attempt(() => this.all.some(reads)).value ?? true
   }
 
-  affectsResult(steps: readonly string[]): boolean {
+  affectsResult(steps: readonly string[], kind?: string): boolean {
     return affectsResult(
       this.#layout,
       this.#from,
       this.all.map(({ input }) => input),
       steps,
+      kind,
     )
   }
 }
 
-/** Returns whether another value of one field changes a declared field of the result, for one of the first `inputs`. */
+/**
+ * Returns whether another value of one field changes a declared field of the result, for one of the first `inputs`. With
+ * `kind`, only fields of that kind count.
+ */
 export function affectsResult(
   { definition: { migrate, sample } }: Layout,
   from: number,
   inputs: readonly unknown[],
   steps: readonly string[],
+  kind?: string,
 ): boolean {
-  const leaves = leavesOf(sample)
+  const leaves = leavesOf(sample).filter(
+    (leaf) => kind === undefined || kind === 'object' || fits(kind, kindOf(valueAt(sample, leaf))),
+  )
   const resultWith = (input: unknown, value: unknown): string => {
     const copy = copyOf(input)
     Reflect.set(valueAt(copy, steps.slice(0, -1)) as object, steps.at(-1) as string, copyOf(value))

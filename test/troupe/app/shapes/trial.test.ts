@@ -33,11 +33,21 @@ describe('a wrong migrate', () => {
     ["storedAs: { balance: 'cents' }", renamed, (old) => old],
     ['cents is stored as number, and declared as string', { ...state, cents: '' }, (old) => old],
     [
-      'keeps nothing of cents, and does not return the new field balance',
+      'does not keep cents, and does not return the new field balance',
       renamed,
       ({ cents: _, ...rest }) => rest,
     ],
-    ['keeps nothing of cents', renamed, ({ cents, ...rest }) => ({ ...rest, balanse: cents })],
+    ['does not keep cents', renamed, ({ cents, ...rest }) => ({ ...rest, balanse: cents })],
+    [
+      'does not keep cents, and does not return the new field balance',
+      { ...renamed, isFunded: false },
+      (old) => ({ ...old, isFunded: old.cents > 7 }),
+    ],
+    [
+      'settings.limits.day is gone, and settings.limits.daily is new',
+      { cents: 0, lines: [], settings: { limits: { daily: 0, week: 0 } } },
+      ({ limits, ...rest }) => ({ ...rest, settings: { limits } }),
+    ],
     ['would hold NaN at cents', state, (old) => ({ ...old, cents: old.euros * 100 })],
     [
       'fails on most stored entities',
