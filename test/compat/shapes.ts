@@ -26,6 +26,7 @@ const HOLD = { cents: 0, fee: 3 }
 export const RAISED = {
   version: 2,
   storedAs: { balance: 'cents' },
+  // oxlint-disable-next-line typescript/no-implied-eval -- the digest covers this text, which no compiler may change
   migrate: new Function('old', 'return { balance: old.balance, limits: old.limits }') as Any,
 }
 

@@ -39,6 +39,8 @@ export class Developer {
   readonly #unsettled: Set<number>
   readonly #known = new Map<string, Known>()
   readonly #started = new Set<string>()
+  /** The releases that have started with a version that no release has brought to all nodes yet. */
+  #ahead: Release[] = []
   readonly #mayBeInEffect = new Set<string>()
   /** The names that a `migrate` moves or drops. */
   readonly #reserved = new Set<string>()
@@ -90,6 +92,7 @@ export class Developer {
       this.#known.set(storedName(field), { field, kinds, version, isGivenUp: false })
     }
     this.#started.add(shapeOf(release))
+    if (release.version > this.deployed.version) this.#ahead.push(release)
   }
 
   mayTakeEffect(release: Release): void {
@@ -104,6 +107,7 @@ export class Developer {
         if (!names.has(name) && known.version <= release.version) known.isGivenUp = true
     this.mayTakeEffect(release)
     this.deployed = release
+    this.#ahead = this.#ahead.filter(({ version }) => version > release.version)
   }
 
   /** Changes `release` as the message of its refusal asks, according to what the edits have meant. */
@@ -163,8 +167,12 @@ export class Developer {
     const name = path.split('.').at(-1)!
     const known = this.#known.get(name)
     const isGone = !release.fields.some((each) => storedName(each) === name)
-    if (!known || known.isGivenUp || !isGone || !release.fields.some((each) => this.#isNew(each)))
-      return undefined
+    // A field is new too if a canary of this version may have stored entities without it.
+    const canaries = this.#ahead.filter(({ version }) => version === release.version)
+    const isNew = (field: Field) =>
+      this.#isNew(field) ||
+      canaries.some(({ fields }) => !fields.map(storedName).includes(storedName(field)))
+    if (!known || known.isGivenUp || !isGone || !release.fields.some(isNew)) return undefined
     const renamed = release.fields.find(({ home }) => home === name)
     if (renamed === undefined)
       return () => (

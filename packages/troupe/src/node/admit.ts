@@ -101,8 +101,10 @@ async function tryToAdmit(
   for (const definition of release.typesToTry(history))
     samples.set(definition.name, await readSample(store, definition, guard?.() ?? NO_GUARD))
   const olderTypes = new Set<string>()
+  // If the store is in use, nodes from before the record of shapes may store any of the types at any time.
+  const isInUse = record.text === undefined && (await store.ids({ limit: 1 })).length > 0
   for (const type of release.unrecordedTypes(history))
-    if (await hasEntities(store, type)) olderTypes.add(type)
+    if (isInUse || (await hasEntities(store, type))) olderTypes.add(type)
   const asked = release.start(history, {
     isDev,
     samples,

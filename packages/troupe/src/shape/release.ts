@@ -31,7 +31,7 @@ export interface Start {
   readonly isDev: boolean
   /** The sample of each type that `typesToTry` lists. */
   readonly samples: ReadonlyMap<string, Sample>
-  /** The types that have entities, of those that `unrecordedTypes` lists. */
+  /** The types that may have entities, of those that `unrecordedTypes` lists. */
   readonly olderTypes?: ReadonlySet<string>
   readonly elapsed: () => number
 }

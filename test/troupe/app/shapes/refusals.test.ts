@@ -14,7 +14,7 @@ import {
 
 describe('a release with an undeclared change', () => {
   const state = { cents: 0, limits: { day: 0 }, note: '' }
-  const { cents: _, ...others } = state
+  const { cents: _cents, ...others } = state
   const collections = { holds: { cents: 0 } }
 
   it.each<[string, Any, Any, string]>([
@@ -219,7 +219,7 @@ describe('a name that was given up', () => {
         next((old: Any) => old),
       ),
     ).toContain('streak was given up')
-    await t.deploy(next(({ streak: _, ...rest }: Any) => ({ ...rest, streak: 0 })))
+    await t.deploy(next(({ streak: _streak, ...rest }: Any) => ({ ...rest, streak: 0 })))
     expect(await t.client.wallet('ann').get()).toEqual({ n: 0, streak: 0 })
   })
 })

@@ -35,7 +35,7 @@ describe('a wrong migrate', () => {
     [
       'does not keep cents, and does not return the new field balance',
       renamed,
-      ({ cents: _, ...rest }) => rest,
+      ({ cents: _cents, ...rest }) => rest,
     ],
     ['does not keep cents', renamed, ({ cents, ...rest }) => ({ ...rest, balanse: cents })],
     [
@@ -130,7 +130,7 @@ describe('a wrong migrate', () => {
       expect(
         await refusalOf(
           t,
-          raised(({ cents, coupon: _ }: Any) => ({ cents })),
+          raised(({ cents, coupon: _coupon }: Any) => ({ cents })),
         ),
       ).toBeUndefined()
     },
@@ -250,7 +250,7 @@ describe('a right migrate', () => {
       { n: 0, streak: 0 },
       { n: 1, streak: 9 },
       { n: 0, streak: 0 },
-      ({ streak: _, ...rest }) => ({ ...rest, streak: 0 }),
+      ({ streak: _streak, ...rest }) => ({ ...rest, streak: 0 }),
       { n: 1, streak: 0 },
     ],
     [
