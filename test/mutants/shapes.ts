@@ -50,8 +50,8 @@ export const shapeMutants: readonly Mutant[] = [
   mutant(
     'migrate does not get the fields of the versions between',
     'shape/upgrade-state',
-    'if (version > stored.version) state',
-    'if (version < 0) state',
+    'if (version <= stored.version) continue',
+    'if (version > 0) continue',
   ),
   mutant(
     'a name that was given up returns with its old values',

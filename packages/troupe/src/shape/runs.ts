@@ -39,8 +39,20 @@ export class Runs {
     return new Set(this.all.map((run) => textOf(valueAt(run[side], steps)))).size > 1
   }
 
-  isIn(side: 'state' | 'migrated', steps: readonly string[]): boolean {
-    return this.all.some((run) => valueAt(run[side], steps) !== undefined)
+  isReturned(steps: readonly string[]): boolean {
+    return this.all.some(({ migrated }) => valueAt(migrated, steps) !== undefined)
+  }
+
+  /** Returns whether `migrate` gives another result, at any place, for a state without the field. */
+  isUsed(steps: readonly string[]): boolean {
+    const { migrate } = this.#layout.definition
+    const differs = ({ input, migrated }: Run): boolean => {
+      const copy = copyOf(input)
+      Reflect.deleteProperty(valueAt(copy, steps.slice(0, -1)) as object, steps.at(-1) as string)
+      return textOf(migrate?.(copy, this.#from)) !== textOf(migrated)
+    }
+    const having = this.all.filter(({ input }) => valueAt(input, steps) !== undefined)
+    return attempt(() => having.some(differs)).value ?? true
   }
 
   /** Returns whether `migrate` reads a field by its name. A spread skips the getter, which is not enumerable. */

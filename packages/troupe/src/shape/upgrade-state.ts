@@ -4,7 +4,7 @@ import type { Renames } from '../api/renames.ts'
 import { TroupeError } from '../errors.ts'
 import { absentFieldsOf } from '../record/absent-fields.ts'
 import { refuseNewNaN } from '../record/nan.ts'
-import { parentOf, STATE } from '../record/paths.ts'
+import { parentOf, STATE, stepsOf, valueAt } from '../record/paths.ts'
 import type { AbsentFields } from '../record/record.ts'
 import { decode, encode, STATE_BYTES_MAX } from '../values.ts'
 import { type Fill, filled, isFilled } from './fill.ts'
@@ -79,18 +79,30 @@ export function inputOfMigrate(
   stored: StoredState,
   late: Map<string, string | undefined> = new Map(),
 ): unknown {
-  let state = withAddedFields(
-    stored,
-    earlier.find(([version]) => version === stored.version)?.[1] ?? [],
-  )
-  const addLate = (fill: Fill): string | undefined | false =>
-    fill.fill === 'Added' &&
-    !fill.isRetired &&
-    !isAbsent(stored, fill) &&
-    late.set(fill.path, fill.value).get(fill.path)
-  for (const [version, fills] of earlier)
-    if (version > stored.version) state = filled(state, fills, addLate)
+  const own = earlier.find(([version]) => version === stored.version)?.[1] ?? []
+  const whole = withAddedFields(stored, own)
+  // An old step may go through the keys of a dictionary, so that gets no field.
+  const parents = new Set(flat(own).map(({ path }) => parentOf(path)))
+  let state = whole
+  for (const [version, fills] of earlier) {
+    if (version <= stored.version) continue
+    for (const fill of flat(fills)) {
+      const isNew = fill.fill === 'Added' && !fill.isRetired && !isAbsent(stored, fill)
+      if (isNew && valueAt(whole, stepsOf(fill.path)) === undefined)
+        late.getOrInsert(fill.path, fill.value)
+    }
+    state = filled(
+      state,
+      fills,
+      ({ path }) =>
+        (parents.has(parentOf(path)) || late.has(parentOf(path) as string)) && late.get(path),
+    )
+  }
   return definition.renames.toCode(state)
+}
+
+function flat(fills: readonly Fill[]): Fill[] {
+  return fills.flatMap((fill) => [fill, ...flat(fill.inner)])
 }
 
 /** Runs `migrate`. Throws if it uses a stored name, as one does that is older than the rename: it would read nothing. */

@@ -95,6 +95,22 @@ describe('an added field', () => {
     expect(await t.client.wallet('idle').get()).toEqual({ cents: 5, credits: 100 })
   })
 
+  it('is not given to an old step whose state was a dictionary, and is filled into an object that the step creates', async () => {
+    await using t = await run(release({}))
+    await t.client.wallet('idle').set({ ann: 11 })
+    const migrate = (old: Any, from: number) => (from < 2 ? { game: { scores: old } } : old)
+    const later = { game: { scores: {}, level: 2 }, round: 1 }
+    await t.deploy(release({ game: { scores: {} } }, { version: 2, migrate }))
+    await t.deploy(release(later, { version: 2, migrate }))
+
+    await t.deploy(release(later, { version: 3, migrate }))
+
+    expect(await t.client.wallet('idle').get()).toEqual({
+      game: { scores: { ann: 11 }, level: 2 },
+      round: 1,
+    })
+  })
+
   it('is filled after an old step of migrate that builds a new object', async () => {
     await using t = await run(release({ euros: 0 }))
     await t.client.wallet('idle').set({ euros: 2 })

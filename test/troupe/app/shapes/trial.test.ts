@@ -285,6 +285,22 @@ describe('a right migrate', () => {
       (old) => ({ ...old, cents: old.euros * 100 }),
       { euros: 2, cents: 200, points: 0 },
     ],
+    [
+      'moves an optional field with its object',
+      { to: { a: 0 } },
+      { to: { a: 1, flat: 2 } },
+      { to: { home: { a: 0 } } },
+      ({ to }) => ({ to: { home: to } }),
+      { to: { home: { a: 1, flat: 2 } } },
+    ],
+    [
+      'keeps only the keys of a dictionary',
+      { votes: {} },
+      { votes: { ann: 1 } },
+      { votes: { voters: [] } },
+      ({ votes }) => ({ votes: { voters: Object.keys(votes) } }),
+      { votes: { voters: ['ann'] } },
+    ],
     ['converts a state without fields', 0, 2, { n: 0 }, (n) => ({ n }), { n: 2 }],
   ])('deploys if it %s', async (_name, before, stored, after, migrate, expected) => {
     await using t = await run(release(before))
@@ -315,6 +331,20 @@ describe('a right migrate', () => {
       expect(await refusalOf(t, release({ balance: 0 }, { version: 3, migrate }))).toBeUndefined()
     },
   )
+
+  it('may keep a step that uses the time or chance', async () => {
+    await using t = await run(release({ isPaid: false }))
+    await t.client.wallet('idle').set({ isPaid: true })
+    const migrate = (old: Any, from: number) =>
+      from > 1
+        ? old
+        : { paidAt: old.isPaid ? new Date() : null, group: Math.random() < 0.5 ? 'a' : 'b' }
+    await t.deploy(release({ paidAt: null, group: '' }, { version: 2, migrate }))
+
+    expect(
+      await refusalOf(t, release({ paidAt: null, group: '' }, { version: 3, migrate })),
+    ).toBeUndefined()
+  })
 
   it('lets a later release of its version remove a field', async () => {
     await using t = await run(release({ n: 0, old: 0 }))
