@@ -39,6 +39,17 @@ export class Runs {
     return new Set(this.all.map((run) => textOf(valueAt(run[side], steps)))).size > 1
   }
 
+  /** Returns whether a field of the result depends on no field. The added ones are equal in all runs, so vary them too. */
+  isConstant(steps: readonly string[]): boolean {
+    if (this.varies('state', steps)) return false
+    const { input, migrated } = this.all[0] as Run
+    const probe = (): boolean => {
+      const other = this.#layout.definition.migrate?.(madeUp(copyOf(input)), this.#from)
+      return textOf(valueAt(other, steps)) === textOf(valueAt(migrated, steps))
+    }
+    return attempt(probe).value ?? true
+  }
+
   isReturned(steps: readonly string[]): boolean {
     return this.all.some(({ migrated }) => valueAt(migrated, steps) !== undefined)
   }
