@@ -140,7 +140,9 @@ describe('the audit', () => {
     const inner = memoryStore()
     const store = withMethods(inner, {
       load: (id, ...rest) =>
-        id.startsWith('$') ? Promise.reject(new Error('bad id')) : inner.load(id, ...rest),
+        id.startsWith('$troupe|audit')
+          ? Promise.reject(new Error('bad id'))
+          : inner.load(id, ...rest),
     })
     const { logger, phrases } = complaints()
     await using t = await started(v1, { nodes: 1, store, logger })

@@ -11,10 +11,7 @@ export function attempt<T>(run: () => T): Outcome<T> {
   context ??= createContext()
   try {
     context['run'] = run
-    const value = RUN.runInContext(context, { timeout: ATTEMPT_MS }) as T
-    // An async function is invalid, but its rejection must not end the process.
-    if (value instanceof Promise) value.catch(() => {})
-    return { value }
+    return { value: RUN.runInContext(context, { timeout: ATTEMPT_MS }) as T }
   } catch (error) {
     const code = (error as { readonly code?: unknown } | undefined)?.code
     return { error, isEndless: code === 'ERR_SCRIPT_EXECUTION_TIMEOUT' }

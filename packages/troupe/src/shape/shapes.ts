@@ -64,6 +64,8 @@ export function mirrorShape(
   const entryOf = (state: unknown): Fields | undefined =>
     attempt(() => {
       const entry = mirror.entryOf(state, 'sample')
+      // An async function is invalid, but its rejection must not end the process.
+      if (entry instanceof Promise) entry.catch(() => {})
       return entry === undefined ? undefined : fieldsOf(decode(encode(entry, 'entry')), STATE)
     }).value
   const entry = entryOf(decode(initialState)) ?? entryOf(madeUp(decode(initialState)))

@@ -116,6 +116,8 @@ export function migrated({ definition }: Layout, input: unknown, version: number
       Object.defineProperty(object, stored, { get: refuse, set: refuse, configurable: true })
   })
   const result = migrate?.(input, version)
+  // An async function is invalid, but its rejection must not end the process.
+  if (result instanceof Promise) result.catch(() => {})
   if (result === undefined) throw new Error(`migrate returned nothing for version ${version}`)
   renames.visit(result, (object, name, stored, owner) => {
     const hasStored = Object.prototype.propertyIsEnumerable.call(object, stored)
