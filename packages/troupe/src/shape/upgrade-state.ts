@@ -116,8 +116,11 @@ export function migrated({ definition }: Layout, input: unknown, version: number
       Object.defineProperty(object, stored, { get: refuse, set: refuse, configurable: true })
   })
   const result = migrate?.(input, version)
-  // An async function is invalid, but its rejection must not end the process.
-  if (result instanceof Promise) result.catch(() => {})
+  if (result instanceof Promise) {
+    // Its rejection must not end the process.
+    result.catch(() => {})
+    throw new TroupeError('INVALID_DEFINITION', 'migrate returned a promise; make it synchronous')
+  }
   if (result === undefined) throw new Error(`migrate returned nothing for version ${version}`)
   renames.visit(result, (object, name, stored, owner) => {
     const hasStored = Object.prototype.propertyIsEnumerable.call(object, stored)

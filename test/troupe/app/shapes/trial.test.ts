@@ -48,7 +48,7 @@ describe('a wrong migrate', () => {
       { cents: 0, lines: [], settings: { limits: { daily: 0, week: 0 } } },
       ({ limits, ...rest }) => ({ ...rest, settings: { limits } }),
     ],
-    ['is an instance of Promise', state, () => Promise.reject(new Error('late'))],
+    ['migrate returned a promise', state, () => Promise.reject(new Error('late'))],
     ['would hold NaN at cents', state, (old) => ({ ...old, cents: old.euros * 100 })],
     [
       'fails on most stored entities',
