@@ -19,7 +19,7 @@ const summary = ({ campaigns }: CatalogData) =>
 
 async function storeWith(state: object) {
   const old = entity('catalog', {
-    state: {},
+    state: { current: {} } as object,
     methods: { set: (self) => void (self.state = state) },
   })
   const store = memoryStore()

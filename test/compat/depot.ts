@@ -262,7 +262,7 @@ export async function fillDepot(place: Place) {
   )
   assert.deepEqual(decode(replies[2]!.split('\n')[1]!), VALUE)
   return {
-    expected: { uid: depot.node.system.uid, replies },
+    expected: { uid: depot.node.system.uid, replies, lacksNaN: true },
     stop: () => depot.stop(),
   }
 }

@@ -22,11 +22,11 @@ export const FAR_FUTURE = 4e12
 /** More than fit into one event of the receipt log. */
 export const IDEMPOTENCY_KEYS = Array.from({ length: 40 }, (_, index) => `clé ${index}`)
 
-/** Every kind of value that has its own encoding. */
+/** Every kind of value that has its own encoding and can be stored. */
 export const VALUE = {
   text: 'crème brûlée 🍮',
   missing: undefined,
-  numbers: [-0, Number.NaN, -Infinity, 2 ** 45],
+  numbers: [-0, Infinity, -Infinity, 2 ** 45],
   big: -(2n ** 70n),
   date: new Date(1e12),
   looksTagged: { $type: 'Date', value: 'no' },
@@ -34,6 +34,11 @@ export const VALUE = {
   bytes: Uint8Array.of(0, 128, 255),
   buffer: Buffer.of(0, 128, 255),
   arrayBuffer: Uint8Array.of(0, 128, 255).buffer,
+}
+
+/** Returns the value that a fixture holds. The releases up to 0.13.1 have stored a NaN in it. */
+export function valueIn({ lacksNaN }: { lacksNaN?: boolean }) {
+  return lacksNaN ? VALUE : { ...VALUE, numbers: VALUE.numbers.with(1, Number.NaN) }
 }
 
 /** While `isHeld`, reminders and the sends of `noteLater` fail, so they stay in the store. */
@@ -223,7 +228,7 @@ export async function fillShop(place: Place) {
   const leases = await storeLeases(storeOf(place))
   await leases.lease(LEASE, cluster.self).acquire()
   return {
-    expected: { deadline, replicaId: device.replicaId, slot: shop.node.name },
+    expected: { deadline, replicaId: device.replicaId, slot: shop.node.name, lacksNaN: true },
     stop: () => Promise.all([leases.close(), shop.stop()]),
   }
 }

@@ -31,9 +31,8 @@ describe.each(setsOf('calls', SINCE))('entities written by release %s', (release
         expect(await tab('complete').get()).toEqual({ total: 1, bonus: 5, added })
         expect(await tab('deleted').get()).toEqual({ total: 0, added })
         expect(await tab('migrated').get()).toEqual({ total: 2, added })
-        // Only a field that a method has deleted may become NaN.
-        expect(await tab('deleted').raiseBonus()).toBeNaN()
-        await expect(tab('migrated').raiseBonus()).rejects.toMatchObject({ code: 'INVALID_VALUE' })
+        for (const id of ['deleted', 'migrated'])
+          await expect(tab(id).raiseBonus()).rejects.toMatchObject({ code: 'INVALID_VALUE' })
       })
 
       it('a keyed call that is repeated 23 hours later gets its first result, its failure after a refund, or the UUID of its failed run', async () => {

@@ -29,7 +29,7 @@ import {
   startShop,
   Stock,
   storeOf,
-  VALUE,
+  valueIn,
   Views,
 } from '../../compat/shop.ts'
 import { root } from '../../repo/repository.ts'
@@ -135,8 +135,8 @@ async function expectAppContinues(
   onTestFinished(() => shop.stop())
   // The slot of the crashed node in the roster names its durable keys.
   expect(shop.node.name).toBe(expected.slot)
-  await expectWorkCompletesOnce(shop)
-  await expectStates(shop)
+  await expectWorkCompletesOnce(shop, valueIn(expected))
+  await expectStates(shop, valueIn(expected))
   await expectRepeatsRecognized(shop, expected.deadline)
   adoptEdgeFiles(join(place.folder, 'device'))
   await expectEdgeSyncsOnce(shop, expected.replicaId)
@@ -173,7 +173,7 @@ async function postdateRecords({ folder, url }: Place): Promise<void> {
 }
 
 /** No clerk is called before its work is done, so only the store's index can have woken it. */
-async function expectWorkCompletesOnce({ node }: Shop): Promise<void> {
+async function expectWorkCompletesOnce({ node }: Shop, value: unknown): Promise<void> {
   const entries = (id: string) => node.client.ledger(id).get()
   const read = async () => ({
     rung: (await entries('rung')).map(String).sort(),
@@ -186,7 +186,7 @@ async function expectWorkCompletesOnce({ node }: Shop): Promise<void> {
   const done = {
     rung: ['', 'größe', 'soon'],
     ticks: [1, 2, 3],
-    sent: [1, VALUE, 3],
+    sent: [1, value, 3],
     charges: ['once'],
     charged: [1],
     unconfirmed: ['once'],
@@ -208,7 +208,7 @@ async function expectWorkCompletesOnce({ node }: Shop): Promise<void> {
   expect(await read()).toEqual(done)
 }
 
-async function expectStates({ node }: Shop): Promise<void> {
+async function expectStates({ node }: Shop, value: unknown): Promise<void> {
   const { box } = node.client
   const list = async (query: { tag?: string }) => {
     const ids: string[] = []
@@ -217,7 +217,7 @@ async function expectStates({ node }: Shop): Promise<void> {
   }
   expect(await box('zoë|a/b').get()).toStrictEqual({
     writes: 1,
-    value: VALUE,
+    value,
     tags: ['größe', 'even'],
   })
   expect(await list({})).toEqual(['client', 'keyed', 'plain', 'session', 'zoë|a/b'])

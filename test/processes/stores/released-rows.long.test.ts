@@ -20,7 +20,7 @@ import {
 } from '../../compat/depot.ts'
 import { restore, unpack } from '../../compat/fixture.ts'
 import { setsOf } from '../../compat/sets.ts'
-import { FAR_FUTURE, VALUE } from '../../compat/shop.ts'
+import { FAR_FUTURE, valueIn } from '../../compat/shop.ts'
 import { postgresPrograms } from '../support/postgres-server.ts'
 
 const programs = postgresPrograms()
@@ -64,7 +64,7 @@ async function expectDepotContinues({
   // A stream's last page has gained the era, from which a client makes cursors.
   const withoutEra = (reply: string) => reply.replace(/\],"era":"[\w-]+"\}$/, ']}')
   expect(replies.map(withoutEra)).toEqual(expected.replies.slice(1).map(withoutEra))
-  await expectData(depot)
+  await expectData(depot, valueIn(expected))
   const { ledger } = depot.node.client
   for (const each of LARGE_CALLS)
     expect(await ledger('large', { idempotencyKey: `${each}` }).noteLarge()).toBe(
@@ -124,13 +124,13 @@ async function expectWorkCompletesOnce({ node, internals }: Depot): Promise<void
   expect(await read()).toEqual(done)
 }
 
-async function expectData({ node }: Depot): Promise<void> {
+async function expectData({ node }: Depot, value: unknown): Promise<void> {
   const { shelf } = node.client
   const log = async (id: string, options = {}) =>
     (await all(shelf.stream(id, 'log', options))).map(({ seq, entry }) => [seq, entry])
-  expect(await shelf('full').items()).toStrictEqual(KEYS.map((key) => [key, VALUE]))
+  expect(await shelf('full').items()).toStrictEqual(KEYS.map((key) => [key, value]))
   expect(await log('full')).toStrictEqual(
-    KEYS.slice(1).map((key, index) => [index + 3, { key, value: VALUE }]),
+    KEYS.slice(1).map((key, index) => [index + 3, { key, value }]),
   )
   await expect(log('full', { after: 1 })).rejects.toMatchObject({ code: 'STREAM_TRIMMED' })
   expect(await shelf('full').put('next', 0)).toBe(KEYS.length + 2)

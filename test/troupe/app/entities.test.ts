@@ -91,6 +91,7 @@ function ownStore(before: (write: Write) => unknown = () => {}) {
     ids: (query) => inner.ids(query),
     close: () => inner.close(),
     async write(write) {
+      if (write.id.startsWith('$troupe|')) return inner.write(write)
       writes.push(write)
       await before(write)
       return inner.write(write)
@@ -463,7 +464,7 @@ describe('a reminder', () => {
       expect((await t.inspect('box', 'a')).state).toMatchObject({ count: 48 })
       await t.client.box('a').remove()
       await t.clock.advance('2h')
-      expect(await store.ids({ limit: 9 })).toEqual([])
+      expect(await store.ids({ limit: 9 })).toEqual(['$troupe|audit-box', '$troupe|shapes'])
     },
   )
 

@@ -151,7 +151,7 @@ it(
     const migrate = () => {
       throw new Error('bad migration')
     }
-    const next = entity('job', { state: 0, version: 2, migrate, methods: {} })
+    const next = entity('job', { state: 0, version: 2, migrate, methods: {}, retired: ['note'] })
     await using t = await testApp(defineApp({ name: 'jobs', entities: { job: next } }), {
       strict: false,
       nodes: 1,
