@@ -203,19 +203,20 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', { timeout: 180_000 
   it('shows the line to add when a reload is refused', async () => {
     const file = join(folder, 'app.ts')
     const source = readFileSync(file, 'utf8')
-    const withWallet = (field: string) =>
-      `${source.replace(/entities: \{/, '$& wallet, ').replace('export default', `const wallet = entity('wallet', { state: { ${field}: 0 }, methods: { add: (self) => ++self.state.${field} } })\n$&`)}`
-    writeFileSync(file, withWallet('cents'))
-    await expect
-      .poll(async () => (await fetch(`${dev.url}/_troupe/entities/wallet`)).status, PATIENT)
-      .toBe(200)
-    await post('entities/wallet/ann/add')
+    const withPurse = (field: string) => {
+      const purse = `entity('purse', { state: { ${field}: 0 }, methods: { add: (self) => ++self.state.${field} } })`
+      return source.replace('entities: {', `$& purse: ${purse},`)
+    }
+    writeFileSync(file, withPurse('cents'))
+    await dev.ready()
+    await post('entities/purse/ann/add')
 
-    writeFileSync(file, withWallet('balance'))
+    writeFileSync(file, withPurse('balance'))
 
     await shows(/The reload failed[^]*add storedAs: \{ balance: 'cents' \}/)
-    expect(await post('entities/wallet/ann/add')).toBe(2)
-    writeFileSync(file, source.replace('defineApp({', "$& retired: ['wallet'],"))
+    expect(await post('entities/purse/ann/add')).toBe(2)
+    writeFileSync(file, source.replace('defineApp({', "$& retired: ['purse'],"))
+    await dev.ready()
     await hides('The reload failed')
   })
 
