@@ -200,6 +200,24 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', { timeout: 180_000 
     expect(await isInTimeline('BeforeKill')).toBe(true)
   })
 
+  it('shows a failed reload on every page until a good save, and keeps the messages from before the reload', async () => {
+    const file = join(folder, 'app.ts')
+    const source = readFileSync(file, 'utf8')
+    writeFileSync(file, `const = 'postgres://shop:hunter2@db'\n${source}`)
+    await shows(/The reload failed[^]*app\.ts:1:7: Expected identifier/)
+    await open('timeline')
+    await shows(/last good version[^]*The reload failed: app\.ts:1:7/)
+    expect(await text()).not.toMatch(/reloaded|hunter2/)
+
+    await open('work')
+    await post('actors/ask?target=painter', { type: 'BeforeReload' })
+    writeFileSync(file, source)
+    await dev.ready()
+    await hides(/The reload failed|held partition/)
+    await open('timeline')
+    await shows(/The app was reloaded[^]*BeforeReload/)
+  })
+
   it('shows the line to add when a reload is refused', async () => {
     const file = join(folder, 'app.ts')
     const source = readFileSync(file, 'utf8')
@@ -218,24 +236,6 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', { timeout: 180_000 
     writeFileSync(file, source.replace('defineApp({', "$& retired: ['purse'],"))
     await dev.ready()
     await hides('The reload failed')
-  })
-
-  it('shows a failed reload on every page until a good save, and keeps the messages from before the reload', async () => {
-    const file = join(folder, 'app.ts')
-    const source = readFileSync(file, 'utf8')
-    writeFileSync(file, `const = 'postgres://shop:hunter2@db'\n${source}`)
-    await shows(/The reload failed[^]*app\.ts:1:7: Expected identifier/)
-    await open('timeline')
-    await shows(/last good version[^]*The reload failed: app\.ts:1:7/)
-    expect(await text()).not.toMatch(/reloaded|hunter2/)
-
-    await open('work')
-    await post('actors/ask?target=painter', { type: 'BeforeReload' })
-    writeFileSync(file, source)
-    await dev.ready()
-    await hides(/The reload failed|held partition/)
-    await open('timeline')
-    await shows(/The app was reloaded[^]*BeforeReload/)
   })
 
   it('does not call an actor on a paused node "not running"', async () => {
