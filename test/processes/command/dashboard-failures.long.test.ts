@@ -225,6 +225,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', { timeout: 180_000 
       const purse = `entity('purse', { state: { ${field}: 0 }, methods: { add: (self) => ++self.state.${field} } })`
       return source.replace('entities: {', `$& purse: ${purse},`)
     }
+    await open('work')
     writeFileSync(file, withPurse('cents'))
     await dev.ready()
     await post('entities/purse/ann/add')
