@@ -400,6 +400,7 @@ class Run {
       this.#latencyMs > 0 && this.#sleep(this.#latencyMs * this.#noise.next() ** 2)
     return withMethods(store, {
       write: async (write) => {
+        if (write.id.startsWith('$troupe|')) return await store.write(write)
         await delay()
         const outcome = await store.write(write)
         // An error that is thrown here would pass for a store failure.

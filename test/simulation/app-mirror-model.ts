@@ -27,7 +27,7 @@ export const RELEASES: readonly Functions[] = [
   { prices: price, cards: card },
   {
     prices: ({ bid }) => (bid % 4 === 0 ? undefined : -bid),
-    cards: ({ bid, isOpen }) => (isOpen ? { top: { bid } } : undefined),
+    cards: ({ bid, isOpen }, id) => (isOpen ? { id, bid: -bid, notes: [{ bid }] } : undefined),
   },
 ]
 
